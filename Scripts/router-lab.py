@@ -7,6 +7,7 @@ usage:
                                            asks the routers what they are, by sending through them
   Scripts/router-lab.py renumber [--name LAB] PLACE      its router gets another outer address and ports
   Scripts/router-lab.py cut|join [--name LAB] PLACE      takes its cable to the internet away, or back
+  Scripts/router-lab.py delay [--name LAB] MILLISECONDS  IPv4 takes so long from place to place
   Scripts/router-lab.py down [--name LAB]                ends what runs in it, and removes it
 
 A PLACE is NAME=KIND[+EXTRA...][:MACHINES], such as anna=cone:2 or bert=symmetric+30s. Kinds:
@@ -21,21 +22,25 @@ Extras:
   30s         the router forgets who was written to after 30 s of silence, not after 2 min
   ipv6        a public IPv6 address besides, behind a firewall if there is a router
   upnp        the router opens ports for those who ask by UPnP (miniupnpd)
-  natpmp      the same by NAT-PMP
+  natpmp      the same by NAT-PMP and PCP
+  pcp         the same by PCP alone
 A WORLD is one of: WORLDS
 
 Needs root, iproute2 and nftables. Nothing leaves the namespaces: none of them has a way out.
 """
 import argparse
 import ctypes
+import fcntl
 import json
 import os
 import select
 import signal
 import socket
+import struct
 import subprocess
 import sys
 import time
+from collections import deque
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
@@ -54,7 +59,7 @@ WORLDS = {
     " wall=firewall brief=cone+30s six=ipv6 both=symmetric+ipv6",
 }
 KINDS = ("open", "cone", "full-cone", "symmetric", "carrier", "firewall", "ipv6")
-EXTRAS = ("30s", "ipv6", "upnp", "natpmp")
+EXTRAS = ("30s", "ipv6", "upnp", "natpmp", "pcp")
 RUN = Path("/run/router-lab")
 # Those who are asked by `prove`: addresses of the internet itself.
 WITNESSES = {
@@ -110,7 +115,7 @@ class Place:
 
     @property
     def opens_ports(self) -> bool:
-        return bool(self.extras & {"upnp", "natpmp"})
+        return bool(self.extras & {"upnp", "natpmp", "pcp"})
 
     @property
     def machines(self) -> list[str]:
@@ -354,11 +359,14 @@ def router(place: Place) -> str:
 def opener(extras: frozenset[str]) -> str:
     """Starts miniupnpd, which ends with the laboratory. Its table has the names that it expects; the
     router's own rules let through what it translates."""
-    upnp, natpmp = ("yes" if word in extras else "no" for word in ("upnp", "natpmp"))
+    upnp, natpmp = ("yes" if words & extras else "no" for words in ({"upnp"}, {"natpmp", "pcp"}))
+    # The two share a port and a switch; the first byte of NAT-PMP is 0.
+    deaf = "" if "natpmp" in extras else "udp dport 5351 @th,64,8 0 drop;"
     return f"""
 nft -f - << END
 table inet filter {{
   chain miniupnpd {{ }}
+  chain deaf {{ type filter hook input priority -1; {deaf} }}
   chain prerouting_miniupnpd {{ }}
   chain postrouting_miniupnpd {{ }}
   chain open {{ type nat hook prerouting priority -101; jump prerouting_miniupnpd; }}
@@ -463,6 +471,32 @@ def renumber(lab: Lab, name: str) -> str:
     lab.places[lab.places.index(old)] = new
     lab.save()
     return new.outer
+
+
+def delay(lab: Lab, seconds: float) -> None:
+    """Leads what the internet forwards through a process that holds it back: not every kernel has
+    netem. The process ends with the laboratory."""
+    set_interface, bare_packets = 0x400454CA, 0x1001  # TUNSETIFF, IFF_TUN | IFF_NO_PI
+    with entered(lab.full("internet")):
+        device = os.open("/dev/net/tun", os.O_RDWR)
+        fcntl.ioctl(device, set_interface, struct.pack("16sH22x", b"far", bare_packets))
+        if os.fork() == 0:
+            os.closerange(0, 3)
+            hold_back(device, seconds)
+    lines = ["link set far txqueuelen 10000 up", "route add default dev far table 7"]
+    lines += [f"rule add iif port{place.index} table 7" for place in lab.places]
+    loose = "for file in /proc/sys/net/ipv4/conf/*/rp_filter; do echo 0 > $file; done\n"
+    lab.shell("internet", loose + ip_batch(lines))
+
+
+def hold_back(device: int, seconds: float) -> None:
+    waiting: deque[tuple[float, bytes]] = deque(maxlen=100_000)
+    while True:
+        left = max(0, waiting[0][0] - time.monotonic()) if waiting else None
+        if select.select([device], [], [], left)[0]:
+            waiting.append((time.monotonic() + seconds, os.read(device, 65_536)))
+        while waiting and waiting[0][0] <= time.monotonic():
+            os.write(device, waiting.popleft()[1])
 
 
 def down(lab: Lab) -> None:
@@ -630,7 +664,8 @@ def main() -> int:
     text = (__doc__ or "").replace("WORLDS", ", ".join(WORLDS))
     parser = argparse.ArgumentParser(
         description=text, formatter_class=argparse.RawDescriptionHelpFormatter, usage="see below")
-    parser.add_argument("verb", choices=["up", "prove", "renumber", "cut", "join", "down"])
+    parser.add_argument(
+        "verb", choices=["up", "prove", "renumber", "cut", "join", "delay", "down"])
     parser.add_argument("words", nargs="*")
     parser.add_argument("--name", default="lab")
     parser.add_argument("--silences", default="")
@@ -658,6 +693,10 @@ def act(options: argparse.Namespace) -> None:
         return prove(lab, options.words, silences)
     if options.verb == "down":
         return down(lab)
+    if options.verb == "delay":
+        if len(options.words) != 1 or not options.words[0].isdecimal():
+            raise Trouble("say how many milliseconds a packet takes, one way")
+        return delay(lab, int(options.words[0]) / 1000)
     for name in options.words:
         if options.verb == "renumber":
             print(renumber(lab, name))

@@ -91,7 +91,7 @@ public final class RouterPort: Sendable {
 
 /// Talks to the router as the plan says.
 private struct RouterAsker {
-    private enum Dialect { case natPMP, upnp }
+    private enum Dialect { case natPMP, pcp, upnp }
 
     private let bound: PeerAddress
     private let tell: @Sendable (PeerAddress?) -> Void
@@ -100,7 +100,8 @@ private struct RouterAsker {
     private var route = bored_route()
     private var nextLook: Instant
     /// The one that the router answered last comes first.
-    private var dialects = [Dialect.natPMP, .upnp]
+    private var dialects = [Dialect.natPMP, .pcp, .upnp]
+    private let nonce = SystemEntropy.bytes(bored_pcp_nonce_size)
     private var place = bored_upnp_place()
 
     init(bound: PeerAddress, tell: @escaping @Sendable (PeerAddress?) -> Void) {
@@ -171,6 +172,8 @@ private struct RouterAsker {
             switch dialect {
             case .natPMP:
                 unsafe bored_natpmp_open(route, bound.port, plan.port, seconds, &opening)
+            case .pcp:
+                unsafe bored_pcp_map(nonce, route, bound.port, plan.port, seconds, &opening)
             case .upnp:
                 unsafe bored_upnp_open(&place, route, bound.port, plan.port, seconds, &opening)
             }
@@ -186,6 +189,8 @@ private struct RouterAsker {
     private mutating func close(_ outer: UInt16) {
         switch dialects[0] {
         case .natPMP: _ = bored_natpmp_close(route, bound.port)
+        // The nonce has the size that the header names.
+        case .pcp: _ = unsafe bored_pcp_map(nonce, route, bound.port, 0, 0, nil)
         // The structure is this value's own.
         case .upnp: _ = unsafe bored_upnp_close(&place, route, outer)
         }

@@ -7,7 +7,7 @@ import Testing
 /// Asking a real router's daemon, miniupnpd, for a port. Everything runs inside the laboratory.
 @Suite(.enabled(if: Machines.canOpenPorts, "needs root, iproute2, nftables, Python and miniupnpd"))
 struct RouterPortTests {
-    @Test(arguments: ["upnp", "natpmp"])
+    @Test(arguments: ["upnp", "natpmp", "pcp"])
     func `a stranger reaches a machine at home through a port that its router opened`(way: String)
         throws
     {
@@ -26,7 +26,7 @@ struct RouterPortTests {
         #expect(anna.news.all == [outer])
     }
 
-    @Test(arguments: ["upnp", "natpmp"])
+    @Test(arguments: ["upnp", "natpmp", "pcp"])
     func `two machines of one home get two ports`(way: String) throws {
         let machines = try Machines(places: ["meet=open", "anna=cone+\(way):2"], program: "")
         let (anna, other) = (try Visited(machines, "anna"), try Visited(machines, "anna2"))

@@ -1,4 +1,4 @@
-// Asks this machine's router for a port: NAT-PMP by libnatpmp, UPnP IGD by libminiupnpc.
+// Asks this machine's router for a port: NAT-PMP by libnatpmp, PCP, UPnP IGD by libminiupnpc.
 //
 // IPv4 alone. Addresses are numbers in the order in which people read them: 192.0.2.1 is
 // 0xC0000201. Every call may take some seconds.
@@ -41,6 +41,11 @@ int bored_route_find(bored_route *route);
 // Asks for `outer`, and gets that port or another one.
 int bored_natpmp_open(
     bored_route route, uint16_t inner, uint16_t outer, uint32_t seconds, bored_opening *opening);
+// The same; 0 seconds give the port back. Only who knows the nonce can renew or end an opening.
+enum { bored_pcp_nonce_size = 12 };
+int bored_pcp_map(
+    const uint8_t *nonce, bored_route route, uint16_t inner, uint16_t outer, uint32_t seconds,
+    bored_opening *opening);
 // Asks for `outer` alone.
 int bored_upnp_open(
     bored_upnp_place *place, bored_route route, uint16_t inner, uint16_t outer, uint32_t seconds,
