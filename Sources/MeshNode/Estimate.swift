@@ -1,7 +1,8 @@
 /// A figure of a whole, estimated from a part of it.
 public struct Estimate: Hashable, Sendable {
     public var value: Double
-    /// The truth lies between these in 95 of 100 cases; both are the value where all were counted.
+    /// The truth lies between these in 95 of 100 cases or more; both are the value where all were
+    /// counted.
     public var low: Double
     public var high: Double
     /// Nodes that it rests on.
@@ -19,8 +20,9 @@ public struct Estimate: Hashable, Sendable {
         self.init(value: value, low: value, high: value, sampleCount: sampleCount)
     }
 
-    /// How many standard errors of a normal variable hold 95 percent of it.
-    static let normalWidth = 1.96
+    /// Standard errors on either side. 1.96 would hold 95 percent of a normal variable, and no
+    /// more than that on average; these are only nearly normal.
+    static let normalWidth = 2.5
 
     /// The share of all that `count` of `sampleCount` stand for (Wilson 1927): sound also where
     /// none or all do.

@@ -28,11 +28,8 @@ import Testing
                 ("zones", report.zoneNodeCount, truth.nodeCount),
                 ("silent", report.silentShare, 0.1),
                 ("idle", report.idleShare, truth.idleShare),
+                ("tokens", report.tokensPerSecond, truth.tokensPerSecond),
             ]
-            // Few nodes have most of the speed, so this is no more than the right size.
-            let speed = try #require(report.tokensPerSecond).value / truth.tokensPerSecond
-            show("seed \(seed) tokens/s: \(speed) of the truth")
-            #expect((0.5...2).contains(speed))
             for (name, estimate, truth) in figures {
                 let estimate = try #require(estimate)
                 let isRight = (estimate.low...estimate.high).contains(truth)
