@@ -130,8 +130,6 @@ enum NodeCommand: Command {
         }
         node.advertisedAddresses = try settings.advertisedAddresses()
         node.isRelay = !settings.flag("no-relay")
-        // Where hundreds ask at once, patient nodes lose sight of each other's layers.
-        node.flags.remove(.patient)
         var loop = NodeLoopSettings(node: node, listen: listen)
         loop.asksRouter = !settings.flag("no-port-mapping") && node.advertisedAddresses.isEmpty
         loop.threadCount = try settings.threadCount()
