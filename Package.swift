@@ -85,7 +85,10 @@ let package = Package(
             ]),
         module(
             "Simulation",
-            ["Primitives", "Identity", "Wire", "Sessions", "Gossip", "Pipelines", "MeshNode"]),
+            [
+                "Primitives", "Identity", "Wire", "Sessions", "Kademlia", "Gossip", "Pipelines",
+                "MeshNode",
+            ]),
 
         // MARK: maths
         .target(
@@ -178,7 +181,7 @@ let package = Package(
             "MeshNode",
             [
                 "Primitives", "Identity", "Wire", "Sessions", "Gossip", "Pieces", "Pipelines",
-                "MeshNode", "TestNetwork",
+                "MeshNode", "Simulation", "TestNetwork",
             ]),
         tests("Simulation", ["Primitives", "Identity", "Wire", "MeshNode", "Simulation"]),
         tests("Tensors", ["Primitives", "Tensors"]),

@@ -28,7 +28,7 @@ enum SimulateCommand: Command {
                 "metered", .value("PERCENT"), "with --rest, nodes on metered lines",
                 standard: "25"),
             .init("curves", .flag, "real signatures and key exchange instead of a keyed hash"),
-        ] + SimulateHomeCommand.options + [.config, .json],
+        ] + SimulateInternetCommand.options + SimulateHomeCommand.options + [.config, .json],
         notes: [
             "exit codes: 0 converged (with --like: answered), 2 did not, 3 a wrong result."
         ])
@@ -36,6 +36,9 @@ enum SimulateCommand: Command {
     static func run(_ settings: Settings) throws -> Int32 {
         if settings.string("like") != nil { return try SimulateHomeCommand.run(settings) }
         if settings.flag("rest") { return try SimulateRestCommand.run(settings) }
+        if settings.flag("internet") || settings.flag("coarse") {
+            return try SimulateInternetCommand.run(settings)
+        }
         if settings.flag("commute") { return try SimulateCommuteCommand.run(settings) }
         let first = try settings.seed("seed") ?? 1
         let count = try settings.integer("seeds", in: 1...1_000_000) ?? 1

@@ -14,6 +14,7 @@ enum SimulateRestCommand {
             rest.world.usesRealCurves = world.usesRealCurves
             rest.world.activeViewCount = world.activeViewCount
             rest.world.neighbourhoodCount = world.neighbourhoodCount
+            rest.world.isInternet = settings.flag("internet")
             rest.meteredPercent = try settings.integer("metered", in: 0...100) ?? 25
             if !settings.wantsJSON {
                 Console.line(SimulateCommand.repeatCommand(settings, seed: world.seed))

@@ -76,7 +76,16 @@ struct MembershipView: Sendable {
     {
         !links.contains(peer) && !requested.contains(peer, at: now)
             && !resting.contains(peer, at: now) && !banned.contains(peer, at: now)
-            && context.records[peer] != nil
+            && context.records[peer].map { isWorthLink($0, context) } == true
+    }
+
+    /// A node that has enough links wants none that is dear: one that a third node would have to
+    /// relay, or one that takes a channel and has a metered end.
+    private func isWorthLink(_ other: NodeRecord, _ context: borrowing GossipContext) -> Bool {
+        let own = context.record
+        guard other.isHidden, links.count >= context.settings.joinLinkCount else { return true }
+        let needsRelay = own.isHidden && [own, other].contains { $0.reach?.ipv4 == .hard }
+        return !needsRelay && !own.isMetered && !other.isMetered
     }
 
     // MARK: changes of the views

@@ -11,21 +11,27 @@ extension Node {
 
     /// Asks peers that may know another one to open a channel to it; where there is none, its
     /// anchors are called first.
+    ///
+    /// - Parameter isUrgent: several are asked at once. Each channel costs all three some packets.
     mutating func askForChannel(
-        to record: NodeRecord, at now: Instant, into outbox: inout Outbox
+        to record: NodeRecord, isUrgent: Bool = true, at now: Instant, into outbox: inout Outbox
     ) {
         guard let reach = record.reach, !reach.isOpen, record.id != id, !isLeaving else { return }
         // A busy neighbour is late, too: nobody else knows a better way to it.
         guard record.isHidden || record.addresses.contains(where: { !$0.isPrivate }) else { return }
-        let helpers = helpers(to: record)
+        let helpers = helpers(to: record).prefix(isUrgent ? .max : 1)
         let isAnchorHere = helpers.contains { helper in reach.anchors.contains { $0.isOf(helper) } }
+        let isRepeated = reachability.isWanted(record.id, at: now)
         guard !helpers.isEmpty || !reach.anchors.isEmpty,
             reachability.wantsChannel(to: record.id, at: now)
         else { return }
         book.add(record)
         for helper in helpers { outgoing.send(.openChannel(target: record.id), to: helper) }
-        guard !isAnchorHere else { return }
-        for anchor in reach.anchors where !reachability.isLocal(anchor.address) {
+        guard !isAnchorHere || isRepeated else { return }
+        let others = reach.anchors.filter { anchor in
+            !anchor.isOf(id) && !helpers.contains(where: anchor.isOf)
+        }
+        for anchor in others.prefix(isUrgent ? .max : 1) {
             sessions.inquire(anchor.address, at: now, into: &outbox)
         }
     }
@@ -51,7 +57,7 @@ extension Node {
 
     /// A session has come about: with the anchor of a peer that is still waited for?
     mutating func askForWantedChannels(of record: NodeRecord, at now: Instant) {
-        for peer in reachability.wantedPeers(at: now) where !sessions.isEstablished(peer) {
+        for peer in reachability.wantedPeers(at: now) where !sessions.hasGoodPath(to: peer) {
             guard let anchors = knownRecord(of: peer)?.reach?.anchors,
                 anchors.contains(where: { $0.isOf(record.id) })
             else { continue }
@@ -110,10 +116,12 @@ extension Node {
                 || end.record.isAuthentic(
                     suite: settings.suite, puzzleBitCount: settings.puzzleBitCount)
         else { return }
+        let isNear = end.address.isPrivate || sessions.address(of: relay)?.isPrivate == true
         sessions.use(
             RelayedPath(
                 relay: relay, channel: end.number, record: end.record, outerAddress: end.address,
-                directAddresses: reachability.directAddresses(of: end)),
+                directAddresses: reachability.directAddresses(of: end),
+                isBrief: !isNear && sessions.record(of: relay)?.reach?.isRelay != true),
             at: now, into: &outbox)
     }
 

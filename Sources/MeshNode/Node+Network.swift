@@ -32,7 +32,8 @@ extension Node {
 
     /// A peer says how it sees this node.
     mutating func observed(_ address: PeerAddress, by voter: NodeID, at now: Instant) {
-        guard !isTransient, let origin = sessions.address(of: voter) else { return }
+        // A relayed peer only repeats what the relay sees.
+        guard !isTransient, let origin = sessions.directAddress(of: voter) else { return }
         reachability.observed(address, by: voter, from: origin, at: now)
         adoptAgreedAddress(at: now)
         tellAddresses(at: now)

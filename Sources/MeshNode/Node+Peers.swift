@@ -71,6 +71,14 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
+    /// Looks for a node by its id alone. One that is found is a peer then.
+    public mutating func lookUp(_ id: NodeID, at now: Instant, into outbox: inout Outbox) {
+        _ = kademlia.findNodes(near: id, urgent: true, at: now, into: &outgoing)
+        settle(at: now, into: &outbox)
+    }
+
+    public func isLookingUp(_ id: NodeID) -> Bool { kademlia.isLookingUp(id) }
+
     // MARK: what a shell may look at
 
     /// Every state known, in the order of ids.
@@ -201,11 +209,14 @@ extension Node {
                 return
             }
             // A request may need the peer now; the DHT can wait.
-            if message.isOfDHT, unreachable.isResting(record, at: now) {
+            if message.module == .kademlia, unreachable.isResting(record, at: now) {
                 return kademlia.peerUnreachable(peer, at: now, into: &outgoing)
             }
             sessions.connect(to: record, address: nil, at: now, into: &outbox)
-            if record.isHidden { askForChannel(to: record, at: now, into: &outbox) }
+            if record.isHidden {
+                let isUrgent = isTransient || message.module == .pipelines
+                askForChannel(to: record, isUrgent: isUrgent, at: now, into: &outbox)
+            }
         }
         let verdict = sessions.send(
             message.bytes, to: peer, priority: message.priority, at: now, into: &outbox)
@@ -404,7 +415,7 @@ struct RecordBook: Sendable {
 }
 
 extension OutgoingMessage {
-    fileprivate var isOfDHT: Bool {
-        bytes.first.flatMap(MessageKind.init(rawValue:))?.module == .kademlia
+    fileprivate var module: MessageKind.Module? {
+        bytes.first.flatMap(MessageKind.init(rawValue:))?.module
     }
 }

@@ -76,14 +76,12 @@ public enum Limits {
     public static let congestionWindowByteCount = 4 * 1_024 * 1_024
     /// Inquiries under way; more answer `silent` at once.
     public static let inquiryCount = 512
-    /// Channels that a node relays for others. At the limit one that was silent for half a minute
-    /// gives way; where there is none, no more are opened.
-    public static let relayedChannelCount = 128
+    /// Channels that a node relays for others, in all and for one peer. At a limit the one that was
+    /// silent longest gives way; where all are in use, no more are opened.
+    public static let relayedChannelCount = 1_024
+    public static let relayedChannelsPerPeer = 128
     /// Paths through relays that a node knows; the oldest is forgotten.
     public static let relayedPathCount = 1_024
-    /// Hosts that were called lately: a call of one of them is no sign that strangers reach this
-    /// node. The one that ends first makes room.
-    public static let calledHostCount = 128
 
     // MARK: reachability
 

@@ -48,11 +48,13 @@ extension SessionCore {
         into outbox: inout Outbox
     ) {
         let isNewer = record.sequence > sessions.entries[slot].record?.sequence ?? 0
+        let isSameLife = record.sequence &- (sessions.entries[slot].record?.sequence ?? 0) < 16
         switch sessions.entries[slot].phase {
         case .connecting:
             let told = [address].compactMap { $0 } + (isNewer ? record.places : [])
             redirect(slot, record: isNewer ? record : nil, to: told, at: now, into: &outbox)
-        case .established where isNewer:
+        // Behind a router records change often, by one each time; a restart leaves a gap.
+        case .established where isNewer && !(record.isHidden && isSameLife):
             askAgain(slot, record: record, at: now, into: &outbox)
         case .established, .answering, .vacant: return
         }

@@ -53,10 +53,15 @@ extension SessionCore {
         writer.write(keyedHash16(key: macKey, writer.bytes))
         writer.write([UInt8](repeating: 0, count: ProtocolConstants.macByteCount))
         precondition(writer.count == ProtocolConstants.initiationByteCount)
+        // The next try makes the answer to this one void, and the way by a relay is long.
+        let isRelayed = sessions.entries[slot].candidates.first?.isRelayed == true
+        let wait = max(
+            context.settings.handshakeWaits[tryCount - 1],
+            isRelayed ? SessionSettings.relayedHandshakeWait : .zero)
         sessions.entries[slot].handshake = OutgoingHandshake(
             noise: noise, index: index, packet: writer.bytes, continuedIndex: continuedIndex,
             tryCount: tryCount, sentAt: now,
-            retryAt: now + context.settings.handshakeWaits[tryCount - 1],
+            retryAt: now + wait,
             cookie: old?.cookie, cookieExpires: old?.cookieExpires ?? .origin, wasResent: false)
         sealWithCookie(slot, at: now)
     }
@@ -85,7 +90,7 @@ extension SessionCore {
                 slot, tryCount: handshake.tryCount + 1, continuing: handshake.continuedIndex,
                 at: now)
             sendInitiation(slot, at: now, into: &outbox)
-            if sessions.entries[slot].phase == .connecting, handshake.tryCount == 1 {
+            if sessions.entries[slot].phase == .connecting, handshake.tryCount <= 2 {
                 context.events.append(.unanswered(sessions.entries[slot].id))
             }
             return true
@@ -268,7 +273,7 @@ extension SessionCore {
         let peer = request.record.id
         let isStranger =
             sessions.slot(of: peer) == nil && !address.isRelayed
-            && !context.hasCalled(address, at: now)
+            && !context.calledHosts.contains(address, at: now)
         if let slot = sessions.slot(of: peer) {
             sessions.entries[slot].lastInitiation = request.mark
             if sessions.entries[slot].handshake != nil, keys.id < peer {
@@ -421,9 +426,11 @@ extension SessionCore {
         sessions.entries[slot].lastActivity = now
         sessions.entries[slot].heardAt = now
         // What a relay says of the peer is tried as soon as both ends have keys.
-        if let (path, _) = context.paths.path(at: address), !path.directAddresses.isEmpty {
+        if let (path, _) = context.paths.path(at: address) {
+            let lasting = path.isBrief ? context.paths.lastingAddress(of: record.id) : nil
             sessions.entries[slot].search = PathSearch(
-                addresses: path.directAddresses, token: context.entropy.nextUInt64(), dueAt: now)
+                addresses: path.directAddresses + [lasting].compactMap { $0 },
+                token: context.entropy.nextUInt64(), dueAt: now)
         }
         if !address.isRelayed { context.paths.relayMoved(record.id, to: address) }
         sessions.entries[slot].transport.roundTrips.add(roundTrip, ackDelay: .zero)

@@ -23,13 +23,18 @@ struct PathCheck {
 /// Both ends try all addresses that they know of each other at the same time: what one sends opens
 /// its router for the other.
 struct PathSearch {
-    static let tryLimit = 8
-    static let tryInterval = Interval.milliseconds(150)
+    static let tryLimit = 4
+    static let tryInterval = Interval.milliseconds(200)
     /// How long a relayed session waits for its next search, doubled each time.
     static let rest = Interval.seconds(20)
     static let restMaximum = Interval.minutes(10)
 
+    /// A session that has sent fewer packets since the last round is not worth another.
+    static let busyPacketCount: UInt64 = 200
+
     let addresses: [PeerAddress]
+    /// The session's packet counter at the last try.
+    var packetNumber: UInt64 = 0
     let token: UInt64
     var tryCount = 0
     var roundCount = 0
@@ -61,7 +66,14 @@ extension Session {
             (next.tryCount, next.roundCount) = (0, next.roundCount + 1)
             return search = next
         }
+        let isQuiet = transport.sent.next < next.packetNumber + PathSearch.busyPacketCount
+        if next.roundCount > 0, next.tryCount == 0, isQuiet {
+            next.dueAt = now + PathSearch.rest
+            return search = next
+        }
+        next.packetNumber = transport.sent.next
         for target in next.addresses where target != address {
+            context.noteCall(target, at: now)
             sendPathFrame(
                 FrameKind.pathChallenge, next.token, to: target, at: now, context: &context,
                 into: &outbox)
@@ -84,9 +96,9 @@ extension Session {
 
     /// Whether an address that has just answered serves the session better than its own. A relay is
     /// the last resort, and the way within one home the first.
-    private func isBetter(_ source: PeerAddress) -> Bool {
+    private func isBetter(_ source: PeerAddress, _ paths: RelayedPaths) -> Bool {
         guard !isStalled, stallToldAt <= heardAt else { return true }
-        if source.isRelayed { return false }
+        if source.isRelayed { return paths.isBrief(address) && !paths.isBrief(source) }
         return address.isRelayed || (source.isPrivate && !address.isPrivate)
     }
 
@@ -98,12 +110,8 @@ extension Session {
     ) {
         if let check = path, check.address == source { path?.tryLimit = max(check.tryLimit, 3) }
         guard source != address, isNewest, path == nil, now >= pathBlockedUntil else { return }
-        // Both ends of a search see packets on several paths for a moment.
-        if source.isRelayed, !address.isRelayed, !isStalled,
-            now.since(heardAt) < SessionSettings.stallTime
-        {
-            return
-        }
+        // A way that works is not left for a relay, on which a peer's search may have come.
+        guard !source.isRelayed || isBetter(source, context.paths) else { return }
         path = PathCheck(address: source, token: context.entropy.nextUInt64(), dueAt: now)
         tryPath(at: now, context: &context, into: &outbox)
     }
@@ -142,7 +150,7 @@ extension Session {
         _ token: UInt64, from source: PeerAddress, at now: Instant, context: inout SessionContext
     ) {
         if let search, search.token == token, search.addresses.contains(source) {
-            guard source != address, isBetter(source) else { return }
+            guard source != address, isBetter(source, context.paths) else { return }
             if !source.isRelayed { self.search = nil }
             move(to: source, roundTrip: now.since(search.sentAt), at: now, context: &context)
             return

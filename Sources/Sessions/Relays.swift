@@ -11,11 +11,14 @@ public struct RelayedPath: Sendable {
     public var outerAddress: PeerAddress
     /// Where the peer may be reached without the relay.
     public var directAddresses: [PeerAddress]
+    /// The relay doesn't volunteer: it carries enough for two peers to meet, and little more.
+    public var isBrief: Bool
 
     public init(
         relay: NodeID, channel: UInt32, record: NodeRecord, outerAddress: PeerAddress,
-        directAddresses: [PeerAddress]
+        directAddresses: [PeerAddress], isBrief: Bool
     ) {
+        self.isBrief = isBrief
         self.relay = relay
         self.channel = channel
         self.record = record
@@ -70,9 +73,17 @@ struct RelayedPaths {
         return PeerAddress(relayedPath: number)
     }
 
+    /// The newest path to a peer through a relay that volunteers.
+    func lastingAddress(of peer: NodeID) -> PeerAddress? {
+        let index = paths.values.lastIndex { $0.path.record.id == peer && !$0.path.isBrief }
+        return index.map { PeerAddress(relayedPath: paths.keys[$0]) }
+    }
+
     func path(at address: PeerAddress) -> (path: RelayedPath, relayAddress: PeerAddress)? {
         address.isRelayed ? paths[address.low].map { ($0.path, $0.relayAddress) } : nil
     }
+
+    func isBrief(_ address: PeerAddress) -> Bool { path(at: address)?.path.isBrief ?? false }
 
     /// The path on which a relay at `source` hands on what came over its channel.
     func address(of channel: UInt32, from source: PeerAddress) -> PeerAddress? {
@@ -99,37 +110,64 @@ struct RelayedChannels {
         let receiver: NodeID
         /// How the receiver knows the channel.
         let receiverNumber: UInt32
+        var isBrief: Bool
         /// A token is a packet.
         var allowance: TokenBucket
         var usedAt: Instant
     }
 
     private var channels = OrderedTable<UInt32, Channel>()
+    /// For all channels together; a token is a packet.
+    private var allowance = TokenBucket(
+        burst: SessionSettings.relayPaceOfAll.burst, each: SessionSettings.relayPaceOfAll.interval,
+        at: .origin)
 
     /// Opens a channel, or finds the one that there is; the numbers by which its two ends know it.
     mutating func open(
-        _ one: NodeID, _ other: NodeID, allowance: TokenBucket, entropy: inout EntropyStream,
-        at now: Instant
+        _ one: NodeID, _ other: NodeID, isBrief: Bool, entropy: inout EntropyStream, at now: Instant
     ) -> (UInt32, UInt32)? {
-        for index in channels.keys.indices {
-            let channel = channels.values[index]
-            guard channel.sender == one, channel.receiver == other else { continue }
-            return (channels.keys[index], channel.receiverNumber)
+        let pace = isBrief ? SessionSettings.briefRelayPace : SessionSettings.relayPace
+        let allowance = TokenBucket(burst: pace.burst, each: pace.interval, at: now)
+        if let index = channels.values.firstIndex(where: {
+            $0.sender == one && $0.receiver == other
+        }) {
+            let numbers = (channels.keys[index], channels.values[index].receiverNumber)
+            for number in [numbers.0, numbers.1] {
+                channels.update(number) { channel in
+                    // This node may have learnt meanwhile that strangers reach it.
+                    if channel.isBrief != isBrief { channel.allowance = allowance }
+                    (channel.isBrief, channel.usedAt) = (isBrief, now)
+                }
+            }
+            return numbers
         }
-        if channels.count >= 2 * Limits.relayedChannelCount {
-            channels.removeAll { now.since($1.usedAt) > SessionSettings.relayedChannelRest }
-        }
-        guard channels.count < 2 * Limits.relayedChannelCount else { return nil }
+        guard makeRoom(for: one, at: now) else { return nil }
         let numbers = (entropy.nextUInt32(), entropy.nextUInt32())
         guard numbers.0 != numbers.1, !channels.contains(numbers.0), !channels.contains(numbers.1)
         else { return nil }
         channels[numbers.0] = Channel(
-            sender: one, receiver: other, receiverNumber: numbers.1, allowance: allowance,
+            sender: one, receiver: other, receiverNumber: numbers.1, isBrief: isBrief,
+            allowance: allowance,
             usedAt: now)
         channels[numbers.1] = Channel(
-            sender: other, receiver: one, receiverNumber: numbers.0, allowance: allowance,
+            sender: other, receiver: one, receiverNumber: numbers.0, isBrief: isBrief,
+            allowance: allowance,
             usedAt: now)
         return numbers
+    }
+
+    /// Most channels are used for a moment, until their ends have a direct way: at a limit the one
+    /// that was silent longest goes, of the asker's own where it has its share.
+    private mutating func makeRoom(for asker: NodeID, at now: Instant) -> Bool {
+        let own = channels.values.filter { $0.sender == asker }
+        let hasShare = own.count >= Limits.relayedChannelsPerPeer
+        guard hasShare || channels.count >= 2 * Limits.relayedChannelCount else { return true }
+        guard let oldest = (hasShare ? own : channels.values).min(by: { $0.usedAt < $1.usedAt }),
+            now.since(oldest.usedAt) > SessionSettings.relayedChannelRest,
+            let back = channels.remove(oldest.receiverNumber)
+        else { return false }
+        channels.remove(back.receiverNumber)
+        return true
     }
 
     subscript(number: UInt32) -> Channel? { channels[number] }
@@ -141,7 +179,7 @@ struct RelayedChannels {
             channel.usedAt = now
             isAllowed = channel.allowance.take(at: now)
         }
-        return isAllowed
+        return isAllowed && allowance.take(at: now)
     }
 }
 
@@ -157,11 +195,9 @@ extension SessionCore {
         guard asker != peer, directAddress(of: asker) != nil, directAddress(of: peer) != nil else {
             return nil
         }
-        let pace = isBrief ? SessionSettings.briefRelayPace : SessionSettings.relayPace
-        let allowance = TokenBucket(burst: pace.burst, each: pace.interval, at: now)
         guard
             let (first, second) = relayedChannels.open(
-                asker, peer, allowance: allowance, entropy: &context.entropy, at: now)
+                asker, peer, isBrief: isBrief, entropy: &context.entropy, at: now)
         else { return nil }
         return (first, second)
     }
@@ -187,11 +223,25 @@ extension SessionCore {
         case .connecting: callThroughRelay(slot, at: address, now: now, into: &outbox)
         case .established:
             guard sessions.entries[slot].needsPath(at: now) else { return }
+            let lasting = path.isBrief ? context.paths.lastingAddress(of: path.record.id) : nil
             sessions.entries[slot].beginSearch(
-                path.directAddresses + [address], at: now, context: &context, into: &outbox)
+                path.directAddresses + [address, lasting].compactMap { $0 }, at: now,
+                context: &context, into: &outbox)
             service(slot, at: now, into: &outbox)
         case .answering, .vacant: return
         }
+    }
+
+    /// A channel lives by the sessions of its ends with the relay, which are not idle meanwhile.
+    private mutating func keepOpen(_ peer: NodeID, at now: Instant) {
+        if let slot = sessions.slot(of: peer) { sessions.entries[slot].lastActivity = now }
+    }
+
+    /// Whether a peer is spoken to directly, or through a relay that carries all that is needed.
+    public func hasGoodPath(to peer: NodeID) -> Bool {
+        guard let slot = sessions.slot(of: peer), sessions.entries[slot].phase == .established
+        else { return false }
+        return !context.paths.isBrief(sessions.entries[slot].address)
     }
 
     /// Hands a relayed packet on, or takes in what it carries for this node.
@@ -205,12 +255,11 @@ extension SessionCore {
         }
         let number = readUInt32(bytes, at: 4)
         if let path = context.paths.address(of: number, from: source) {
+            if let relay = context.paths.path(at: path)?.path.relay { keepOpen(relay, at: now) }
             let inner = bytes.extracting(start..<bytes.count)
             // Nothing is relayed twice, and who has a channel need not ask for a record.
             guard let kind = PacketKind(rawValue: inner[0]),
-                kind.rawValue
-                    < PacketKind.relayed
-                    .rawValue
+                kind.rawValue < PacketKind.relayed.rawValue
             else {
                 context.counters.droppedUnknownKind += 1
                 return
@@ -227,6 +276,7 @@ extension SessionCore {
             context.counters.droppedRateLimited += 1
             return
         }
+        keepOpen(channel.sender, at: now)
         var writer = ByteWriter(packet: .relayed)
         writer.write(channel.receiverNumber)
         for index in start..<bytes.count { writer.write(bytes[index]) }

@@ -277,7 +277,11 @@ public struct SessionCore: ~Copyable, Core {
             return end(slot, .protocolViolation, tellsPeer: true, at: now, into: &outbox)
         case .fine: break
         }
-        if address == sessions.entries[slot].address { sessions.entries[slot].heardAt = now }
+        // The two ends of a session need not use the same relay.
+        let own = sessions.entries[slot].address
+        if address == own || (address.isRelayed && own.isRelayed) {
+            sessions.entries[slot].heardAt = now
+        }
         sessions.entries[slot].notePath(
             from: address, isNewest: isNewest, at: now, context: &context, into: &outbox)
         service(slot, at: now, into: &outbox)
@@ -393,8 +397,7 @@ struct SessionContext {
     var events: GrowingRing<SessionEvent>
     var entropy: EntropyStream
     var paths = RelayedPaths()
-    /// Hosts that this node called, or had a session with, not long ago.
-    var calledHosts = ExpiringSet<PeerAddress>(limit: Limits.calledHostCount)
+    var calledHosts = CalledHosts()
     /// Bytes of unfinished messages over all sessions.
     var reassemblyByteCount = 0
     /// The length of a message in the packet at hand that the limit for all peers refused, though
@@ -441,13 +444,7 @@ struct SessionContext {
     /// Whom this node called has a way through its router.
     mutating func noteCall(_ address: PeerAddress, at now: Instant) {
         guard !address.isRelayed, !address.isLoopback else { return }
-        let host = PeerAddress(high: address.high, low: address.low, port: 0)
-        calledHosts.insert(host, until: now + .minutes(5))
-    }
-
-    func hasCalled(_ address: PeerAddress, at now: Instant) -> Bool {
-        calledHosts.contains(
-            PeerAddress(high: address.high, low: address.low, port: 0), at: now)
+        calledHosts.insert(address, at: now)
     }
 
     func outerAddress(_ address: PeerAddress) -> PeerAddress {

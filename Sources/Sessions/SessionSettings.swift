@@ -24,14 +24,18 @@ public struct SessionSettings: Sendable {
     public var quietRekeyInterval: Interval
 
     /// Routers forget a way that nothing used for so long: 30 s at the worst.
-    public static let mappingLifetime = Interval.seconds(25)
+    public static let mappingLifetime = Interval.seconds(29)
     /// After so long without an acknowledgement a peer may be at another address.
     static let stallTime = Interval.milliseconds(400)
+    /// The least wait after a try through a relay.
+    static let relayedHandshakeWait = Interval.milliseconds(750)
     /// A channel that carried nothing for so long gives way to others.
-    static let relayedChannelRest = Interval.seconds(30)
+    static let relayedChannelRest = Interval.seconds(3)
     /// Packets that a relay passes on at once in each direction of a channel, and then one each so
     /// long: some 600 kB a second.
     static let relayPace = (burst: 1_024, interval: Interval.milliseconds(2))
+    /// The same for all channels together: some 2.4 MB a second.
+    static let relayPaceOfAll = (burst: 4_096, interval: Interval.microseconds(500))
     /// The same of a node that doesn't volunteer: enough for two peers to meet.
     static let briefRelayPace = (burst: 64, interval: Interval.milliseconds(250))
 

@@ -66,7 +66,7 @@ extension World {
         simulated.startedAt = now
         simulated.isPaused = false
         simulated.inbox = []
-        simulated.address = World.address(index, life: simulated.life)
+        simulated.address = ownAddress(of: index)
         indexOfAddress[simulated.address] = index
         simulated.nextWake = .never
         simulated.prompts = OrderedTable()
@@ -102,6 +102,11 @@ extension World {
 
     /// Two nodes that are up, or, at the beginning, the first node.
     private func contacts(of index: Int) -> [PeerAddress] {
+        if settings.isInternet {
+            // An invitation names nodes that can be called.
+            let open = nodes.filter { $0.isAlive && $0.router == nil && $0 !== nodes[index] }
+            return open.shuffled(using: &random).prefix(2).map(\.address)
+        }
         var contacts: [PeerAddress] = []
         for _ in 0..<16 where contacts.count < 2 {
             let other = random.below(nodes.count)

@@ -104,8 +104,7 @@ private struct Usage {
             modules.first { $0.name == name }?.counts ?? []
         }
         sent = counts(of: "sent")
-        let expired = counts(of: "gossip").first { $0.name == "statesExpired" }
-        statesExpired = Int(expired?.value ?? 0)
+        statesExpired = node.machine?.count("statesExpired", of: "gossip") ?? 0
     }
 
     func since(_ earlier: Usage) -> Usage {

@@ -11,6 +11,9 @@ final class SimulatedNode {
     var address: PeerAddress
     /// Where it stands on the unit square, in thousandths: distance makes latency.
     let place: (x: Int, y: Int)
+    /// The same on the internet, and what stands between it and the others there.
+    var site: Site?
+    var router: SimulatedRouter?
     /// Which side of a partition it is on.
     var side = 0
     /// While it is paused, what comes to it waits.
@@ -99,6 +102,14 @@ final class Machine {
     var placementMoveCount: Int { read { $0.placementMoveCount } }
     var handshakeCount: UInt64 { read { $0.handshakeCount } }
     var metrics: NodeMetrics { read { $0.metrics } }
+    var record: NodeRecord { read { $0.record } }
+    func hasPeer(_ id: NodeID) -> Bool { read { $0.hasPeer(id) } }
+    func isLookingUp(_ id: NodeID) -> Bool { read { $0.isLookingUp(id) } }
+    /// A counter by its public name.
+    func count(_ name: String, of module: String) -> Int {
+        let counts = metrics.modules.first { $0.name == module }?.counts
+        return Int(counts?.first { $0.name == name }?.value ?? 0)
+    }
     var sent: ModuleTraffic { read { $0.counters.sent } }
     func shortage(of model: Digest, at now: Instant) -> ModelShortage? {
         read { $0.shortage(of: model, at: now) }

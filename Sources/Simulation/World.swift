@@ -12,6 +12,8 @@ internal import Wire
 public final class World {
     enum Event {
         case datagram([UInt8], from: PeerAddress, to: PeerAddress)
+        /// The same in front of a router, which may let it in.
+        case knock([UInt8], from: PeerAddress, to: PeerAddress)
         case wake(index: Int, life: Int)
         /// Indirect since it is rare and large: the others stay small.
         indirect case task(ShellAnswer, index: Int, life: Int)
@@ -97,13 +99,34 @@ public final class World {
             node.hasPiece = Array(
                 repeating: settings.size == nil || index == 0, count: model.layerCount + 1)
             nodes.append(node)
-            queue.add(.restart(index: index), at: now + .milliseconds(random.below(500)))
+            var wait = Interval.milliseconds(random.below(500))
+            if settings.isInternet {
+                let site = Site(number: index, random: &random)
+                node.site = site
+                node.router = site.routerKind.map {
+                    SimulatedRouter($0, host: Site.host(index, port: 1))
+                }
+                wait = World.internetJoinTime * index / settings.nodeCount
+            }
+            queue.add(.restart(index: index), at: now + wait)
         }
         if let interval = plan.crashInterval { schedule(.crash, about: interval) }
         if let interval = plan.partitionInterval { schedule(.partition, about: interval) }
         if let interval = settings.stageLossInterval { schedule(.loseStage, about: interval) }
         queue.add(.check, at: now + .seconds(1))
         schedule(.prompt, about: settings.promptInterval)
+    }
+
+    /// On the internet the last node starts so long after the first.
+    static let internetJoinTime = Interval.seconds(60)
+
+    /// Where a computer is in its present life, as it sees itself.
+    func ownAddress(of index: Int) -> PeerAddress {
+        let inner = World.address(index, life: nodes[index].life)
+        guard let site = nodes[index].site, site.routerKind ?? .firewall == .firewall else {
+            return inner
+        }
+        return Site.host(index, port: inner.port)
     }
 
     /// 10.x.y.z, at another port in each life: a node that comes back has moved.
@@ -158,6 +181,10 @@ public final class World {
         if isPostponed(event) { return }
         switch event {
         case .datagram(let bytes, let from, let to): receive(bytes, from: from, to: to)
+        case .knock(let bytes, let from, let to):
+            let router = Site.number(at: to).flatMap { nodes[$0].router }
+            guard let inner = router?.receiver(of: to, from: from, at: now) else { return }
+            handle(.datagram(bytes, from: from, to: inner))
         case .wake(let index, let life): wake(index, life: life)
         case .task(let task, let index, let life): finish(task, index: index, life: life)
         case .crash: crash()
@@ -209,14 +236,19 @@ extension World {
         datagramByteCount += UInt64(bytes.count)
         guard let source = indexOfAddress[from] else { return }
         nodes[source].traffic.add(datagramOf: bytes.count)
-        guard let target = indexOfAddress[to] else { return }
+        guard let target = settings.isInternet ? Site.number(at: to) : indexOfAddress[to] else {
+            return
+        }
+        let from = nodes[source].router?.translate(from, to: to, at: now) ?? from
         guard nodes[target].side == nodes[source].side else { return }
         var bytes = bytes
         let copyCount = plan.link.copyCount(of: &bytes, random: &random)
         let link = link(from: source, to: target)
         for _ in 0..<copyCount {
-            queue.add(
-                .datagram(bytes, from: from, to: to), at: now + link.delay(random: &random))
+            let event: Event =
+                nodes[target].router == nil
+                ? .datagram(bytes, from: from, to: to) : .knock(bytes, from: from, to: to)
+            queue.add(event, at: now + link.delay(random: &random))
         }
     }
 
@@ -225,6 +257,10 @@ extension World {
         let (one, other) = (nodes[source].place, nodes[target].place)
         let distance = max(abs(one.x - other.x), abs(one.y - other.y))
         var link = plan.link
+        if let here = nodes[source].site, let there = nodes[target].site {
+            link.latency = here.latency(to: there)
+            return link
+        }
         link.latency =
             .microseconds(500)
             + Interval(nanoseconds: link.latency.nanoseconds * UInt64(distance) / 1_000)

@@ -33,6 +33,8 @@ public struct WorldSettings: Sendable {
     public var neighbourhoodCount: Int?
     /// libsodium's curves instead of the simulated suite: slow beyond a hundred nodes.
     public var usesRealCurves: Bool
+    /// Nodes stand in cities around the earth, most of them behind routers, and join one by one.
+    public var isInternet = false
 
     public init(nodeCount: Int, seed: UInt64) {
         self.nodeCount = nodeCount

@@ -1,11 +1,12 @@
 import MeshNode
 import Primitives
+import Simulation
 import TestNetwork
 
 /// A mesh in which some nodes are at home, behind routers.
 final class HomeNetwork {
     let network = NodeNetwork()
-    private var routers: [(router: VirtualRouter, inside: Set<PeerAddress>)] = []
+    private var routers: [(router: SimulatedRouter, inside: Set<PeerAddress>)] = []
     private var homeCount: UInt8 = 0
 
     init() {
@@ -47,11 +48,11 @@ final class HomeNetwork {
 
     /// A node behind a router of its own.
     func addHome(
-        _ number: UInt8, _ kind: VirtualRouter.Kind, meeting others: [Peer] = [],
+        _ number: UInt8, _ kind: SimulatedRouter.Kind, meeting others: [Peer] = [],
         layers: Int? = nil
-    ) -> (Peer, VirtualRouter) {
+    ) -> (Peer, SimulatedRouter) {
         let host = PeerAddress(198, 51, number, 1, port: 1)
-        let router = VirtualRouter(kind, host: host)
+        let router = SimulatedRouter(kind, host: host)
         let address =
             kind == .firewall
             ? PeerAddress(198, 51, number, 9, port: 4_000)

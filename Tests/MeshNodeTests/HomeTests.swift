@@ -1,6 +1,7 @@
 import Identity
 import MeshNode
 import Primitives
+import Simulation
 import TestNetwork
 import Testing
 import Wire
@@ -10,9 +11,9 @@ struct HomeTests {
     private let homes = HomeNetwork()
     private var network: NodeNetwork { homes.network }
 
-    @Test(arguments: [VirtualRouter.Kind.cone, .fullCone, .firewall])
+    @Test(arguments: [SimulatedRouter.Kind.cone, .fullCone, .firewall])
     func `two homes whose routers keep their ports speak directly, soon after both started`(
-        kind: VirtualRouter.Kind
+        kind: SimulatedRouter.Kind
     ) {
         let open = homes.addOpen(1)
         let (one, _) = homes.addHome(2, kind, meeting: [open])
@@ -78,11 +79,36 @@ struct HomeTests {
         #expect(late.node.address(of: guest.id) == published)
     }
 
+    @Test func `one relay connects more pairs than a home has neighbours`() {
+        let open = homes.addOpen(1)
+        let peers = (0..<20).map { homes.addHome(UInt8(20 + $0), .symmetric, meeting: [open]).0 }
+        #expect(network.run(for: .seconds(20)) { peers.allSatisfy { $0.node.peerCount >= 16 } })
+    }
+
+    @Test func `a home that has called hundreds does not take an answer for a stranger's call`() {
+        let open = homes.addOpen(1)
+        let (home, router) = homes.addHome(2, .cone, meeting: [open])
+        let first = PeerAddress(203, 0, 9, 1, port: 4_000)
+        network.with(home) { $0.meet([first], at: network.now, into: &$1) }
+        network.run(for: .seconds(5))
+        let others = (0..<200).map { PeerAddress(203, 1, UInt8($0), 1, port: 4_000) }
+        for (number, address) in others.enumerated() {
+            let keys = NodeKeys.seeded(UInt64(500 + number), suite: .simulated)
+            let record = NodeRecord(keys: keys, sequence: 1, addresses: [address])
+            network.with(home) { $0.meet([record], at: network.now, into: &$1) }
+        }
+        let late = homes.addOpen(9)
+        let outer = router.translate(home.address, to: first, at: network.now)
+        network.with(late) { $0.meet([outer], at: network.now, into: &$1) }
+        network.run(for: .seconds(5))
+        #expect(late.has(home) && home.node.record.reach?.isOpen == false)
+    }
+
     /// Twenty homes of all kinds: who needs a relay has one, and every pair can speak.
     @Test func `of twenty mixed homes every two can speak with each other`() {
         let open = homes.addOpen(1)
         let hosts = [open] + (2...4).map { homes.addOpen($0, meeting: [open]) }
-        let kinds: [VirtualRouter.Kind] = [.cone, .cone, .symmetric, .firewall, .fullCone]
+        let kinds: [SimulatedRouter.Kind] = [.cone, .cone, .symmetric, .firewall, .fullCone]
         let peers = (0..<20).map { number in
             homes.addHome(UInt8(20 + number), kinds[number % 5], meeting: [hosts[number % 4]]).0
         }

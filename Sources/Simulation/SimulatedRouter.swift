@@ -2,7 +2,7 @@ public import Primitives
 
 /// A router between a home and the internet. It gives packets an address of its own, and lets in
 /// what its kind allows.
-public final class VirtualRouter {
+public final class SimulatedRouter {
     public enum Kind: Sendable {
         /// One outer port for each inner address; only who was called there may answer.
         case cone
@@ -55,7 +55,7 @@ public final class VirtualRouter {
         if known == nil {
             var outer = host
             outer.port = nextPort
-            nextPort += 7
+            nextPort = 20_000 + (nextPort - 20_000 + 7) % 40_000
             mappings.append(
                 Mapping(
                     inner: inner, peer: wanted, outer: kind == .firewall ? inner : outer,

@@ -1,0 +1,184 @@
+internal import Identity
+internal import Kademlia
+internal import Primitives
+
+/// Lookups among millions. A node is only its id until a lookup speaks to it; then it gets the
+/// production `KademliaCore`, and a table of nodes chosen by chance from each of its buckets.
+///
+/// Sessions are a delay here, and there is no gossip: what a node does among its neighbours does
+/// not depend on the size of the swarm, and `Internet` shows it.
+public final class CoarseWorld {
+    public struct Settings: Sendable {
+        public var nodeCount: Int
+        public var seed: UInt64
+        public var lookupCount = 2_000
+        /// Nodes that are still in others' tables, and answer nobody.
+        public var gonePerMillion = 100_000
+        /// Nodes that a table is offered for each bucket.
+        public var bucketEntryCount = Limits.bucketEntryCount
+
+        public init(nodeCount: Int, seed: UInt64) {
+            self.nodeCount = nodeCount
+            self.seed = seed
+        }
+    }
+
+    private final class Member {
+        var core: KademliaCore
+        init(_ core: consuming KademliaCore) { self.core = core }
+    }
+
+    private struct Message {
+        let bytes: [UInt8]
+        let sender: Int
+        let receiver: Int
+    }
+
+    private let settings: Settings
+    /// In the order of ids. A node is known by its place here.
+    private let ids: [(id: NodeID, keySeed: UInt64)]
+    private var records: [NodeRecord?]
+    /// Those that the lookup at hand has spoken to.
+    private var members = OrderedTable<Int, Member>()
+    private var queue = EventQueue<Message>()
+    private var outgoing = MessageQueue()
+    private var now = Instant.origin + .hours(1)
+
+    public init(_ settings: Settings) {
+        precondition(settings.nodeCount > 1)
+        self.settings = settings
+        ids = (0..<UInt64(settings.nodeCount)).map { number in
+            let keySeed = settings.seed << 32 | number
+            return (id: NodeKeys.seeded(keySeed, suite: .simulated).id, keySeed: keySeed)
+        }.sorted { $0.id < $1.id }
+        records = Array(repeating: nil, count: ids.count)
+    }
+
+    public func run() -> LookupFigures {
+        var random = SeededRandom(seed: settings.seed)
+        var figures = LookupFigures()
+        let living = ids.indices.filter { !isGone($0) }
+        while figures.count < settings.lookupCount, living.count > 1 {
+            let asker = living[random.below(living.count)]
+            let target = living[random.below(living.count)]
+            guard asker != target else { continue }
+            figures.count += 1
+            guard let hopCount = lookUp(target, from: asker) else { continue }
+            figures.foundCount += 1
+            figures.hopCounts.append(hopCount)
+        }
+        return figures
+    }
+
+    /// The hops to the target; nil where it was not found.
+    private func lookUp(_ target: Int, from place: Int) -> Int? {
+        (members, queue) = (OrderedTable(), EventQueue())
+        let asker = member(place)
+        _ = asker.core.findNodes(near: ids[target].id, urgent: true, at: now, into: &outgoing)
+        var hopCount = asker.core.counters.hopCount
+        while true {
+            send(from: place, isCall: true)
+            if case .foundNodes(_, let found) = asker.core.nextEvent() {
+                guard found.first?.id == ids[target].id else { return nil }
+                return Int(asker.core.counters.hopCount - hopCount)
+            }
+            hopCount = asker.core.counters.hopCount
+            let deadline = max(now, asker.core.nextDeadline)
+            guard let (instant, message) = queue.next(before: deadline) else {
+                now = deadline
+                asker.core.fire(at: now, into: &outgoing)
+                continue
+            }
+            now = instant
+            let receiver = member(message.receiver)
+            meet(message.sender, at: receiver)
+            receiver.core.receive(
+                message.bytes, from: ids[message.sender].id, at: now, into: &outgoing)
+            if receiver !== asker { send(from: message.receiver, isCall: false) }
+        }
+    }
+
+    /// A call takes a handshake first, and to a node behind a router three more round trips with
+    /// its anchor.
+    private func send(from sender: Int, isCall: Bool) {
+        while let message = outgoing.next() {
+            let receiver = firstPlace { $0 >= message.recipient }
+            guard !isGone(receiver) else { continue }
+            let there = site(receiver)
+            let wayCount = !isCall ? 1 : there.routerKind ?? .fullCone == .fullCone ? 3 : 9
+            queue.add(
+                Message(bytes: message.bytes, sender: sender, receiver: receiver),
+                at: now + site(sender).latency(to: there) * wayCount)
+        }
+    }
+
+    // MARK: nodes
+
+    private func random(for place: Int, purpose: UInt64) -> SeededRandom {
+        SeededRandom(seed: ids[place].id.raw.second ^ purpose)
+    }
+
+    private func isGone(_ place: Int) -> Bool {
+        var random = random(for: place, purpose: 1)
+        return random.chance(perMillion: settings.gonePerMillion)
+    }
+
+    private func site(_ place: Int) -> Site {
+        var random = random(for: place, purpose: 2)
+        return Site(number: place, random: &random)
+    }
+
+    private func record(_ place: Int) -> NodeRecord {
+        if let known = records[place] { return known }
+        let record = NodeRecord(
+            keys: .seeded(ids[place].keySeed, suite: .simulated), sequence: 1,
+            addresses: [Site.host(place, port: 7_777)])
+        records[place] = record
+        return record
+    }
+
+    /// The first node for whose id a condition holds that holds for all later ones.
+    private func firstPlace(where holds: (NodeID) -> Bool) -> Int {
+        var (low, high) = (0, ids.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if holds(ids[middle].id) { high = middle } else { low = middle + 1 }
+        }
+        return low
+    }
+
+    private func meet(_ place: Int, at member: Member) {
+        let record = record(place)
+        member.core.peerEstablished(
+            record, address: record.addresses[0], roundTrip: nil, at: now, into: &outgoing)
+    }
+
+    /// Wakes a node, with the same table each time.
+    private func member(_ place: Int) -> Member {
+        if let known = members[place] { return known }
+        var random = random(for: place, purpose: 3)
+        let member = Member(
+            KademliaCore(
+                own: record(place), suite: .simulated, puzzleBitCount: 0,
+                settings: KademliaSettings(), seed: random.next()))
+        members[place] = member
+        // Those whose ids begin like its own; the half that differs in the next bit is a bucket.
+        var near = ids.indices
+        for bit in (0..<UInt64(64)).reversed() where near.count > 1 {
+            let border = (ids[place].id.raw.first >> bit | 1) << bit
+            let middle = firstPlace { $0.raw.first >= border }
+            let (lower, upper) = (near.lowerBound..<middle, middle..<near.upperBound)
+            let bucket = place < middle ? upper : lower
+            near = place < middle ? lower : upper
+            var chosen: [Int] = []
+            while chosen.count < min(bucket.count, settings.bucketEntryCount) {
+                let other = bucket.lowerBound + random.below(bucket.count)
+                guard !chosen.contains(other) else { continue }
+                chosen.append(other)
+                meet(other, at: member)
+                member.core.peerClosed(ids[other].id, at: now, into: &outgoing)
+            }
+        }
+        return member
+    }
+}

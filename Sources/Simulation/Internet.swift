@@ -1,0 +1,196 @@
+internal import Identity
+internal import MeshNode
+internal import Pipelines
+public import Primitives
+internal import Wire
+
+/// What came of lookups for nodes that were up.
+public struct LookupFigures: Hashable, Sendable {
+    public var count = 0
+    public var foundCount = 0
+    /// Of each one that was counted: steps from the asker's own table to its target.
+    var hopCounts: [Int] = []
+
+    public var meanHopCount: Double {
+        Double(hopCounts.reduce(0, +)) / Double(max(1, hopCounts.count))
+    }
+}
+
+public struct InternetReport: Hashable, Sendable {
+    /// What must never happen and did.
+    public var wrong: String?
+    public var lookups = LookupFigures()
+    /// From each prompt to its open chain, the shortest first.
+    public var chainTimes: [Interval] = []
+    public var promptsFinished = 0
+    /// Without those whose own computer was switched off.
+    public var promptsFailed = 0
+    /// Nodes that say that strangers can call them, and are wrong.
+    public var falselyOpenCount = 0
+    /// Of a node: messages of gossip that it sent, and all that it sent and received.
+    public var gossipBytesPerSecond = 0.0
+    public var bytesPerSecond = 0.0
+    /// While a city was dark, and after: seconds in which nobody elsewhere held some layer.
+    public var uncoveredSeconds = 0
+
+    /// The time within which so many of a hundred chains were open.
+    public func chainTime(percent: Int) -> Interval {
+        chainTimes.isEmpty ? .zero : chainTimes[(chainTimes.count - 1) * percent / 100]
+    }
+}
+
+/// Production nodes around the earth, behind routers. Owners come and go with the time of day,
+/// computers are switched off and on, and in the end a whole city loses its power for a minute.
+public final class Internet {
+    /// How long a computer is on, and how long its owner's presence stays, on average.
+    private static let uptimeSeconds = 2 * 3_600
+    private static let presenceSeconds = 1_800
+    /// A node is looked for, and looks for others, once it is so old.
+    private static let settleTime = Interval.seconds(60)
+    private static let lookupsPerSecond = 10
+    private static let darkCity = 1
+    private static let darkSeconds = 60
+
+    private struct Search {
+        let asker: Machine
+        let target: Machine
+        let indices: [Int]
+        let finishedCount: Int
+        let hopCount: Int
+    }
+
+    private let world: World
+    private var searches: [Search] = []
+    private var report = InternetReport()
+
+    /// - Parameter settings: `roughFor` says how long is measured, after all have joined.
+    public init(_ settings: WorldSettings) {
+        var settings = settings
+        (settings.isInternet, settings.isCalm) = (true, true)
+        world = World(settings)
+    }
+
+    public func run() -> InternetReport {
+        world.run(for: World.internetJoinTime + .seconds(1))
+        for index in world.nodes.indices { drawPresence(of: index) }
+        world.run(for: Self.settleTime)
+        watchPrompts()
+        let finishedBefore = world.promptsFinished
+        measureTraffic { live(seconds: Int(world.settings.roughFor.seconds)) }
+        while !searches.isEmpty, world.verdict == nil { passSecond() }
+        report.falselyOpenCount = world.nodes.count { node in
+            node.machine?.record.reach?.isOpen == true
+                && node.site?.routerKind ?? .fullCone != .fullCone
+        }
+        darkenCity()
+        report.promptsFinished = world.promptsFinished - finishedBefore
+        report.chainTimes.sort()
+        report.wrong = world.wrong
+        return report
+    }
+
+    private func watchPrompts() {
+        world.watch = { [unowned self] effect, index in
+            let node = world.nodes[index]
+            guard isSettled(node) else { return }
+            switch effect {
+            case .requestOpened(let id, _):
+                guard let prompt = node.prompts[id] else { return }
+                report.chainTimes.append(world.now.since(prompt.startedAt))
+            case .requestFailed: report.promptsFailed += 1
+            default: break
+            }
+        }
+    }
+
+    private func isSettled(_ node: SimulatedNode) -> Bool {
+        node.isAlive && world.now.since(node.startedAt) >= Self.settleTime
+    }
+
+    /// Of the nodes that are up all the time.
+    private func measureTraffic(during body: () -> Void) {
+        func usage(_ node: SimulatedNode) -> (life: Int, all: Int, gossip: Int) {
+            (node.life, node.traffic.byteCount, node.machine?.count("gossip", of: "sent") ?? 0)
+        }
+        let (start, before) = (world.now, world.nodes.map(usage))
+        body()
+        let pairs = zip(world.nodes, before).filter { $0.isAlive && $0.life == $1.life }
+        let seconds = max(1, Double(pairs.count) * world.now.since(start).seconds)
+        for (node, before) in pairs {
+            report.bytesPerSecond += Double(usage(node).all - before.all) / seconds
+            report.gossipBytesPerSecond += Double(usage(node).gossip - before.gossip) / seconds
+        }
+    }
+
+    // MARK: what happens
+
+    private func live(seconds: Int) {
+        for _ in 0..<seconds where world.verdict == nil {
+            for index in world.nodes.indices where world.nodes[index].isAlive {
+                if world.random.below(Self.presenceSeconds) == 0 { drawPresence(of: index) }
+                guard world.random.below(Self.uptimeSeconds) == 0 else { continue }
+                world.stop(index)
+                let downtime = world.random.interval(.minutes(1), .minutes(20))
+                world.queue.add(.restart(index: index), at: world.now + downtime)
+            }
+            // A small world would be all lookups.
+            for _ in 0..<min(Self.lookupsPerSecond, 1 + world.nodes.count / 100) { beginSearch() }
+            passSecond()
+        }
+    }
+
+    private func drawPresence(of index: Int) {
+        let node = world.nodes[index]
+        let isIdle = world.random.chance(perMillion: node.site?.idlePerMillion(at: world.now) ?? 0)
+        world.setPresence(isIdle ? .idle : .userActive, of: index, life: node.life)
+    }
+
+    private func darkenCity() {
+        let dark = world.nodes.indices.filter { world.nodes[$0].site?.city == Self.darkCity }
+        let back = world.now + .seconds(Self.darkSeconds)
+        for index in dark {
+            world.stop(index)
+            world.queue.add(.restart(index: index), at: back)
+        }
+        for _ in 0..<Self.darkSeconds * 3 / 2 {
+            let start = world.now
+            world.run(for: .seconds(1))
+            if world.uncoveredAt > start { report.uncoveredSeconds += 1 }
+        }
+    }
+
+    // MARK: lookups
+
+    private func beginSearch() {
+        let indices = (0..<2).map { _ in world.random.below(world.nodes.count) }
+        guard indices[0] != indices[1], indices.allSatisfy({ isSettled(world.nodes[$0]) }),
+            let asker = world.nodes[indices[0]].machine,
+            let target = world.nodes[indices[1]].machine
+        else { return }
+        searches.append(
+            Search(
+                asker: asker, target: target, indices: indices,
+                finishedCount: asker.count("lookupsFinished", of: "kademlia"),
+                hopCount: asker.count("hopCount", of: "kademlia")))
+        asker.node.lookUp(target.record.id, at: world.now, into: &world.outbox)
+        world.performEffects(of: indices[0])
+    }
+
+    private func passSecond() {
+        world.run(for: .seconds(1))
+        searches = searches.filter { search in
+            guard search.indices.allSatisfy({ world.nodes[$0].isAlive }) else { return false }
+            let (asker, id) = (search.asker, search.target.record.id)
+            guard !asker.isLookingUp(id) else { return true }
+            report.lookups.count += 1
+            guard asker.hasPeer(id) else { return false }
+            report.lookups.foundCount += 1
+            // The counter has the hops of all lookups together.
+            if asker.count("lookupsFinished", of: "kademlia") == search.finishedCount + 1 {
+                let hopCount = asker.count("hopCount", of: "kademlia") - search.hopCount
+                report.lookups.hopCounts.append(hopCount)
+            }
+            return false
+        }
+    }
+}

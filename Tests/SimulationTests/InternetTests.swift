@@ -1,0 +1,39 @@
+import Primitives
+import Simulation
+import TestFigures
+import Testing
+
+/// Swarms around the earth, most of whose nodes are behind routers.
+@Suite struct InternetTests {
+    @Test func `nodes behind routers find and serve each other, also while a city is dark`() {
+        var settings = WorldSettings(nodeCount: 50, seed: 1)
+        settings.promptInterval = .seconds(2)
+        let report = Internet(settings).run()
+        show("seed 1: \(report.lookups.foundCount) of \(report.lookups.count) lookups")
+        #expect(report.wrong == nil && report.uncoveredSeconds == 0)
+        #expect(report.lookups.count > 40 && report.lookups.foundCount == report.lookups.count)
+        #expect(report.promptsFinished > 50 && report.promptsFailed == 0)
+        #expect(report.chainTime(percent: 95) < .seconds(2))
+        #expect(report.falselyOpenCount == 0)
+    }
+
+    @Test func `routers keep nobody busy at rest`() {
+        var settings = RestSettings(nodeCount: 24, seed: 1)
+        settings.world.isInternet = true
+        settings.measureFor = .minutes(20)
+        let report = World.rest(settings)
+        show("seed 1: \(report.unmetered.bytesPerSecond), \(report.metered.bytesPerSecond) B/s")
+        #expect(report.unmetered.bytesPerSecond < 700 && report.metered.bytesPerSecond < 100)
+        #expect(report.statesLost == 0)
+    }
+
+    @Test func `a hundred times the nodes cost a lookup less than two more hops`() {
+        let figures = [1_000, 100_000].map { nodeCount in
+            var settings = CoarseWorld.Settings(nodeCount: nodeCount, seed: 1)
+            settings.lookupCount = 100
+            return CoarseWorld(settings).run()
+        }
+        #expect(figures.allSatisfy { $0.foundCount == 100 })
+        #expect((0.8...2).contains(figures[1].meanHopCount - figures[0].meanHopCount))
+    }
+}
