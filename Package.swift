@@ -75,13 +75,14 @@ let package = Package(
         module("Placement", ["Primitives", "Identity", "Wire"]),
         module("Pieces", ["Primitives", "Identity", "Wire"]),
         module("Pipelines", ["Primitives", "Identity", "Wire"]),
+        module("Trust", ["Primitives", "Wire"]),
 
         // MARK: composite
         module(
             "MeshNode",
             [
                 "Primitives", "Identity", "Wire", "Sessions", "Reachability", "Kademlia", "Gossip",
-                "Placement", "Pieces", "Pipelines",
+                "Placement", "Pieces", "Pipelines", "Trust",
             ]),
         module(
             "Simulation",

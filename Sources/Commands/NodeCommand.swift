@@ -137,6 +137,7 @@ enum NodeCommand: Command {
         loop.cacheByteLimit =
             try settings.byteCount("cache")
             ?? min(Limits.cacheByteCountDefault, Int(clamping: whole / 4))
+        loop.node.bufferByteLimit = Limits.bufferByteCount(beside: loop.cacheByteLimit)
         if let seconds = try settings.integer("keep", in: 0...Limits.cacheKeepSecondsMaximum) {
             loop.cacheKeepTime = .seconds(seconds)
         }
@@ -392,8 +393,8 @@ struct NodeLog {
         case .loadFailed(let model, let layers):
             write("failed", "\(model) layers \(layers) can't be loaded: remove and import it again")
         case .released(let model): write("released", model)
-        case .stageOpened(let id, let layers): write("stage", "\(id) layers \(layers)")
-        case .stageClosed(let id): write("closed", "\(id)")
+        case .stageOpened(let layers): write("stage", "layers \(layers)")
+        case .stageClosed: write("closed", "a stage")
         case .addressLearned(let address): write("address", "peers see this node at \(address)")
         case .evicted(let model, let count):
             write("evicted", "\(count) pieces of \(model): others hold them, and room was needed")

@@ -85,6 +85,10 @@ struct StateTable: Sendable {
     /// Peers asked for every state they know.
     private var questions = OrderedTable<NodeID, StateQuestion>()
 
+    /// What was handed on lately, by its owner and by the peer that brought it.
+    private var handedOfOwner = RateLimits<NodeID>(limit: Limits.gossipLimiterCount)
+    private var handedOfBearer = RateLimits<NodeID>(limit: Limits.gossipLimiterCount)
+
     private var pushBucket: TokenBucket
     private(set) var pushAt = Instant.never
     private(set) var refreshAt = Instant.origin
@@ -327,9 +331,15 @@ struct StateTable: Sendable {
         // What its owner sent goes one hop on; everybody hears of comers and leavers in a small
         // swarm.
         let isSmall = known.count <= context.settings.smallSwarmLimit
-        if item.hopCount == 0 || (isSmall && (isLeaving || isNewOwner)) {
-            gather(item, from: peer, at: now, &context, into: &outgoing)
-        }
+        let isOwnWord = item.hopCount == 0 && owner == peer
+        let isFromLink = owner == peer || links.contains(peer)
+        let (ofOwner, ofBearer) = (Limits.statesOfOwner, Limits.statesOfBearer)
+        guard isOwnWord || (isSmall && isFromLink && (isLeaving || isNewOwner)),
+            (isLeaving && !isNewOwner)
+                || handedOfOwner.take(owner, burst: ofOwner.burst, each: ofOwner.interval, at: now),
+            handedOfBearer.take(peer, burst: ofBearer.burst, each: ofBearer.interval, at: now)
+        else { return }
+        gather(item, from: peer, at: now, &context, into: &outgoing)
     }
 
     /// False where the owner finds no place.

@@ -1,14 +1,35 @@
 internal import CSodium
 
-/// A ChaCha20-Poly1305 key: 32 bytes.
-public struct SealingKey: Hashable, Sendable {
+/// A ChaCha20-Poly1305 key: 32 bytes, which are wiped when nobody has it any more.
+public final class SealingKey: Equatable, Sendable {
     let bytes: [UInt8]
 
-    /// Traps on any other count than 32.
-    public init(_ bytes: [UInt8]) {
+    /// Traps on any other count than 32. Bytes that nobody else has are taken without a copy.
+    public init(_ bytes: consuming [UInt8]) {
         precondition(Sodium.isReady && bytes.count == 32)
+        // Makes the storage this key's own.
+        bytes.reserveCapacity(32)
         self.bytes = bytes
     }
+
+    deinit {
+        // Nobody else has this storage, and nobody reads it afterwards.
+        unsafe bytes.withUnsafeBytes { buffer in
+            unsafe sodium_memzero(
+                UnsafeMutableRawPointer(mutating: buffer.baseAddress), buffer.count)
+        }
+    }
+
+    public static func == (left: SealingKey, right: SealingKey) -> Bool {
+        isSameSecret(left.bytes, right.bytes)
+    }
+}
+
+/// Compares in a time that says nothing of where the bytes differ.
+public func isSameSecret(_ one: [UInt8], _ other: [UInt8]) -> Bool {
+    guard one.count == other.count else { return false }
+    // Both have this length.
+    return unsafe sodium_memcmp(one, other, one.count) == 0
 }
 
 /// ChaCha20-Poly1305 (RFC 8439) with Noise's nonce: four zero bytes, then the counter in
@@ -23,6 +44,7 @@ public enum Sealing {
         counter: UInt64
     ) {
         precondition(headerByteCount + bodyByteCount + tagByteCount <= bytes.count)
+        defer { extendLifetime(key) }
         var nonce = nonceWords(counter)
         // The precondition covers the body and its tag; libsodium seals in place when both
         // pointers are equal; the nonce is 12 bytes.
@@ -48,6 +70,7 @@ public enum Sealing {
     ) -> Int? {
         let bodyByteCount = packet.count - headerByteCount - tagByteCount
         guard bodyByteCount >= 0, bodyByteCount <= output.count else { return nil }
+        defer { extendLifetime(key) }
         var nonce = nonceWords(counter)
         // The guard bounds what is read and what is written; the nonce is 12 bytes.
         let status = unsafe packet.withUnsafeBufferPointer { buffer in
@@ -106,6 +129,7 @@ public enum RandomNonceSealing {
     ) -> [UInt8] {
         precondition(nonce.count == nonceByteCount)
         var sealed = [UInt8](repeating: 0, count: plaintext.count + Sealing.tagByteCount)
+        defer { extendLifetime(key) }
         // The output holds the text and the tag; every other length stands beside its array.
         let status = unsafe crypto_aead_xchacha20poly1305_ietf_encrypt(
             &sealed, nil, plaintext, UInt64(plaintext.count), header, UInt64(header.count), nil,
@@ -121,6 +145,7 @@ public enum RandomNonceSealing {
             return nil
         }
         var output = [UInt8](repeating: 0, count: sealed.count - Sealing.tagByteCount)
+        defer { extendLifetime(key) }
         // The output is the sealed text without its tag; other lengths stand beside their arrays.
         let status = unsafe crypto_aead_xchacha20poly1305_ietf_decrypt(
             &output, nil, nil, sealed, UInt64(sealed.count), header, UInt64(header.count), nonce,

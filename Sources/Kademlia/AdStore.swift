@@ -17,6 +17,7 @@ struct AdStore: Sendable {
         var ad: Ad
         var expiry: Instant
         var isOwn: Bool
+        var network: UInt64
     }
 
     private var stored = OrderedTable<Key, Stored>()
@@ -28,20 +29,27 @@ struct AdStore: Sendable {
     var isEmpty: Bool { stored.isEmpty }
 
     /// Keeps an authentic ad of `ad.record.id` until `expiry`.
+    ///
+    /// - Parameter address: where the holder was met; nil for this node's own ad.
     mutating func put(
-        _ ad: Ad, topic: NodeID, expiry: Instant, isOwn: Bool, at now: Instant
+        _ ad: Ad, topic: NodeID, expiry: Instant, from address: PeerAddress?, at now: Instant
     ) -> AdVerdict {
         guard expiry > now else { return .refused }
         let key = Key(topic: topic, holder: ad.record.id)
+        let (isOwn, network) = (address == nil, Party(ad.record.id, at: address).network)
         if let known = stored[key], known.expiry > now {
             // The same ad again extends its life.
             let isNewer = ad.sequence > known.ad.sequence
             guard isNewer || ad.encoded == known.ad.encoded else { return .refused }
             // An own ad stays one when a peer sends it back.
-            keep(Stored(ad: ad, expiry: expiry, isOwn: isOwn || known.isOwn), as: key)
+            keep(
+                Stored(ad: ad, expiry: expiry, isOwn: isOwn || known.isOwn, network: network),
+                as: key)
             return .stored
         }
         removeExpired(at: now)
+        let ofNetwork = range(of: topic).count { stored.values[$0].network == network }
+        guard ofNetwork < Limits.storedAdsPerNetwork else { return .full }
         makeRoom(for: ad, under: topic)
         let ofTopic = range(of: topic).count
         let ofHolder = counts[ad.record.id] ?? 0
@@ -51,7 +59,7 @@ struct AdStore: Sendable {
                 || (stored.count < Limits.storedAdCount && ofTopic < Limits.storedAdsPerTopic
                     && ofHolder < Limits.storedAdsPerHolder)
         else { return .full }
-        keep(Stored(ad: ad, expiry: expiry, isOwn: isOwn), as: key)
+        keep(Stored(ad: ad, expiry: expiry, isOwn: isOwn, network: network), as: key)
         counts[ad.record.id] = ofHolder + 1
         return .stored
     }
@@ -127,7 +135,8 @@ extension KademliaCore {
         let ads = store.ads(
             of: message.topic, count: Limits.findAdCount, at: now, random: &random)
         let records = table.closest(to: message.topic, count: Limits.findRecordCount + 1)
-            .map(\.record).filter { $0.id != id }.prefix(Limits.findRecordCount)
+            .filter(\.isToldToOthers).map(\.record).filter { $0.id != id }.prefix(
+                Limits.findRecordCount)
         let reply = Ads(request: message.request, ads: ads, records: Array(records))
         outgoing.send(reply.encoded, to: id)
     }
@@ -139,9 +148,9 @@ extension KademliaCore {
         var verdict = AdVerdict.refused
         // Only the holder itself may store its ads: the session has proven who it is.
         let ad = message.ad
-        if ad.record.id == id, isAuthentic(ad) {
+        if ad.record.id == id, let address = peers[id]?.address, isAuthentic(ad) {
             verdict = store.put(
-                ad, topic: message.topic, expiry: expiry(of: ad, at: now), isOwn: false, at: now)
+                ad, topic: message.topic, expiry: expiry(of: ad, at: now), from: address, at: now)
         } else {
             counters.adsForged += 1
         }

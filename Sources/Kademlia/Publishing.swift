@@ -58,7 +58,7 @@ extension KademliaCore {
             }
             waitingAds[topic] = ad
             _ = store.put(
-                ad, topic: topic, expiry: expiry(of: ad, at: now), isOwn: true, at: now)
+                ad, topic: topic, expiry: expiry(of: ad, at: now), from: nil, at: now)
         }
         publishWaiting(at: now, into: &outgoing)
     }

@@ -153,7 +153,7 @@ struct RoutingTable: Sendable {
         var records: [NodeRecord] = []
         for distance in distances {
             guard let bucket = buckets[distance] else { continue }
-            var some = bucket.entries.filter { $0.id != asker && !$0.record.addresses.isEmpty }
+            var some = bucket.entries.filter { $0.id != asker && $0.isToldToOthers }
                 .map(\.record)
             if some.count > count - records.count { some.shuffle(using: &random) }
             records += some.prefix(count - records.count)
@@ -191,6 +191,13 @@ struct TableEntry: Sendable {
 
     var id: NodeID { record.id }
     var freshest: NodeRecord { newerRecord ?? record }
+
+    /// A record can't be changed, so one from the internet is handed on only where it names the
+    /// network in which its owner was met, or anchors.
+    var isToldToOthers: Bool {
+        address.isPrivate || record.addresses.contains { $0.prefix == address.prefix }
+            || record.reach?.anchors.isEmpty == false
+    }
 }
 
 extension TableEntry {

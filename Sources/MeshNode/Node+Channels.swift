@@ -32,7 +32,7 @@ extension Node {
             !anchor.isOf(id) && !helpers.contains(where: anchor.isOf)
         }
         for anchor in others.prefix(isUrgent ? .max : 1) {
-            sessions.inquire(anchor.address, at: now, into: &outbox)
+            sessions.inquire(anchor.address, isHearsay: true, at: now, into: &outbox)
         }
     }
 

@@ -40,7 +40,9 @@ extension Node {
     }
 
     mutating func adoptAgreedAddress(at now: Instant) {
-        guard let address = reachability.takeAgreed(at: now) else { return }
+        guard let address = reachability.takeAgreed(peers: sessions.knownPeers, at: now) else {
+            return
+        }
         note(.addressLearned(address))
         tellAddresses(at: now)
     }

@@ -7,6 +7,7 @@ internal import Placement
 public import Primitives
 internal import Reachability
 internal import Sessions
+internal import Trust
 public import Wire
 
 /// The peers of this node: how it meets them, what it knows of them, and the way of messages from
@@ -135,7 +136,7 @@ extension Node {
             if let record = gossip.record(of: peer) {
                 kademlia.learn(record, at: now, into: &outgoing)
             }
-        case .neighborDown(let peer): note(.lost(peer))
+        case .neighborDown(let peer): note(ofPeer: .lost(peer), at: now)
         case .statesAnswered(let peer, let count):
             // Who asked for a model before it knew anybody asks again.
             for index in queries.indices where isTransient { queries[index].nextTry = now }
@@ -259,7 +260,7 @@ extension Node {
         case .introduced(let record, let address):
             book.add(record)
             sessions.connect(to: record, address: address, at: now, into: &outbox)
-        case .silent(let address): note(.bootstrapSilent(address))
+        case .silent(let address): note(ofPeer: .bootstrapSilent(address), at: now)
         case .reachedSelf(let address): bootstrap.remove(address)
         case .keyUsed(let address): findings.keyUsedElsewhere(at: address)
         case .observed(let address, let voter): observed(address, by: voter, at: now)
@@ -275,7 +276,7 @@ extension Node {
         let roundTrip = sessions.roundTrip(to: record.id)
         kademlia.peerEstablished(
             record, address: address, roundTrip: roundTrip, at: now, into: &outgoing)
-        if !record.isTransient { note(.met(record.id, address)) }
+        if !record.isTransient { note(ofPeer: .met(record.id, address), at: now) }
         askForWantedChannels(of: record, at: now)
         if isTransient {
             if !record.isTransient { gossip.askStates(of: record.id, at: now, into: &outgoing) }
@@ -331,11 +332,22 @@ extension Node {
             counters.unknownKinds += 1
             return
         }
+        let party = sessions.party(of: peer)
+        // A visitor lends nothing, and gets what it has asked for.
+        let isFree = peer == id || isTransient
+        guard isFree || accounts.admits(kind, byteCount: bytes.count, from: party, at: now) else {
+            counters.overdrawn += 1
+            return
+        }
+        let before = outgoing.sentByteCount
+        defer {
+            accounts.answered(kind, byteCount: outgoing.sentByteCount - before, to: party, at: now)
+        }
         switch kind.module {
         case .kademlia: kademlia.receive(bytes, from: peer, at: now, into: &outgoing)
         case .gossip: gossip.receive(bytes, from: peer, at: now, into: &outgoing)
         case .pieces: pieceCore.receive(bytes, from: peer, at: now, into: &outgoing)
-        case .pipelines: pipelines.receive(bytes, from: peer, at: now, into: &outgoing)
+        case .pipelines: pipelines.receive(bytes, from: party, at: now, into: &outgoing)
         case .reachability: receiveChannelMessage(bytes, from: peer, at: now, into: &outbox)
         }
     }

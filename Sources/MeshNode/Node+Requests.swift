@@ -145,9 +145,9 @@ extension Node {
 
     private mutating func noteStage(_ work: StageWork, at now: Instant) {
         switch work {
-        case .openCache(let offer): note(.stageOpened(offer.request, offer.layers))
-        case .closeCache(let id):
-            note(.stageClosed(id))
+        case .openCache(let offer): note(ofPeer: .stageOpened(offer.layers), at: now)
+        case .closeCache:
+            note(ofPeer: .stageClosed, at: now)
             // The last stage is gone: its layers need not wait any longer.
             if stageCount == 0, deadlines.release != .never { deadlines.release = now }
         case .compute, .exportCache, .importCache: break

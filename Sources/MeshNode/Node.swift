@@ -7,6 +7,7 @@ internal import Placement
 public import Primitives
 internal import Reachability
 internal import Sessions
+internal import Trust
 public import Wire
 
 /// A whole node without its sockets, clock, disk and arithmetic: the only place where the protocol
@@ -36,6 +37,9 @@ public struct Node: ~Copyable, Core {
     var queries: [ManifestSearch] = []
     var adHolders = AdHolders()
     var suspects = SuspectedNodes()
+    var accounts = Accounts()
+    private var peerNotes = TokenBucket(
+        burst: Limits.peerNotes.burst, each: Limits.peerNotes.interval, at: .origin)
     /// Peers asked by a visitor for what they know, one after another.
     var refreshCount = 0
     var requests = OrderedTable<RequestID, RoutedRequest>()
@@ -86,7 +90,8 @@ public struct Node: ~Copyable, Core {
         pieceCore = PieceCore(suite: settings.suite, seed: random.next())
         pipelines = PipelineCore(
             keys: keys, record: record, puzzleBitCount: settings.puzzleBitCount,
-            firstNumber: settings.firstSequence, allowsPrefixCache: settings.allowsPrefixCache)
+            firstNumber: settings.firstSequence, allowsPrefixCache: settings.allowsPrefixCache,
+            bufferByteLimit: settings.bufferByteLimit)
         bootstrap = Bootstrap(
             random: random.split(), isImpatient: settings.flags.contains(.transient))
         self.random = random.split()
@@ -208,6 +213,11 @@ public struct Node: ~Copyable, Core {
     mutating func note(_ note: NodeNote) {
         if !isCrowded { emit(.note(note)) }
     }
+
+    /// The same for what a peer has caused: nobody fills the owner's disk by the log.
+    mutating func note(ofPeer news: NodeNote, at now: Instant) {
+        if peerNotes.take(at: now) { note(news) } else { counters.notesLeftOut += 1 }
+    }
 }
 
 /// What a node dropped or could not do, beyond what its cores count.
@@ -216,6 +226,9 @@ public struct NodeCounters: NamedCounters, Hashable {
     public var messagesWithoutRecord: UInt64 = 0
     public var messagesRefused: UInt64 = 0
     public var malformedChannelMessages: UInt64 = 0
+    /// Messages of peers who had overdrawn an account.
+    public var overdrawn: UInt64 = 0
+    public var notesLeftOut: UInt64 = 0
     /// Bytes of messages that went into sessions.
     public var sent = ModuleTraffic()
 
@@ -227,6 +240,8 @@ public struct NodeCounters: NamedCounters, Hashable {
             "lettersWithoutRecord": messagesWithoutRecord,
             "lettersRefused": messagesRefused,
             "malformedChannelMessages": malformedChannelMessages,
+            "overdrawn": overdrawn,
+            "notesLeftOut": notesLeftOut,
         ]
     }
 }

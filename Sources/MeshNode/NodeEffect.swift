@@ -91,8 +91,9 @@ public enum NodeNote: Hashable, Sendable {
     /// Pieces could not be read, or what is in them is no layer; it is tried again.
     case loadFailed(model: String, LayerRange)
     case released(model: String)
-    case stageOpened(RequestID, LayerRange)
-    case stageClosed(RequestID)
+    /// Without the request: a log says nothing of who asked.
+    case stageOpened(LayerRange)
+    case stageClosed
     case addressLearned(PeerAddress)
     case chunkRefused(root: Digest)
     case evicted(model: String, pieceCount: Int)

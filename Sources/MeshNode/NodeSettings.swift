@@ -46,6 +46,12 @@ public struct NodeSettings: Sendable {
         set { gossip.neighbourhoodLimit = newValue }
     }
 
+    /// What each buffer for rows and messages may take (`Limits.bufferByteCount`).
+    public var bufferByteLimit: Int {
+        get { sessions.bufferByteLimit }
+        set { sessions.bufferByteLimit = newValue }
+    }
+
     /// How long a node without neighbours waits for some before it chooses layers.
     public var lonelyWait: Interval {
         get { placement.lonelyWait }

@@ -17,14 +17,17 @@ public struct PipelineCore: ~Copyable, MessageCore {
     ///     milliseconds).
     ///   - allowsPrefixCache: whether this entry may prompt again; else nothing is kept for it.
     ///   - keptByteLimit: bytes of rows kept of one request, to be sent again.
+    ///   - bufferByteLimit: the same of all requests, and as many of rows that wait to be run.
     public init(
         keys: NodeKeys, record: NodeRecord, puzzleBitCount: Int, firstNumber: UInt64,
-        allowsPrefixCache: Bool = true, keptByteLimit: Int = Limits.keptByteCount
+        allowsPrefixCache: Bool = true, keptByteLimit: Int = Limits.keptByteCount,
+        bufferByteLimit: Int = Limits.bufferByteCount(beside: Limits.cacheByteCountDefault)
     ) {
         client = ChainClient(
             keys: keys, record: record, firstNumber: firstNumber,
             allowsPrefixCache: allowsPrefixCache)
-        server = StageServer(keys: keys, puzzleBitCount: puzzleBitCount)
+        server = StageServer(
+            keys: keys, puzzleBitCount: puzzleBitCount, bufferByteLimit: bufferByteLimit)
         self.keptByteLimit = keptByteLimit
     }
 
@@ -32,7 +35,7 @@ public struct PipelineCore: ~Copyable, MessageCore {
     private var budget: RowBudget {
         let keptByteCount = client.keptByteCount + server.keptByteCount
         return RowBudget(
-            perRequest: keptByteLimit, left: max(0, Limits.keptByteCountOfAll - keptByteCount))
+            perRequest: keptByteLimit, left: max(0, server.bufferByteLimit - keptByteCount))
     }
 
     /// Sends rows to the first stage, or keeps them until there is one; false where the request is
@@ -87,6 +90,14 @@ public struct PipelineCore: ~Copyable, MessageCore {
     public mutating func receive(
         _ bytes: [UInt8], from peer: NodeID, at now: Instant, into outgoing: inout MessageQueue
     ) {
+        receive(bytes, from: Party(peer), at: now, into: &outgoing)
+    }
+
+    /// The same where the peer's network is known.
+    public mutating func receive(
+        _ bytes: [UInt8], from party: Party, at now: Instant, into outgoing: inout MessageQueue
+    ) {
+        let peer = party.peer
         var reader = ByteReader(bytes)
         do throws(WireError) {
             guard let kind = MessageKind(rawValue: try reader.readUInt8()) else { throw .invalid }
@@ -102,6 +113,8 @@ public struct PipelineCore: ~Copyable, MessageCore {
                 } else {
                     try server.receive(message, kind, from: peer, at: now, into: &outgoing)
                 }
+            case .openStage:
+                try server.receiveOffer(&reader, bytes, from: party, at: now, into: &outgoing)
             case .layersWanted:
                 let wanted = try LayersWanted(from: &reader)
                 server.emit(.layersWanted(model: wanted.model, layers: wanted.layers))

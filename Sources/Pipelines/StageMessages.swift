@@ -90,6 +90,8 @@ public struct StageOffer: Hashable, Sendable {
     /// Whether the entry may come again with rows that begin like these, so that keeping what came
     /// of them is worth its memory.
     public var allowsPrefixCache: Bool
+    /// Who is charged for it; the stage notes that, it is not on the wire.
+    public var party: Party?
 
     func encode(keys: NodeKeys) -> [UInt8] {
         var writer = ByteWriter(reserving: 900)

@@ -197,6 +197,7 @@ extension StageServer {
             counters.malformed += 1
             return
         }
+        guard makeRoom(for: part.bytes.count, of: id, into: &outgoing) else { return }
         requests.update(id) { request in
             request.migrationIn?.parts[part.position] = part.bytes
             request.deadline = now + PipelineSettings.stageIdleTimeout

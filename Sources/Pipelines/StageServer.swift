@@ -11,6 +11,8 @@ public struct StageServer: ~Copyable {
     private let place = InMemory()
     let keys: NodeKeys
     let puzzleBitCount: Int
+    /// For rows that wait to be run, of all requests together.
+    let bufferByteLimit: Int
     var requests = OrderedTable<RequestID, StageRequest>()
     /// Towards the next stages. Changed in place only: copies would double many megabytes.
     var senders = OrderedTable<RequestID, HopSender>()
@@ -24,7 +26,8 @@ public struct StageServer: ~Copyable {
     var events: [PipelineEvent] = []
     var counters = PipelineCounters()
 
-    init(keys: NodeKeys, puzzleBitCount: Int) {
+    init(keys: NodeKeys, puzzleBitCount: Int, bufferByteLimit: Int) {
+        self.bufferByteLimit = bufferByteLimit
         self.keys = keys
         self.puzzleBitCount = puzzleBitCount
     }
@@ -89,7 +92,6 @@ public struct StageServer: ~Copyable {
         at now: Instant, into outgoing: inout MessageQueue
     ) throws(WireError) {
         switch kind {
-        case .openStage: try receiveOffer(&reader, bytes, from: peer, at: now, into: &outgoing)
         case .step, .replay, .hashedStep:
             receiveRows(try Step(from: &reader, kind), from: peer, at: now, into: &outgoing)
         case .relinkStage:
@@ -151,14 +153,20 @@ public struct StageServer: ~Copyable {
     // MARK: becoming a stage
 
     mutating func receiveOffer(
-        _ reader: inout ByteReader, _ bytes: [UInt8], from peer: NodeID, at now: Instant,
+        _ reader: inout ByteReader, _ bytes: [UInt8], from party: Party, at now: Instant,
         into outgoing: inout MessageQueue
     ) throws(WireError) {
-        let offer = try StageOffer(from: &reader)
+        var offer = try StageOffer(from: &reader)
+        offer.party = party
         let entry = offer.entryRecord
-        guard entry.id == peer else {
+        guard entry.id == party.peer else {
             counters.wrongSender += 1
             return
+        }
+        // The session has proven who asks: what is refused anyway needs no signature checked.
+        let digest = StageAnswer.digest(ofOffer: bytes)
+        if let reason = refusalReason(for: offer) {
+            return answer(offer, digest: digest, refusal: reason, into: &outgoing)
         }
         guard entry.isAuthentic(suite: keys.suite, puzzleBitCount: puzzleBitCount),
             offer.next.record?.isAuthentic(suite: keys.suite, puzzleBitCount: puzzleBitCount)
@@ -168,14 +176,12 @@ public struct StageServer: ~Copyable {
             counters.unsigned += 1
             return
         }
-        let digest = StageAnswer.digest(ofOffer: bytes)
-        if let reason = refusalReason(for: offer) {
-            answer(offer, digest: digest, refusal: reason, into: &outgoing)
-            return
-        }
+        guard requests.contains(offer.request) || makePlace(for: party, at: now, into: &outgoing)
+        else { return answer(offer, digest: digest, refusal: .busy, into: &outgoing) }
         if remove(offer.request) != nil { emit(.stage(.closeCache(offer.request))) }
         requests[offer.request] = StageRequest(
-            offer, digest: digest, deadline: now + PipelineSettings.stageIdleTimeout)
+            offer, digest: digest, place: Place(of: party, at: now),
+            deadline: now + PipelineSettings.stageIdleTimeout)
         var sender = HopSender(offer.request, seat: offer.seat, hop: offer.next)
         sender.beginHashing(
             PrefixHashes(entry: entry.id, model: offer.model, layer: offer.layers.upper))
@@ -192,7 +198,6 @@ public struct StageServer: ~Copyable {
             offer.next.record?.id != keys.id,
             offer.previousSeat == 0 || offer.previous != keys.id
         else { return .badOffer }
-        guard known != nil || requests.count < Limits.stageRequestCount else { return .busy }
         let isHeld = holdings.contains {
             $0.model == offer.model && $0.layers.contains(offer.layers)
         }
@@ -266,6 +271,7 @@ public struct StageServer: ~Copyable {
             abort(id, reason: .busy, into: &outgoing)
             return
         }
+        guard makeRoom(for: step.rows.count, of: id, into: &outgoing) else { return }
         requests.update(id) { request in
             if step.isReplay {
                 request.waitingReplays[step.position] = step
@@ -314,6 +320,7 @@ public struct StageServer: ~Copyable {
             let offer = requests[id]?.offer
         else { return false }
         var step = step
+        requests.update(id) { $0.handedByteCount += step.rows.count }
         step.seat = offer.seat
         step.isLast = senders[id]?.hop.record == nil
         emit(.stage(.compute(offer, step)))
@@ -360,6 +367,8 @@ public struct StageServer: ~Copyable {
         counters.stepsRun += 1
         requests.update(id) { request in
             request.receipt.add(step, output: output, microseconds: microseconds)
+            request.handedByteCount -= step.rows.count
+            request.place.use(at: now)
             request.position = step.end
             if !step.isReplay { request.nextStepIndex = step.index + 1 }
             // Its rows may have come while its hashes were looked up.
@@ -595,6 +604,9 @@ struct StageRequest: Sendable {
 
     var offer: StageOffer
     var offerDigest: Digest
+    var place: Place
+    /// Of the rows that the shell has.
+    var handedByteCount = 0
     var phase = Phase.opening
     /// Who sends rows now; the offer's, until the entry relinks the stage.
     var previous: NodeID
@@ -629,7 +641,8 @@ struct StageRequest: Sendable {
     /// The KV cache comes from the stage before this one in the same place.
     var migrationIn: MigrationIn?
 
-    init(_ offer: StageOffer, digest: Digest, deadline: Instant) {
+    init(_ offer: StageOffer, digest: Digest, place: Place, deadline: Instant) {
+        self.place = place
         self.offer = offer
         offerDigest = digest
         previous = offer.previous

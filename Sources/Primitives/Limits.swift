@@ -261,11 +261,10 @@ public enum Limits {
     /// Stages of one request over its whole life, replacements included. A request that needs more
     /// fails.
     public static let seatNumber = 1 << 20
-    /// Bytes of rows that one end of a hop keeps of a request, to send them again, and of all
-    /// requests together. Beyond either the oldest rows are forgotten; where a replacement needs
-    /// them, all positions are run again.
+    /// Bytes of rows that one end of a hop keeps of a request, to send them again. Beyond it, and
+    /// beyond `bufferByteCount` for all requests, the oldest rows are forgotten; where a
+    /// replacement needs them, all positions are run again.
     public static let keptByteCount = 64 * 1_024 * 1_024
-    public static let keptByteCountOfAll = 512 * 1_024 * 1_024
     /// How long a leaving stage may keep what it has; a longer word is malformed.
     public static let migrationMilliseconds = 60_000
     /// Bytes of one part of a KV cache on its way to a stage's successor (one position at least),
@@ -275,8 +274,8 @@ public enum Limits {
     /// Bytes of a leaving stage's last results that go to its successor; more are not sent, and if
     /// they are lost with it every position runs again.
     public static let migrationResultByteCount = 1_024 * 1_024
-    /// Requests a node serves as a stage. Further ones are refused as busy, and wait in line at
-    /// their entries.
+    /// Requests a node serves as a stage. At the limit an unused one gives way, or one of the party
+    /// that has most; else the newcomer is refused as busy, and waits in line at its entry.
     public static let stageRequestCount = 512
 
     // MARK: the node

@@ -29,6 +29,8 @@ public struct OutgoingMessage: Sendable {
 /// and gives each one to the recipient's session.
 public struct MessageQueue: ~Copyable {
     private var messages: Ring<OutgoingMessage>
+    /// Of all messages so far.
+    public private(set) var sentByteCount = 0
 
     public init(capacity: Int = Limits.messageQueueCount) { messages = Ring(capacity: capacity) }
 
@@ -40,6 +42,7 @@ public struct MessageQueue: ~Copyable {
     public mutating func send(
         _ bytes: [UInt8], to recipient: NodeID, priority: Priority = .control
     ) {
+        sentByteCount += bytes.count
         let added = messages.append(
             OutgoingMessage(to: recipient, priority: priority, bytes: bytes))
         precondition(added, "messages overflow: the composite must drain between inputs")

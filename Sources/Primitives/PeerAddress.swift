@@ -29,6 +29,11 @@ public struct PeerAddress: Hashable, Comparable, Sendable, CustomStringConvertib
         port == 0 || (high == 0 && (low == 0 || low == 0x0000_FFFF_0000_0000))
     }
 
+    /// Multicast, broadcast, and what IPv4 reserves behind them or at its beginning: never a peer.
+    public var isOfNoHost: Bool {
+        isIPv4 ? !(1..<224).contains((low >> 24) & 0xFF) : high >> 56 == 0xFF
+    }
+
     /// Loopback, RFC 1918, link-local, carrier NAT (RFC 6598) or unique local (RFC 4193) space.
     public var isPrivate: Bool {
         if isLoopback { return true }

@@ -45,9 +45,10 @@ struct OwnAddresses: Sendable {
         if isLocal(address), !met.contains(address) { met.append(address) }
     }
 
-    /// Peers agree on an address outside.
-    mutating func learn(_ address: PeerAddress) {
-        outside = [address] + outside.prefix(Limits.outsideAddressCount - 1)
+    /// Peers agree on an address outside. Of the earlier ones, that stays at which most sessions live.
+    mutating func learn(_ address: PeerAddress, witnessCount: (PeerAddress) -> Int) {
+        let earlier = outside.sorted { witnessCount($0) > witnessCount($1) }
+        outside = [address] + earlier.prefix(Limits.outsideAddressCount - 1)
     }
 
     /// Whether something is known of an address outside of this machine's network.

@@ -77,7 +77,7 @@ public struct ReachabilityCore: Sendable {
     ) {
         note(address, by: voter, from: origin, at: now)
         if own.isLocal(address) { return own.meet(at: address) }
-        guard own.listensToPeers, !own.told.contains(address), !origin.isLoopback,
+        guard own.listensToPeers, !origin.isLoopback,
             !address.isLoopback
         else { return }
         votes.add(
@@ -85,11 +85,12 @@ public struct ReachabilityCore: Sendable {
     }
 
     /// An address outside that enough peers agree on by now; it is among the addresses then.
-    public mutating func takeAgreed(at now: Instant) -> PeerAddress? {
+    public mutating func takeAgreed(peers: [NodeID], at now: Instant) -> PeerAddress? {
         // One word is enough for others to try a published or forwarded port.
-        let address = votes.takeAgreed(trustsCallers: !own.hasOutside, at: now)
+        let address = votes.takeAgreed(
+            beside: own.told, trustsCallers: !own.hasOutside, peers: peers, at: now)
         guard let address else { return nil }
-        own.learn(address)
+        own.learn(address) { [votes] in votes.count(for: $0) }
         return address
     }
 

@@ -98,11 +98,11 @@ public struct DatagramSocket: ~Copyable {
             let status = received.receive(from: descriptor.number)
             switch -status {
             case EAGAIN, EINTR: return false
-            // An ICMP message about something sent earlier.
-            case ECONNREFUSED, EHOSTUNREACH, ENETUNREACH:
+            case EBADF, EFAULT, EINVAL, ENOTSOCK: throw SystemError(code: -status, call: "recvmmsg")
+            // An ICMP message about something sent earlier, or no memory just now.
+            case 1...:
                 counters.unreachable += 1
                 return false
-            case 1...: throw SystemError(code: -status, call: "recvmmsg")
             default: break
             }
         }
@@ -117,6 +117,7 @@ public struct DatagramSocket: ~Copyable {
             if datagram.isGrouped { counters.receivedInGroups += 1 }
             counters.receivedByteCount += UInt64(datagram.range.count)
             headerByteCount += datagram.source.headerByteCount
+            if isSilent(to: datagram.source) { continue }
             if let own = datagram.own { answers.note(own, askedBy: datagram.source) }
             let isOpen = body(received.slab.span.extracting(datagram.range), datagram.source)
             guard isOpen else { break }
@@ -132,10 +133,19 @@ public struct DatagramSocket: ~Copyable {
         counters.receivedByteCount + counters.sentByteCount + headerByteCount
     }
 
+    /// From so much traffic on, the socket speaks with this computer alone.
+    public var trafficByteLimit = UInt64.max
+
+    private func isSilent(to address: PeerAddress) -> Bool {
+        let waiting = UInt64(sending.count * Limits.datagramByteCount)
+        return trafficByteCount + waiting >= trafficByteLimit && !address.isLoopback
+    }
+
     /// Sends and removes everything in `outbox`.
     public mutating func send(_ outbox: inout Outbox) {
         outbox.drain { bytes, address in
             if sending.count == Limits.datagramBatchCount { flush() }
+            if isSilent(to: address) { return }
             sending.append(bytes, to: address, from: answers[address])
         }
         flush()

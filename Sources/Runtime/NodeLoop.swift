@@ -196,9 +196,10 @@ public struct NodeLoop: ~Copyable {
     }
 
     /// Tells the node how many bytes it may spend on fetching pieces today: what is left of the
-    /// daily limit, less a reserve for steps and gossip.
+    /// daily limit, less a reserve for steps and gossip. At the limit itself the socket falls silent.
     private mutating func tellPieceBudget(at now: Instant) {
         guard let limit = dailyByteLimit, let watch else { return }
+        socket.trafficByteLimit = UInt64(clamping: Int(limit) - watch.trafficOffset)
         let kept = UInt64(Limits.pieceBudgetReserve)
         let left = Int(clamping: limit - min(limit, watch.todayByteCount + kept))
         guard left / Limits.chunkByteCount != toldPieceBudget / Limits.chunkByteCount else {

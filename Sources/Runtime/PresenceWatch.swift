@@ -42,6 +42,9 @@ public final class PresenceWatch: Sendable {
     /// What the node sent and received today, up to the last reading.
     public var todayByteCount: UInt64 { shared.todayByteCount.load(ordering: .relaxed) }
 
+    /// The same, less the socket's own count at that reading: it changes at midnight alone.
+    public var trafficOffset: Int { shared.trafficOffset.load(ordering: .relaxed) }
+
     /// Ends the thread and saves the day's traffic. Called at most once.
     public func finish() {
         shared.isEnding.store(true, ordering: .releasing)
@@ -53,6 +56,7 @@ public final class PresenceWatch: Sendable {
     private final class Shared: Sendable {
         let isWorking = Atomic(false)
         let trafficByteCount = Atomic<UInt64>(0)
+        let trafficOffset = Atomic(0)
         let todayByteCount = Atomic<UInt64>(0)
         let isEnding = Atomic(false)
         let bell: Doorbell
@@ -69,21 +73,23 @@ public final class PresenceWatch: Sendable {
         }
 
         func update(trafficByteCount: UInt64) -> [PresenceChange] {
-            monitor.withLock { monitor in
-                let changes = monitor.update(trafficByteCount: trafficByteCount)
-                todayByteCount.store(monitor.traffic.todayByteCount, ordering: .relaxed)
-                return changes
-            }
+            monitor.withLock { update(&$0, trafficByteCount) }
+        }
+
+        private func update(_ monitor: inout PresenceMonitor, _ counted: UInt64) -> [PresenceChange]
+        {
+            let changes = monitor.update(trafficByteCount: counted)
+            let today = monitor.traffic.todayByteCount
+            todayByteCount.store(today, ordering: .relaxed)
+            trafficOffset.store(Int(clamping: today) - Int(clamping: counted), ordering: .relaxed)
+            return changes
         }
 
         func serve(_ tell: (PresenceChange) -> Void) {
             monitor.withLock { monitor in
                 while !isEnding.load(ordering: .acquiring) {
                     monitor.wait(isWorking: isWorking.load(ordering: .relaxed))
-                    let changes = monitor.update(
-                        trafficByteCount: trafficByteCount.load(ordering: .relaxed))
-                    todayByteCount.store(monitor.traffic.todayByteCount, ordering: .relaxed)
-                    changes.forEach(tell)
+                    update(&monitor, trafficByteCount.load(ordering: .relaxed)).forEach(tell)
                 }
                 monitor.traffic.save(at: .now())
             }

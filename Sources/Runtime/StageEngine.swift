@@ -88,11 +88,13 @@ public final class StageEngine: Sendable {
         var allowsPrefixCache = true
         /// Its place among all requests: where memory is short, earlier ones go on.
         let number: UInt64
+        var place: Place
 
         init(
             _ loaded: LoadedLayers, _ forward: Forward, model: Digest, workspace: Workspace,
-            kvCache: RequestKVCache, request: RequestID, number: UInt64
+            kvCache: RequestKVCache, request: RequestID, number: UInt64, place: Place
         ) {
+            self.place = place
             self.number = number
             prefix = RowPrefix(
                 request, model: model, layers: kvCache.layers,
@@ -135,6 +137,8 @@ public final class StageEngine: Sendable {
         var following: [Step] = []
         /// Until when pages of ended requests are kept, by `RowPrefix.origin`.
         var keptOrigins = OrderedTable<Digest, Instant>()
+        /// Requests that gave way to new ones; the next round tells of them.
+        var displaced: [RequestID] = []
         var scheduler = BatchScheduler()
         /// Until when the next batch is delayed.
         var heldUntil: Instant?
@@ -251,7 +255,8 @@ extension StageEngine {
         try open(
             offer.request, model: offer.model, layers: offer.layers,
             hiddenSize: offer.hiddenSize, positionLimit: offer.positionLimit,
-            resumePosition: offer.resumePosition, allowsPrefixCache: offer.allowsPrefixCache)
+            resumePosition: offer.resumePosition, allowsPrefixCache: offer.allowsPrefixCache,
+            party: offer.party)
     }
 
     /// As above. Without `allowsPrefixCache` nothing is kept after the request's end.
@@ -260,7 +265,7 @@ extension StageEngine {
     @discardableResult
     public func open(
         _ id: RequestID, model: Digest, layers: LayerRange, hiddenSize: Int, positionLimit: Int,
-        resumePosition: Int = 0, allowsPrefixCache: Bool = true
+        resumePosition: Int = 0, allowsPrefixCache: Bool = true, party: Party? = nil
     ) throws(StageRefusal) -> Bool {
         try state.withLock { state throws(StageRefusal) in
             guard let loaded = state.models[model], let workspace = state.workspaces[model],
@@ -273,15 +278,20 @@ extension StageEngine {
             }
             let forward = state.forward(of: model, loaded, positionCount: positionLimit)
             do throws(KeyValueRefusal) {
-                let memory = try state.pool.open(
-                    shape: loaded.forward.shape, layers: layers, capacity: positionLimit,
+                let party = party ?? Party(id.entry)
+                let memory = try state.openMemory(
+                    for: party, shape: loaded.forward.shape, layers: layers,
+                    capacity: positionLimit,
                     firstCount: min(resumePosition + 1, positionLimit))
                 state.openedCount += 1
                 let cache = RequestCache(
                     loaded, forward, model: model, workspace: workspace, kvCache: memory,
-                    request: id, number: state.openedCount)
+                    request: id, number: state.openedCount,
+                    place: Place(of: party, at: SystemClock.now()))
                 cache.allowsPrefixCache = allowsPrefixCache
                 state.caches[id] = cache
+                state.displaced.removeAll { $0 == id }
+                state.shareBatches()
                 // Recurrent layers may need the rows themselves.
                 return !memory.hasStates
                     && state.keepsPages(of: cache.prefix.origin, at: SystemClock.now())
@@ -308,6 +318,7 @@ extension StageEngine {
                 state.keep(cache.prefix.origin, until: until)
             }
             state.caches[id] = nil
+            state.shareBatches()
         }
     }
 }
@@ -332,7 +343,8 @@ extension StageEngine {
             return steps
         }
         let (answers, round) = state.withLock { state -> ([StageResult], ComputeRound) in
-            var answers = accept(arrived, &state)
+            var answers = exchange(&state.displaced, with: []).map(StageResult.cacheDropped)
+            answers += accept(arrived, &state)
             var held: Instant?
             if pool.isAbandoned {
                 answers += giveUp(&state)
@@ -424,7 +436,8 @@ extension StageEngine {
         let group = StepGroup(model: cache.model, layers: cache.kvCache.layers)
         state.scheduler.came(
             step.request, rowCount: step.rowCount, group: group, at: cameAt)
-        state.queue.add(step, group: group, digests: cache.prefix.add(step))
+        state.queue.add(
+            step, group: group, network: cache.place.party.network, digests: cache.prefix.add(step))
         return nil
     }
 
@@ -515,19 +528,54 @@ extension StageEngine.State {
             positionCountMaximum: count)
     }
 
-    /// Reserves memory for the rows of a step. Where there is too little, the requests that began
-    /// last give theirs, be it the step's own: earlier ones go on, and so all of them end.
+    /// Memory for a new request, for which others may have to give way.
+    mutating func openMemory(
+        for party: Party, shape: ModelShape, layers: LayerRange, capacity: Int, firstCount: Int
+    ) throws(KeyValueRefusal) -> RequestKVCache {
+        while true {
+            do {
+                return try pool.open(
+                    shape: shape, layers: layers, capacity: capacity, firstCount: firstCount)
+            } catch {
+                // Nobody gives way to what would never fit.
+                guard error.neededByteCount <= pool.byteLimit,
+                    let id = request(yieldingTo: party, wanting: 1)
+                else { throw error }
+                displaced.append(id)
+                drop(id)
+            }
+        }
+    }
+
+    private func request(yieldingTo party: Party, wanting: Int) -> RequestID? {
+        let places = caches.values.map(\.place)
+        let index = Place.yielding(
+            among: places, to: party, wanting: wanting, at: SystemClock.now())
+        return index.map { caches.keys[$0] }
+    }
+
+    mutating func shareBatches() {
+        queue.share(among: Set(caches.values.map(\.place.party.network)).count)
+    }
+
+    /// Reserves memory for the rows of a step. Where there is too little, unused requests give
+    /// theirs, then those of a party that has more, then those that began last, be it the step's
+    /// own: earlier ones go on, and so all of them end.
     ///
     /// - Returns: the requests that are gone.
     mutating func makeRoom(for step: Step) -> [RequestID] {
         let end = step.position + step.rowCount
         guard let cache = caches[step.request], end <= cache.kvCache.capacity else { return [] }
+        cache.place.use(at: SystemClock.now())
         var dropped: [RequestID] = []
         while !cache.kvCache.promise(positionCount: end) {
-            let places = caches.values.indices
+            // Who has several requests pays for one with another.
+            let party = cache.place.party
+            let own = caches.values.indices.filter { caches.values[$0].place.party == party }
+            let places = own.count > 1 ? own : Array(caches.values.indices)
             guard let last = places.max(by: { caches.values[$0].number < caches.values[$1].number })
             else { break }
-            let id = caches.keys[last]
+            let id = request(yieldingTo: party, wanting: 0) ?? caches.keys[last]
             dropped.append(id)
             drop(id)
             if id == step.request { break }

@@ -5,10 +5,13 @@ import Primitives
 ///
 /// Short steps come first, so that nobody's next token waits for another's long prompt; long steps
 /// are run in chunks; a step that was passed over for some batches leads the next one.
+/// Several prompters get equal shares of each batch, however many requests each of them has.
 struct StepQueue: Sendable {
     struct Entry: Sendable {
         var step: Step
         var group: StepGroup
+        /// Of the party that asked.
+        var network: UInt64
         /// By row: a hash of all rows of the request up to that one; empty if unknown.
         var digests: [Digest] = []
         /// Rows that are done.
@@ -68,8 +71,26 @@ struct StepQueue: Sendable {
     /// In order of arrival.
     private(set) var entries: [Entry] = []
 
-    mutating func add(_ step: Step, group: StepGroup, digests: [Digest] = []) {
-        entries.append(Entry(step: step, group: group, digests: digests))
+    /// Short steps of one network in a batch, and as many long ones.
+    private var stepShare = Int.max
+
+    mutating func add(_ step: Step, group: StepGroup, network: UInt64, digests: [Digest]) {
+        entries.append(Entry(step: step, group: group, network: network, digests: digests))
+    }
+
+    mutating func share(among networkCount: Int) {
+        stepShare = networkCount > 1 ? max(1, Limits.sharedBatchStepCount / networkCount) : .max
+    }
+
+    /// The entries that are within their network's share, in order of arrival.
+    private var admitted: [Int] {
+        guard entries.count > stepShare else { return Array(entries.indices) }
+        var counts: [[UInt64: Int]] = [[:], [:]]
+        return entries.indices.filter { index in
+            let (kind, network) = (entries[index].isShort ? 0 : 1, entries[index].network)
+            counts[kind][network, default: 0] += 1
+            return counts[kind][network, default: 0] <= stepShare
+        }
     }
 
     /// Changes each entry in place; removes and returns those that are complete afterwards.
@@ -104,12 +125,13 @@ struct StepQueue: Sendable {
     ///
     /// - Parameter shortLimit: how many short steps it has at most.
     func nextBatch(shortLimit: Int = .max) -> [Part] {
-        guard let lead else { return [] }
+        let admitted = admitted
+        guard let lead = lead(among: admitted) else { return [] }
         var parts = [part(lead, room: RuntimeSettings.batchRowCount)]
         var rowCount = parts[0].rowCount
         var shortCount = entries[lead].isShort ? 1 : 0
         for isShort in [true, false] {
-            for index in entries.indices where index != lead {
+            for index in admitted where index != lead {
                 let entry = entries[index]
                 guard entry.group == entries[lead].group, entry.isShort == isShort else { continue }
                 let room =
@@ -142,9 +164,9 @@ struct StepQueue: Sendable {
             isEarlier: entry.earlierRowCount > 0)
     }
 
-    private var lead: Int? {
-        entries.firstIndex { $0.passedCount >= RuntimeSettings.batchPatienceCount }
-            ?? entries.firstIndex { $0.isShort } ?? entries.indices.first
+    private func lead(among admitted: [Int]) -> Int? {
+        admitted.first { entries[$0].passedCount >= RuntimeSettings.batchPatienceCount }
+            ?? admitted.first { entries[$0].isShort } ?? admitted.first
     }
 
     /// The group of all waiting steps, if they are all short and of one group.
@@ -158,7 +180,7 @@ struct StepQueue: Sendable {
     /// Adds the results of a batch to its entries.
     mutating func note(_ parts: [Part], outputs: [[UInt8]], microseconds: UInt64) {
         let rowCount = max(1, parts.reduce(0) { $0 + $1.rowCount })
-        for index in entries.indices { entries[index].passedCount += 1 }
+        for index in admitted { entries[index].passedCount += 1 }
         for (part, output) in zip(parts, outputs) {
             entries[part.index].advance(by: part.rowCount, output: output)
             entries[part.index].passedCount = 0

@@ -63,6 +63,7 @@ extension SessionCore {
     /// This machine is in another network: each peer gets a packet from there, and moves the
     /// session once it has checked the new path. Inquiries that nobody answered begin anew.
     public mutating func showPath(at now: Instant, into outbox: inout Outbox) {
+        context.calls.forgetSilences()
         for index in inquiries.indices {
             (inquiries[index].tryCount, inquiries[index].retryAt) = (0, now)
         }
@@ -156,17 +157,23 @@ extension SessionCore {
     /// Asks whoever listens at an address for its record: a handshake needs the peer's key, and a
     /// newcomer knows only an address. The answer is signed but nobody vouches for it: trust on
     /// first use.
+    ///
+    /// - Parameter isHearsay: the address is from somebody's record, and not from the owner.
     public mutating func inquire(
-        _ address: PeerAddress, at now: Instant, into outbox: inout Outbox
+        _ address: PeerAddress, isHearsay: Bool = false, at now: Instant, into outbox: inout Outbox
     ) {
         guard !inquiries.contains(where: { $0.address == address }) else { return }
+        guard !isHearsay || (context.mayCall(address, at: now) && !address.isRelayed) else {
+            return
+        }
         guard inquiries.count < Limits.inquiryCount, !address.isUnspecified else {
             context.events.append(.silent(address))
             return
         }
         inquiries.append(
             Inquiry(
-                address: address, nonce: context.entropy.nextUInt64(), tryCount: 0, retryAt: now))
+                address: address, isHearsay: isHearsay, nonce: context.entropy.nextUInt64(),
+                tryCount: 0, retryAt: now))
         fireInquiries(at: now, into: &outbox)
     }
 
@@ -186,7 +193,12 @@ extension SessionCore {
             writer.write(context.settings.swarm.digest)
             writer.write(
                 [UInt8](repeating: 0, count: ProtocolConstants.inquiryByteCount - writer.count))
-            _ = context.send(writer.bytes, to: inquiry.address, into: &outbox)
+            if !inquiry.isHearsay
+                || context.calls.takeCall(
+                    to: inquiry.address, isFirstTry: inquiry.tryCount == 0, at: now)
+            {
+                _ = context.send(writer.bytes, to: inquiry.address, into: &outbox)
+            }
             context.noteCall(inquiry.address, at: now)
             inquiry.retryAt = now + context.settings.inquiryWaits[inquiry.tryCount]
             inquiry.tryCount += 1
@@ -223,7 +235,9 @@ extension SessionCore {
         }
     }
 
-    mutating func receiveIntroduction(_ bytes: Span<UInt8>, from address: PeerAddress) {
+    mutating func receiveIntroduction(
+        _ bytes: Span<UInt8>, from address: PeerAddress, at now: Instant
+    ) {
         guard ProtocolConstants.introductionByteCounts.contains(bytes.count) else {
             context.counters.droppedWrongSize += 1
             return
@@ -245,6 +259,7 @@ extension SessionCore {
             return
         }
         let inquiry = inquiries.remove(at: index)
+        context.calls.answered(at: address, now: now)
         guard record.id == keys.id else {
             return context.events.append(.introduced(record, at: address))
         }
@@ -263,6 +278,7 @@ extension SessionCore {
 /// A question to an address: who are you?
 struct Inquiry {
     var address: PeerAddress
+    var isHearsay: Bool
     var nonce: UInt64
     var tryCount: Int
     var retryAt: Instant

@@ -37,8 +37,8 @@ struct CookieGate {
         let covered = Array(packet.dropLast(ProtocolConstants.macByteCount))
         let mac2 = Array(packet.suffix(ProtocolConstants.macByteCount))
         guard
-            mac2 == keyedHash16(key: cookie(secret, address), covered)
-                || mac2 == keyedHash16(key: cookie(previousSecret, address), covered)
+            isSameSecret(mac2, keyedHash16(key: cookie(secret, address), covered))
+                || isSameSecret(mac2, keyedHash16(key: cookie(previousSecret, address), covered))
         else { return .askCookie }
         return draw(address, at: now) ? .welcome : .refuse
     }

@@ -69,10 +69,20 @@ extension SessionCore {
     /// The first try goes to the likeliest address, later ones to all.
     mutating func sendInitiation(_ slot: Int, at now: Instant, into outbox: inout Outbox) {
         guard let handshake = sessions.entries[slot].handshake else { return }
-        let count = handshake.tryCount == 1 ? 1 : sessions.entries[slot].candidates.count
+        let session = sessions.entries[slot]
+        let proven = session.phase == .established ? session.address : nil
+        let candidates = session.candidates.filter { $0 == proven || context.mayCall($0, at: now) }
+        let isFirstTry = handshake.tryCount == 1
         var called: [PeerAddress] = []
-        for address in sessions.entries[slot].candidates.prefix(count)
-        where context.send(handshake.packet, to: address, into: &outbox) {
+        for address in candidates.prefix(isFirstTry ? 1 : .max) {
+            guard
+                address == proven
+                    || context.calls.takeCall(to: address, isFirstTry: isFirstTry, at: now)
+            else {
+                context.counters.droppedRateLimited += 1
+                continue
+            }
+            guard context.send(handshake.packet, to: address, into: &outbox) else { continue }
             context.counters.handshakesStarted += 1
             context.noteCall(address, at: now)
             called.append(address)
@@ -156,6 +166,7 @@ extension SessionCore {
         let roundTrip = now.since(handshake.sentAt)
         let called = handshake.calledAddresses
         let proven = called.count == 1 ? called[0] : nil
+        if let proven { context.calls.answered(at: proven, now: now) }
         // The index now names the keys, not the handshake.
         sessions.entries[slot].handshake = nil
         let isNew = adopt(
@@ -208,7 +219,7 @@ extension SessionCore {
         }
         let packet = array(bytes, 0..<bytes.count)
         let mac1 = Array(packet[480..<496])
-        guard mac1 == keyedHash16(key: macKey, Array(packet[0..<480])) else {
+        guard isSameSecret(mac1, keyedHash16(key: macKey, Array(packet[0..<480]))) else {
             context.counters.droppedWrongMAC += 1
             return
         }
@@ -390,6 +401,7 @@ extension SessionCore {
     mutating func confirm(_ slot: Int, at now: Instant) {
         guard let next = sessions.entries[slot].next else { return }
         sessions.entries[slot].next = nil
+        context.calls.answered(at: next.address, now: now)
         _ = adopt(
             next.keys, continues: next.continues, record: next.record, address: next.address,
             roundTrip: now.since(next.keys.createdAt), slot: slot, at: now)

@@ -72,7 +72,7 @@ extension Session {
             return search = next
         }
         next.packetNumber = transport.sent.next
-        for target in next.addresses where target != address {
+        for target in next.addresses where target != address && context.mayCall(target, at: now) {
             context.noteCall(target, at: now)
             sendPathFrame(
                 FrameKind.pathChallenge, next.token, to: target, at: now, context: &context,
@@ -161,6 +161,7 @@ extension Session {
         }
         path = nil
         isAddressProven = true
+        context.calls.answered(at: source, now: now)
         guard source != address else { return }
         move(to: source, roundTrip: nil, at: now, context: &context)
     }

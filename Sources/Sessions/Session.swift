@@ -92,10 +92,17 @@ struct Session {
             at: now, counter: transport.sent.next, settings: settings)
     }
 
+    /// When the keys before the present ones are wiped.
+    var oldKeysEnd: Instant {
+        guard previous != nil, let createdAt = current?.createdAt else { return .never }
+        return createdAt + SessionSettings.oldKeyLifetime
+    }
+
     func nextDeadline(_ settings: SessionSettings) -> Instant {
         var deadline = min(handshake?.retryAt ?? .never, next?.expires ?? .never)
         guard phase == .established else { return deadline }
         deadline = min(deadline, min(path?.dueAt ?? .never, search?.dueAt ?? .never))
+        deadline = min(deadline, oldKeysEnd)
         deadline = min(deadline, min(transport.ackAt, transport.paceAt))
         deadline = min(deadline, min(transport.lossAt, transport.probeAt))
         deadline = min(deadline, transport.lostPeerAt(settings.lossTimeout))
@@ -479,7 +486,7 @@ struct Session {
         let ownRoom =
             transport.partialCount >= Limits.reassemblyCount
             ? 0 : Limits.reassemblyByteCount - transport.partialByteCount
-        let room = Limits.reassemblyByteCountOfAll - context.reassemblyByteCount
+        let room = context.settings.bufferByteLimit - context.reassemblyByteCount
         let verdict = transport.inboxes[index].accept(
             fragment, from: context.reader.bytes, room: min(ownRoom, room))
         let total = fragment.totalByteCount

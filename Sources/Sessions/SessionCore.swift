@@ -77,6 +77,12 @@ public struct SessionCore: ~Copyable, Core {
         sessions.slot(of: peer).map { context.outerAddress(sessions.entries[$0].address) }
     }
 
+    /// Who is charged for what a peer causes. A relay could say anything of where the peer is, so
+    /// those that it relays count as its own network.
+    public func party(of peer: NodeID) -> Party {
+        context.party(peer, at: sessions.slot(of: peer).map { sessions.entries[$0].address })
+    }
+
     /// Whether what is sent to a peer goes through a third node.
     public func isRelayed(_ peer: NodeID) -> Bool {
         sessions.slot(of: peer).map { sessions.entries[$0].address.isRelayed } ?? false
@@ -90,6 +96,9 @@ public struct SessionCore: ~Copyable, Core {
     public func record(of peer: NodeID) -> NodeRecord? {
         sessions.slot(of: peer).flatMap { sessions.entries[$0].record }
     }
+
+    /// Those with a session, or on the way to one.
+    public var knownPeers: [NodeID] { sessions.peers }
 
     /// In order of their ids.
     public var establishedPeers: [NodeID] { sessions.peers.filter { isEstablished($0) } }
@@ -118,7 +127,7 @@ public struct SessionCore: ~Copyable, Core {
             wireBytes = smaller
             uncompressedByteCount = bytes.count
         }
-        guard
+        guard makeRoom(toSend: wireBytes.count, in: slot, at: now, into: &outbox),
             sessions.entries[slot].queue(
                 wireBytes, uncompressedByteCount: uncompressedByteCount, priority: priority)
         else { return .full }
@@ -130,6 +139,26 @@ public struct SessionCore: ~Copyable, Core {
         }
         service(slot, at: now, into: &outbox)
         return .accepted
+    }
+
+    /// Whether all queues together have room for a message, be it by ending the session of a peer
+    /// that lets more wait.
+    private mutating func makeRoom(
+        toSend byteCount: Int, in slot: Int, at now: Instant, into outbox: inout Outbox
+    ) -> Bool {
+        let limit = context.settings.bufferByteLimit
+        guard
+            sessions.entries[slot].transport.queuedByteCount + byteCount > limit
+                / Limits.sessionCount,
+            sessions.slots.reduce(
+                byteCount, { $0 + sessions.entries[$1].transport.queuedByteCount }) > limit
+        else { return true }
+        let party = party(of: sessions.entries[slot].id)
+        guard
+            let victim = greedier(than: party, wanting: byteCount, { $0.transport.queuedByteCount })
+        else { return false }
+        end(victim, .evicted, tellsPeer: true, at: now, into: &outbox)
+        return true
     }
 
     /// Long messages are tried on their first 4 KiB: weights never shrink, and trying costs.
@@ -180,13 +209,36 @@ public struct SessionCore: ~Copyable, Core {
         _ peer: NodeID, address: PeerAddress, at now: Instant, into outbox: inout Outbox
     ) -> Int? {
         if sessions.peers.count >= context.settings.sessionCount {
-            guard let victim = sessions.leastRecentlyUsed() else {
+            let party = context.party(peer, at: address)
+            // A network that has many sessions loses one, also to itself, before anybody else does.
+            let claims = claims { _ in 1 }
+            let isCrowded = claims.count { $0.party.network == party.network } > 1
+            let greedy = party.greedier(among: claims, wanting: 1)
+            let network = (greedy ?? (isCrowded ? party : nil))?.network
+            let idle = sessions.leastRecentlyUsed { [context] session in
+                network == nil || context.party(session.id, at: session.address).network == network
+            }
+            guard let victim = idle ?? greedy.flatMap({ sessions.slot(of: $0.peer) }) else {
                 context.counters.droppedTableFull += 1
                 return nil
             }
             end(victim, .evicted, tellsPeer: true, at: now, into: &outbox)
         }
         return sessions.insert(Session(id: peer, address: address, at: now))
+    }
+
+    private func claims(_ amount: (Session) -> Int) -> [(party: Party, amount: Int)] {
+        sessions.entries.compactMap { session in
+            session.phase == .established && amount(session) > 0
+                ? (context.party(session.id, at: session.address), amount(session)) : nil
+        }
+    }
+
+    /// The slot of the session that has to give way to a party.
+    private func greedier(than party: Party, wanting: Int, _ amount: (Session) -> Int) -> Int? {
+        party.greedier(among: claims(amount), wanting: wanting).flatMap {
+            sessions.slot(of: $0.peer)
+        }
     }
 
     mutating func vacate(_ slot: Int) {
@@ -236,7 +288,7 @@ public struct SessionCore: ~Copyable, Core {
         case .response: receiveResponse(bytes, from: address, at: now, into: &outbox)
         case .cookie: receiveCookie(bytes, from: address, at: now, into: &outbox)
         case .inquiry: receiveInquiry(bytes, from: address, at: now, into: &outbox)
-        case .introduction: receiveIntroduction(bytes, from: address)
+        case .introduction: receiveIntroduction(bytes, from: address, at: now)
         }
     }
 
@@ -294,15 +346,10 @@ public struct SessionCore: ~Copyable, Core {
         for slot: Int, at now: Instant, into outbox: inout Outbox
     ) -> Bool {
         guard context.refusedByteCount > 0 else { return false }
-        var (victim, most) = (
-            slot, sessions.entries[slot].transport.partialByteCount + context.refusedByteCount
-        )
-        context.refusedByteCount = 0
-        for other in sessions.slots where sessions.entries[other].transport.partialByteCount > most
-        {
-            (victim, most) = (other, sessions.entries[other].transport.partialByteCount)
-        }
-        guard victim != slot else { return false }
+        let wanted = exchange(&context.refusedByteCount, with: 0)
+        let party = party(of: sessions.entries[slot].id)
+        guard let victim = greedier(than: party, wanting: wanted, { $0.transport.partialByteCount })
+        else { return false }
         end(victim, .evicted, tellsPeer: true, at: now, into: &outbox)
         return true
     }
@@ -362,6 +409,11 @@ public struct SessionCore: ~Copyable, Core {
         {
             return end(slot, .idle, tellsPeer: true, at: now, into: &outbox)
         }
+        if sessions.entries[slot].oldKeysEnd <= now,
+            let old = sessions.entries[slot].previous.take()
+        {
+            sessions.release(old.localIndex)
+        }
         if sessions.entries[slot].transport.lossAt <= now {
             let lossCount = sessions.entries[slot].transport.lossCount
             sessions.entries[slot].transport.detectLosses(at: now)
@@ -397,6 +449,7 @@ struct SessionContext {
     var events: GrowingRing<SessionEvent>
     var entropy: EntropyStream
     var paths = RelayedPaths()
+    var calls = CallGuard()
     var calledHosts = CalledHosts()
     /// Bytes of unfinished messages over all sessions.
     var reassemblyByteCount = 0
@@ -445,6 +498,14 @@ struct SessionContext {
     mutating func noteCall(_ address: PeerAddress, at now: Instant) {
         guard !address.isRelayed, !address.isLoopback else { return }
         calledHosts.insert(address, at: now)
+    }
+
+    func party(_ peer: NodeID, at address: PeerAddress?) -> Party {
+        Party(peer, at: address.map { paths.path(at: $0)?.relayAddress ?? $0 })
+    }
+
+    func mayCall(_ address: PeerAddress, at now: Instant) -> Bool {
+        calls.allows(address, from: ownRecord.addresses, at: now)
     }
 
     func outerAddress(_ address: PeerAddress) -> PeerAddress {

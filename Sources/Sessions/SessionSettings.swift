@@ -18,6 +18,8 @@ public struct SessionSettings: Sendable {
     public var handshakesBeforeCookies: Int
     /// Sessions held at once; at the limit the least recently used idle one is closed.
     public var sessionCount: Int
+    /// Bytes of all peers' unfinished messages, and as many of those on their way out.
+    public var bufferByteLimit = Limits.reassemblyByteCountOfAll
     /// Age at which a session that carried a megabyte gets new keys.
     public var rekeyInterval: Interval
     /// Age at which any session gets new keys.
@@ -25,6 +27,8 @@ public struct SessionSettings: Sendable {
 
     /// Routers forget a way that nothing used for so long: 30 s at the worst.
     public static let mappingLifetime = Interval.seconds(29)
+    /// Keys that were replaced still open packets for so long.
+    static let oldKeyLifetime = Interval.seconds(30)
     /// After so long without an acknowledgement a peer may be at another address.
     static let stallTime = Interval.milliseconds(400)
     /// The least wait after a try through a relay.

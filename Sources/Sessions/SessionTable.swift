@@ -66,8 +66,8 @@ struct SessionTable {
     }
 
     /// The idle session that was used least recently.
-    func leastRecentlyUsed() -> Int? {
-        entries.indices.filter { entries[$0].isIdle }
+    func leastRecentlyUsed(where isMeant: (Session) -> Bool) -> Int? {
+        entries.indices.filter { entries[$0].isIdle && isMeant(entries[$0]) }
             .min { entries[$0].lastActivity < entries[$1].lastActivity }
     }
 

@@ -41,7 +41,8 @@ import Testing
         requestsMended requestsRewound handoffs cacheBytesGiven cacheBytesTaken
         """,
         "node": """
-        unknownKinds lettersWithoutRecord lettersRefused malformedChannelMessages
+        unknownKinds lettersWithoutRecord lettersRefused malformedChannelMessages overdrawn
+        notesLeftOut
         """,
         "sent": """
         kademlia gossip shards pipelines reachability

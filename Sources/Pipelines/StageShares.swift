@@ -1,0 +1,68 @@
+public import Primitives
+
+/// A request's hold on a stage. Places and memory are shared evenly between parties as soon as
+/// they are short, and what is not used is not kept.
+public struct Place: Sendable {
+    public let party: Party
+    private let takenAt: Instant
+    private var unusedAt: Instant
+
+    public init(of party: Party, at now: Instant) {
+        self.party = party
+        takenAt = now
+        unusedAt = now + Limits.unusedPlaceTimes.new
+    }
+
+    /// A step was run.
+    public mutating func use(at now: Instant) { unusedAt = now + Limits.unusedPlaceTimes.begun }
+
+    /// Which of some places gives way to a party: an unused one, or else the latest of a party
+    /// that has more than this one would have.
+    public static func yielding(
+        among places: [Place], to party: Party, wanting: Int, at now: Instant
+    ) -> Int? {
+        if let unused = places.firstIndex(where: { $0.unusedAt <= now }) { return unused }
+        let greedy = party.greedier(among: places.map { ($0.party, 1) }, wanting: wanting)
+        return places.indices.filter { places[$0].party == greedy }
+            .max { places[$0].takenAt < places[$1].takenAt }
+    }
+}
+
+extension StageServer {
+    /// Whether there is a place for one more request. Who has to give way waits in line.
+    mutating func makePlace(
+        for party: Party, at now: Instant, into outgoing: inout MessageQueue
+    ) -> Bool {
+        guard requests.count >= Limits.stageRequestCount else { return true }
+        let places = requests.values.map(\.place)
+        guard let index = Place.yielding(among: places, to: party, wanting: 1, at: now) else {
+            return false
+        }
+        abort(requests.keys[index], reason: .memory, into: &outgoing)
+        return true
+    }
+
+    /// Makes room for bytes that wait to be run; false where their own request has ended for it.
+    mutating func makeRoom(
+        for byteCount: Int, of id: RequestID, into outgoing: inout MessageQueue
+    ) -> Bool {
+        while requests.values.reduce(byteCount, { $0 + $1.waitingByteCount }) > bufferByteLimit {
+            guard let party = requests[id]?.place.party else { return false }
+            let claims = requests.values.map { ($0.place.party, $0.waitingByteCount) }
+            let greedy = party.greedier(among: claims, wanting: byteCount)
+            let largest = claims.indices.filter { claims[$0].0 == greedy }
+                .max { claims[$0].1 < claims[$1].1 }
+            counters.stepsRefused += 1
+            abort(largest.map { requests.keys[$0] } ?? id, reason: .memory, into: &outgoing)
+        }
+        return requests.contains(id)
+    }
+}
+
+extension StageRequest {
+    fileprivate var waitingByteCount: Int {
+        waiting.values.reduce(handedByteCount) { $0 + $1.rows.count }
+            + waitingReplays.values.reduce(0) { $0 + $1.rows.count }
+            + (migrationIn?.parts.values.reduce(0) { $0 + $1.count } ?? 0)
+    }
+}
