@@ -88,7 +88,7 @@ let package = Package(
             "Simulation",
             [
                 "Primitives", "Identity", "Wire", "Sessions", "Kademlia", "Gossip", "Pipelines",
-                "MeshNode",
+                "Trust", "MeshNode",
             ]),
 
         // MARK: maths
@@ -128,7 +128,8 @@ let package = Package(
             [
                 "Primitives", "Identity", "Wire", "Presence", "Pieces", "Pipelines", "MeshNode",
                 "Transformers", "Tensors", "JSON", "Checkpoints", "Templates", "Tokenizers",
-                "Grammars", "Mailboxes", "Discovery", "CLinux", "CMulticast", "CModel", "CRouter",
+                "Grammars", "Trust", "Mailboxes", "Discovery", "CLinux", "CMulticast", "CModel",
+                "CRouter",
             ]),
         module("HTTP", ["Primitives", "Mailboxes", "CEvent"]),
         module(
@@ -144,7 +145,7 @@ let package = Package(
                 "Primitives", "Identity", "Wire", "Sessions", "Presence", "Pieces", "Pipelines",
                 "MeshNode", "Simulation", "Mailboxes", "Runtime", "Transformers", "Tensors",
                 "Templates", "Tokenizers", "JSON", "Checkpoints", "Downloads", "Grammars",
-                "Gateway", "HTTP", "Discovery",
+                "Gateway", "HTTP", "Discovery", "Trust",
                 "Service", "CEdit", "CQRCode", "CUTF8Proc",
             ]),
 
@@ -182,9 +183,9 @@ let package = Package(
             "MeshNode",
             [
                 "Primitives", "Identity", "Wire", "Sessions", "Gossip", "Pieces", "Pipelines",
-                "MeshNode", "Simulation", "TestNetwork",
+                "Trust", "MeshNode", "Simulation", "TestNetwork",
             ]),
-        tests("Simulation", ["Primitives", "Identity", "Wire", "MeshNode", "Simulation"]),
+        tests("Simulation", ["Primitives", "Identity", "Wire", "Trust", "MeshNode", "Simulation"]),
         tests("Tensors", ["Primitives", "Tensors"]),
         tests("Grammars", ["Primitives", "JSON", "Grammars"]),
         tests("Gateway", ["Primitives", "JSON", "Grammars", "Transformers", "Gateway"]),
@@ -216,7 +217,8 @@ let package = Package(
             "Commands",
             [
                 "Primitives", "Identity", "Wire", "JSON", "Checkpoints", "Tensors", "Tokenizers",
-                "Runtime", "Commands", "Gateway", "Discovery", "TestServer",
+                "Runtime", "Commands", "Gateway", "Discovery", "Sessions", "Pipelines",
+                "TestServer",
             ]),
     ]
 )

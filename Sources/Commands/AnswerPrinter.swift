@@ -95,6 +95,7 @@ final class AnswerPrinter {
             words.append("network \(decimal(100 * stats.networkShare, 0)) %")
             if stats.repairCount > 0 { words.append("chain mended \(stats.repairCount) times") }
             words.append("\(stats.receiptCount) of \(answer.chain.count) receipts signed")
+            words.append(stats.check.sentence)
         }
         let sampling = answer.sampling
         words += ["temperature \(sampling.temperature)", "top-p \(sampling.topP)"]
@@ -133,6 +134,7 @@ final class AnswerPrinter {
         object.add("drafted", stats.draftedCount)
         object.add("draftsHeld", stats.acceptedDraftCount)
         object.add("accounts", stats.receiptCount)
+        object.add("check", stats.check.word)
         object.add("mended", stats.repairCount)
         object.add("tokenMicroseconds", stats.tokenMicroseconds.map(Int.init))
         object.add("temperature", raw: JSONText.number(answer.sampling.temperature))

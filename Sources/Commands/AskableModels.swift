@@ -26,10 +26,8 @@ enum AskableModels {
         // No folder is made for a question. A path with `#` stands for several.
         let isThere = !path.contains("#") && ModelFiles.isThere(path)
         let node = isThere ? try DataDirectory(path).runningNode() : nil
-        let settings = try Settings(
-            HealthCommand.specification,
-            arguments: ["--swarm", node?.swarm ?? environmentValue("BORED_SWARM") ?? "public"],
-            environment: { _ in nil }, readFile: { _ in nil })
+        let settings = try Settings.visiting(
+            node?.swarm ?? environmentValue("BORED_SWARM") ?? "public", from: path)
         let address = node?.reachableAddress ?? PeerAddress(127, 0, 0, 1, port: 7777)
         var loop = try ClientNode.start(settings, store: nil, contacts: [address])
         while SystemClock.now() < end, !loop.isSignalled, !loop.node.knowsItsModels {

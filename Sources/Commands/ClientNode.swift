@@ -34,6 +34,8 @@ enum ClientNode {
             loopSettings.threadCount = try settings.threadCount()
             loopSettings.kernelLevel = try settings.kernelLevel()
         }
+        try settings.addTrust(to: &loopSettings)
+        try settings.addMembership(to: &loopSettings, for: identity.keys.id)
         var loop = try NodeLoop(keys: identity.keys, settings: loopSettings, store: store)
         try loop.watchSignals()
         loop.with { node, now, outbox in node.meet(contacts, at: now, into: &outbox) }
@@ -97,9 +99,8 @@ enum ClientNode {
             return FirstContacts(
                 addresses: try settings.contacts(exitCode: exitCode(settings)), swarm: swarm)
         }
-        return ownNode(directory, swarm: swarm).map { own in
-            FirstContacts(addresses: [own], swarm: swarm)
-        }
+        let addresses = ownNode(directory, swarm: swarm).map { [$0] } ?? settings.fleetContacts
+        return addresses.isEmpty ? nil : FirstContacts(addresses: addresses, swarm: swarm)
     }
 
     private static func exitCode(_ settings: Settings) -> Int32 {

@@ -1,3 +1,4 @@
+import Identity
 import Gateway
 import JSON
 import MeshNode
@@ -181,7 +182,7 @@ extension Settings {
 
     func swarmName() throws -> String {
         let name = string("swarm") ?? "public"
-        guard !name.isEmpty, name.utf8.count <= 64 else {
+        guard !name.isEmpty, name.utf8.count <= 64 || Fleet(swarm: name) != nil else {
             throw UsageError("--swarm takes a name of 1 to 64 bytes.")
         }
         return name

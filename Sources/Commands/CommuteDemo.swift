@@ -18,7 +18,7 @@ enum CommuteDemo {
         let pace = try settings.integer("pace", in: 0...1_000) ?? 45
         let textCount = try settings.integer("texts", in: 1...100) ?? 3
         let place = try TemporaryDirectory(prefix: "bored-commute")
-        let fleet = Fleet(directory: place.path, swarm: "commute-\(getpid())", layers: layers)
+        let fleet = DemoNodes(directory: place.path, swarm: "commute-\(getpid())", layers: layers)
         defer { fleet.stop() }
         let screen = CommuteScreen(isJSON: settings.wantsJSON)
         screen.line("\(nodeCount) cars park and lend at most \(layers) layers each.")
@@ -96,14 +96,14 @@ enum CommuteDemo {
 /// Asks the mesh for several texts, one after another.
 struct Reader {
     private let client: Settings
-    private let fleet: Fleet
+    private let fleet: DemoNodes
     private let drive: CommuteDrive
     private let screen: CommuteScreen
     private let pace: Interval
     private let store: ModelStore
 
     init(
-        _ client: Settings, _ fleet: Fleet, _ drive: CommuteDrive, _ screen: CommuteScreen,
+        _ client: Settings, _ fleet: DemoNodes, _ drive: CommuteDrive, _ screen: CommuteScreen,
         pace: Interval
     ) throws {
         self.client = client
@@ -191,7 +191,7 @@ final class CommuteDrive {
     private static let firstMove = Interval.milliseconds(900)
     private static let nextMove = Interval.milliseconds(1_700)
 
-    private let fleet: Fleet
+    private let fleet: DemoNodes
     private let screen: CommuteScreen
     private var chain: [StageAssignment] = []
     /// When each token of this text arrived.
@@ -199,11 +199,11 @@ final class CommuteDrive {
     private var gaps: [Interval] = []
     private var moveAt = Instant.never
     private var open: Departure?
-    private var paused: [Fleet.Member] = []
+    private var paused: [DemoNodes.Member] = []
     private(set) var departures: [Departure] = []
     private(set) var arrivalCount = 0
 
-    init(fleet: Fleet, screen: CommuteScreen) {
+    init(fleet: DemoNodes, screen: CommuteScreen) {
         self.fleet = fleet
         self.screen = screen
     }

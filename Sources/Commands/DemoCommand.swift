@@ -33,7 +33,7 @@ enum DemoCommand: Command {
         let nodeCount = try settings.integer("nodes", in: 1...64) ?? 5
         let layers = try settings.integer("layers", in: 1...Limits.layerCount) ?? 2
         let place = try TemporaryDirectory(prefix: "bored-demo")
-        let fleet = Fleet(directory: place.path, swarm: "demo-\(getpid())", layers: layers)
+        let fleet = DemoNodes(directory: place.path, swarm: "demo-\(getpid())", layers: layers)
         defer { fleet.stop() }
         say(
             settings,
@@ -57,7 +57,7 @@ enum DemoCommand: Command {
 
     /// Waits until every node is known and every layer is loaded by `holderCount` of them.
     static func waitUntilCovered(
-        _ client: Settings, _ fleet: Fleet, _ address: PeerAddress, holderCount: Int
+        _ client: Settings, _ fleet: DemoNodes, _ address: PeerAddress, holderCount: Int
     ) throws -> HealthReport {
         let nodeCount = fleet.members.count
         var loop = try ClientNode.start(client, store: nil, contacts: [address])
@@ -81,7 +81,7 @@ enum DemoCommand: Command {
     }
 
     private static func answer(
-        _ settings: Settings, _ client: Settings, _ fleet: Fleet, _ address: PeerAddress,
+        _ settings: Settings, _ client: Settings, _ fleet: DemoNodes, _ address: PeerAddress,
         coveredSeconds: Double
     ) throws -> Int32 {
         let directory = try client.dataDirectory()
@@ -155,7 +155,7 @@ enum DemoCommand: Command {
 }
 
 /// Node processes on this machine, for a demonstration.
-final class Fleet {
+final class DemoNodes {
     /// One node, numbered from 1 in the order of starts.
     final class Member {
         let number: Int

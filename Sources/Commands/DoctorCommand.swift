@@ -141,9 +141,7 @@ enum DoctorCommand: Command {
         guard !contacts.isEmpty else { return mesh }
         let own = names.isEmpty ? here.running?.swarm : nil
         let asked = try own ?? settings.swarmName()
-        let client = try Settings(
-            HealthCommand.specification, arguments: ["--swarm", asked],
-            environment: { _ in nil }, readFile: { _ in nil })
+        let client = try Settings.visiting(asked, from: settings.string("data"))
         var loop = try ClientNode.start(client, store: nil, contacts: contacts)
         let report = try HealthCommand.look(&loop, patience: try settings.seconds("wait"))
         if let report {

@@ -25,7 +25,11 @@ enum InviteCommand: Command {
     static func run(_ settings: Settings) throws -> Int32 {
         let directory = try settings.dataDirectory()
         let node = try runningNode(settings, directory)
-        let known = try addresses(of: node, patience: try settings.seconds("wait"))
+        guard Fleet(swarm: node.swarm) == nil else {
+            throw CommandError(
+                "This node is in a fleet: who has its key invites by bored fleet invite.")
+        }
+        let known = try addresses(of: node, settings)
         let addresses = known.filter { !$0.isLoopback && !$0.isUnspecified }
         guard !addresses.isEmpty else {
             throw CommandError(
@@ -55,6 +59,14 @@ enum InviteCommand: Command {
         return 0
     }
 
+    /// Where this computer's node is reached; nothing where none runs in the swarm.
+    static func addresses(in swarm: String, _ settings: Settings) throws -> [PeerAddress] {
+        guard let node = settings.askedNode(try settings.dataDirectory()), node.swarm == swarm
+        else { return [] }
+        return try addresses(
+            of: Place(address: node.reachableAddress, swarm: swarm, id: node.id), settings)
+    }
+
     private struct Place {
         var address: PeerAddress
         var swarm: String
@@ -78,10 +90,9 @@ enum InviteCommand: Command {
 
     /// What the node's record says of where it is reached. Where strangers can't call it, its
     /// anchors connect them with it.
-    private static func addresses(of place: Place, patience: Interval) throws -> [PeerAddress] {
-        let settings = try Settings(
-            specification, arguments: ["--swarm", place.swarm], environment: { _ in nil },
-            readFile: { _ in nil })
+    private static func addresses(of place: Place, _ given: Settings) throws -> [PeerAddress] {
+        let settings = try Settings.visiting(place.swarm, from: given.string("data"))
+        let patience = try given.seconds("wait")
         var loop = try ClientNode.start(settings, store: nil, contacts: [place.address])
         let end = SystemClock.now() + patience
         while SystemClock.now() < end, !loop.isSignalled {

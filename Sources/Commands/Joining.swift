@@ -1,6 +1,8 @@
 import Discovery
 import Identity
+import MeshNode
 import Primitives
+import Sessions
 import Runtime
 
 extension OptionSpecification {
@@ -10,6 +12,9 @@ extension OptionSpecification {
         .init(
             "join", .value("LINE"),
             "the line that bored invite prints: a swarm, and nodes to join through"),
+        .init(
+            "fleet", .value("KEY"),
+            "meet members of this fleet alone; by default the one that was joined"),
         .init(
             "no-local-discovery", .flag,
             "neither look for nodes on the local network nor be found there"),
@@ -26,6 +31,15 @@ enum Joining {
         environment: (String) -> String?, readFile: (String) -> [UInt8]?
     ) throws(UsageError) {
         guard command.option("swarm") != nil else { return }
+        if let key = values["fleet"]?.last {
+            let name = "fleet:" + key.trimmingSpaces.lowercased()
+            guard Fleet(swarm: name) != nil, values["swarm"]?.last ?? name == name else {
+                throw UsageError(
+                    "--fleet takes the 64 digits that bored fleet list prints, and no other --swarm."
+                )
+            }
+            values["swarm"] = [name]
+        }
         if let line = values["join"]?.last, !line.isEmpty {
             let invitation = try read(line)
             if let swarm = values["swarm"]?.last, swarm != invitation.swarm {
@@ -38,8 +52,10 @@ enum Joining {
             return
         }
         let folder = values["data"]?.last ?? DataDirectory.defaultPath(environment: environment)
+        let named = values["swarm"]?.last
         // A path with `#` stands for several.
-        guard values["swarm"] == nil, !folder.isEmpty, !folder.contains("#"),
+        guard named.map({ Fleet(swarm: $0) != nil }) ?? true, !folder.isEmpty,
+            !folder.contains("#"),
             let bytes = readFile(DataDirectory.invitationPath(in: folder))
         else { return }
         guard let invitation = try? Invitation(in: String(decoding: bytes, as: UTF8.self)) else {
@@ -47,6 +63,8 @@ enum Joining {
                 "\(DataDirectory.invitationPath(in: folder)) should say which swarm this computer "
                     + "has joined, and is damaged: join again by --join, or remove it.")
         }
+        guard named ?? invitation.swarm == invitation.swarm else { return }
+        values["joined"] = [invitation.text]
         values["swarm"] = [invitation.swarm]
         // Others ask the node of this computer.
         if command.name == "node", values["peer"] == nil {
@@ -54,7 +72,7 @@ enum Joining {
         }
     }
 
-    private static func read(_ line: String) throws(UsageError) -> Invitation {
+    static func read(_ line: String) throws(UsageError) -> Invitation {
         do throws(InvitationError) { return try Invitation(in: line) } catch {
             let reason =
                 switch error {
@@ -76,5 +94,60 @@ extension Settings {
     /// The invitation that somebody gave to this command.
     func invitation() -> Invitation? {
         string("join").flatMap { try? Invitation(in: $0) }
+    }
+
+    /// The same, or the one that the data folder keeps.
+    func joined() -> Invitation? {
+        invitation() ?? string("joined").flatMap { try? Invitation(in: $0) }
+    }
+
+    /// Whom a member of a fleet asks that has no node of its own.
+    var fleetContacts: [PeerAddress] {
+        joined().flatMap { $0.certificate == nil ? nil : $0.addresses } ?? []
+    }
+
+    /// For a short visit to a swarm, as the member that a data folder is.
+    static func visiting(_ swarm: String, from folder: String?) throws -> Settings {
+        let folder = folder ?? DataDirectory.defaultPath(environment: environmentValue)
+        return try Settings(
+            HealthCommand.specification, arguments: ["--swarm", swarm, "--data", folder],
+            environment: { _ in nil }, readFile: { try? FileBytes.read($0) })
+    }
+
+    /// Gives a node its pass, where the swarm is a fleet. Throws where this computer is no member.
+    func addMembership(to loop: inout NodeLoopSettings, for bearer: NodeID) throws {
+        guard let fleet = Fleet(swarm: try swarmName()) else { return }
+        guard let invitation = joined(), let certificate = invitation.certificate else {
+            throw CommandError(
+                "This computer is no member of the fleet \(fleet.key.short): get a line from bored "
+                    + "fleet invite, and give it to bored fleet join.")
+        }
+        let directory = try dataDirectory()
+        loop.node.sessions.door = try directory.door(
+            of: fleet, certificate, invitation.secret, bearer)
+        loop.node.region = certificate.region
+        loop.directory = directory
+    }
+}
+
+extension DataDirectory {
+    /// Throws where the certificate would not let this computer in.
+    @discardableResult
+    func door(
+        of fleet: Fleet, _ certificate: Certificate, _ secret: Bytes32?, _ bearer: NodeID
+    ) throws -> FleetDoor {
+        let member = try secret.map { NodeKeys(onlySigningWith: $0) } ?? keys()
+        let now = WallTime.now().seconds
+        var door = FleetDoor(
+            fleet, certificate: certificate, member: member, bearer: bearer, calendarSeconds: now)
+        if let list = revocations() { door.take(list) }
+        guard door.admits(door.pass, of: bearer) == nil else { return door }
+        let reason =
+            member.id != certificate.member
+            ? "is for the node \(certificate.member.short), and this is \(member.id.short)"
+            : certificate.until <= now
+                ? "has ended on \(Day.text(certificate.until))" : "does not hold"
+        throw CommandError(
+            "The fleet's certificate \(reason): get a new line from who has its key.")
     }
 }

@@ -67,14 +67,15 @@ enum NodeCommand: Command {
         let keys = try directory.keys()
         let store = ModelStore(in: directory)
         let log = NodeLog(isJSON: settings.wantsJSON, swarm: try settings.swarmName())
-        remember(settings.invitation(), in: directory, log)
         let (startedAt, first) = (
             SystemClock.now(), directory.firstSequence(wallMilliseconds: wallMilliseconds())
         )
         try directory.noteSequence(first)
-        var loop = try NodeLoop(
-            keys: keys, settings: try loopSettings(settings, directory, firstSequence: first),
-            store: store)
+        var given = try loopSettings(settings, directory, firstSequence: first)
+        try settings.addMembership(to: &given, for: keys.id)
+        remember(settings.invitation(), in: directory, log)
+        given.warn = { log.write("model", $0) }
+        var loop = try NodeLoop(keys: keys, settings: given, store: store)
         try loop.watchSignals()
         let swarm = try settings.swarmName()
         var running = RunningNode(

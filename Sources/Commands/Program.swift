@@ -27,12 +27,15 @@ public enum Program {
     static let commands: [any Command.Type] = [
         DemoCommand.self, PromptCommand.self, ChatCommand.self, BatchCommand.self,
         ServeCommand.self, PageCommand.self, NodeCommand.self, InviteCommand.self,
+        FleetNewCommand.self, FleetInviteCommand.self, FleetAdmitCommand.self,
+        FleetJoinCommand.self, FleetListCommand.self, FleetRevokeCommand.self,
         PresenceCommand.self,
         PauseCommand.self, ResumeCommand.self, CountersCommand.self, HealthCommand.self,
         DoctorCommand.self, ImportCommand.self, GetCommand.self, ListCommand.self,
         RemoveCommand.self, InfoCommand.self,
         LogitsCommand.self, GenerateCommand.self, PerplexityCommand.self, TokenizeCommand.self,
-        RenderCommand.self, EmbedCommand.self, KeyCommand.self, BenchCommand.self,
+        RenderCommand.self, EmbedCommand.self, KeyCommand.self, AuditCommand.self,
+        BenchCommand.self,
         SimulateCommand.self, HelpCommand.self,
     ]
 

@@ -49,8 +49,8 @@ enum PromptCommand: Command {
                 .likelihood,
                 .init("alone", .flag, "compute everything in this process, without a mesh"),
                 .init("stats", .flag, "also show the chain and the speed"),
-                .threads, .kernel, .config, .json,
-            ]),
+            ], OptionSpecification.trusting, PrivatePrompt.options,
+            [.threads, .kernel, .config, .json]),
         notes: [
             "If TEXT is -, reads the standard input. Without --peer, asks this machine's node.",
             "exit codes: 0 answered, 1 no answer, 64 a mistake in the command, 130 interrupted.",
@@ -203,16 +203,23 @@ enum PromptCommand: Command {
         let patience = try settings.seconds("wait")
         let model = try ClientModel.find(
             name, loop: &loop, store: store, settings: settings, patience: patience)
-        introduce(model, settings)
         let writer = AnswerPrinter(settings, own: loop.node.id)
         do {
+            let plan = try PrivatePrompt.plan(settings, model, store: store, loop: &loop)
+            if case .alone = plan {
+                try loop.leave()
+                return try alone(
+                    settings, text, sampling, model.manifest.digest.description, directory, store)
+            }
+            introduce(model, settings)
             let promptIDs = try text.ids(for: model)
             writer.expectAnswer(of: model, to: promptIDs)
             let generation = try generationSettings(settings, model, sampling)
             let drafter = try drafter(settings, model, promptIDs: promptIDs, generation, store)
-            let run = try DistributedGeneration(
+            var run = try DistributedGeneration(
                 model, promptIDs: promptIDs, settings: generation, draftedBy: drafter,
                 patience: patience, tell: writer.tell)
+            if case .ends(let layers) = plan { run.privateLayers = layers }
             let answer = try run.run(
                 on: &loop,
                 watch: { effect in
@@ -224,6 +231,11 @@ enum PromptCommand: Command {
                 },
                 waits: { Console.note("(\(WaitText.words(for: $0, model: model.manifest.name)))") })
             writer.finish(answer)
+            // A liar is still looked for.
+            let end = SystemClock.now() + patience
+            while loop.node.hasInquests, !loop.isSignalled, SystemClock.now() < end {
+                _ = try loop.turn(until: end)
+            }
             try loop.leave()
             return answer.finish == .cancelled ? 130 : 0
         } catch let error as AnswerError {

@@ -16,7 +16,7 @@ enum ServiceOptions {
                 "wait", .value("SECONDS"),
                 "how long to wait for nodes that are busy, and for layers that none has",
                 standard: "15"),
-        ],
+        ], OptionSpecification.trusting,
         [
             .init(
                 "cache", .value("SIZE"),
@@ -51,6 +51,10 @@ enum ServiceOptions {
             keys: keys, loop: try isAlone ? lonelyLoop(settings) : visitingLoop(settings),
             store: store)
         service.isAlone = isAlone
+        if !isAlone {
+            try settings.addTrust(to: &service.loop)
+            try settings.addMembership(to: &service.loop, for: keys.id)
+        }
         service.isInstalled = directory.path == OwnersNode.service.path
         // A mistake in a name is told at once; one that nobody has yet may get its address later.
         let names = try settings.contactNames()
@@ -61,7 +65,7 @@ enum ServiceOptions {
         service.findContacts = {
             guard names.isEmpty else { return names.flatMap { (try? $0.addresses()) ?? [] } }
             if let own = ClientNode.ownNode(directory, swarm: swarm) { return [own] }
-            return search?.look() ?? []
+            return settings.fleetContacts + (search?.look() ?? [])
         }
         service.modelName = name
         service.findNode = { settings.askedNode(directory) }

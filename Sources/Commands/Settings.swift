@@ -13,6 +13,8 @@ public struct Settings: Sendable {
     private let values: [String: [String]]
     /// Options that somebody set, by any way.
     private let setNames: Set<String>
+    /// Those of them on the command line.
+    let typedNames: Set<String>
 
     /// Layers the sources. `readFile` gives a file's bytes, or nil where there is none.
     public init(
@@ -39,6 +41,7 @@ public struct Settings: Sendable {
             if let given = parsed.values[option.name] { values[option.name] = given }
         }
         setNames = Set(values.keys)
+        typedNames = Set(parsed.values.keys)
         if !wantsHelp {
             try Joining.fill(&values, of: command, environment: environment, readFile: readFile)
         }

@@ -28,7 +28,8 @@ enum SimulateCommand: Command {
                 "metered", .value("PERCENT"), "with --rest, nodes on metered lines",
                 standard: "25"),
             .init("curves", .flag, "real signatures and key exchange instead of a keyed hash"),
-        ] + SimulateInternetCommand.options + SimulateHomeCommand.options + [.config, .json],
+        ] + SimulateInternetCommand.options + SimulateLiarsCommand.options
+            + SimulateHomeCommand.options + [.config, .json],
         notes: [
             "exit codes: 0 converged (with --like: answered), 2 did not, 3 a wrong result."
         ])
@@ -38,6 +39,9 @@ enum SimulateCommand: Command {
         if settings.flag("rest") { return try SimulateRestCommand.run(settings) }
         if settings.flag("internet") || settings.flag("coarse") {
             return try SimulateInternetCommand.run(settings)
+        }
+        if let percent = try settings.integer("liars", in: 0...100) {
+            return try SimulateLiarsCommand.run(settings, percent: percent)
         }
         if settings.flag("commute") { return try SimulateCommuteCommand.run(settings) }
         let first = try settings.seed("seed") ?? 1

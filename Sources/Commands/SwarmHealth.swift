@@ -55,10 +55,9 @@ enum SwarmHealth {
         let identity = ClientIdentity()
         let node = NodeSettings.visitor(
             swarm: SwarmKey(name: try settings.swarmName()), firstSequence: identity.firstSequence)
-        var loop = try NodeLoop(
-            keys: identity.keys,
-            settings: NodeLoopSettings(
-                node: node, listen: PeerAddress(high: 0, low: 0, port: 0)), store: nil)
+        var given = NodeLoopSettings(node: node, listen: PeerAddress(high: 0, low: 0, port: 0))
+        try settings.addMembership(to: &given, for: identity.keys.id)
+        var loop = try NodeLoop(keys: identity.keys, settings: given, store: nil)
         try loop.watchSignals()
         return loop
     }

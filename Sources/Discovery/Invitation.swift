@@ -1,4 +1,4 @@
-import Identity
+public import Identity
 public import Primitives
 
 /// Why a text is no invitation.
@@ -21,6 +21,9 @@ public enum InvitationError: Error, Hashable, Sendable {
 ///     fields: a byte for the kind, a varint for the length, and so many bytes
 ///         1  the swarm's name, in UTF-8; absent for the public one
 ///         2  an address of a node: 4 or 16 bytes in reading order, then its port, high byte first
+///         3  a fleet's key, in place of a name
+///         4  a certificate of that fleet
+///         5  the seed of its member's signing key, where the member is no node yet
 ///         others are passed by
 ///     4  the beginning of BLAKE2b-256 of everything before
 public struct Invitation: Hashable, Sendable {
@@ -29,6 +32,10 @@ public struct Invitation: Hashable, Sendable {
     public var swarm: String
     /// Where to knock, the likeliest first.
     public var addresses: [PeerAddress]
+    /// Where the swarm is a fleet.
+    public var certificate: Certificate?
+    /// Whoever has it is the certificate's member.
+    public var secret: Bytes32?
 
     public init(swarm: String, addresses: [PeerAddress]) {
         self.swarm = swarm
@@ -42,13 +49,25 @@ public struct Invitation: Hashable, Sendable {
     private enum Field: UInt8 {
         case swarm = 1
         case address = 2
+        case fleet = 3
+        case certificate = 4
+        case secret = 5
     }
 
     // MARK: writing
 
     public var text: String {
         var fields = ByteWriter()
-        if swarm != Self.publicSwarm {
+        let fleet = Fleet(swarm: swarm)
+        let ofFleet = [
+            (Field.fleet, fleet?.key.bytes), (.certificate, certificate?.encoded),
+            (.secret, secret?.bytes),
+        ]
+        for case (let field, let bytes?) in ofFleet {
+            fields.write(field.rawValue)
+            fields.writeBlob(bytes)
+        }
+        if swarm != Self.publicSwarm, fleet == nil {
             fields.write(Field.swarm.rawValue)
             fields.writeString(swarm)
         }
@@ -145,6 +164,11 @@ public struct Invitation: Hashable, Sendable {
                         ? PeerAddress(bytes[0], bytes[1], bytes[2], bytes[3], port: port)
                         : PeerAddress(high: word(bytes[..<8]), low: word(bytes[8..<16]), port: port)
                 )
+            case .fleet where bytes.count == 32:
+                swarm = Fleet(key: PublicKey(Bytes32(bytes))).swarmName
+            case .secret where bytes.count == 32: secret = Bytes32(bytes)
+            case .fleet, .secret: throw .invalid
+            case .certificate: certificate = try Certificate(decoding: bytes)
             case nil: continue
             }
         }

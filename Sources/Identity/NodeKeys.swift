@@ -28,6 +28,11 @@ public struct NodeKeys: Sendable {
         id = Puzzle.nodeID(of: signingKey, nonce: puzzleNonce)
     }
 
+    /// Of a fleet, or of a member that is no node: they make no handshakes, and need no work.
+    public init(onlySigningWith seed: Bytes32, suite: CryptoSuite = .sodium) {
+        self.init(signingSeed: seed, agreementSecret: .zero, puzzleNonce: 0, suite: suite)
+    }
+
     /// New keys from 64 bytes of entropy, with the puzzle solved to `puzzleBitCount` bits.
     public static func make(
         entropy: [UInt8], puzzleBitCount: Int = Limits.puzzleBitCount, suite: CryptoSuite = .sodium

@@ -6,6 +6,7 @@ internal import Pipelines
 internal import Placement
 internal import Primitives
 internal import Sessions
+internal import Trust
 internal import Wire
 
 /// Who runs the layers of this node's own requests: at their beginning, and when a stage is lost or
@@ -36,7 +37,7 @@ extension Node {
     ) {
         guard let manifest = pieceCore.manifest(request.model)?.manifest else {
             requests[id] = nil
-            emit(.requestFailed(id, .unknownModel))
+            tell(.requestFailed(id, .unknownModel), of: id)
             return
         }
         var choice = ChainChoice.missing([])
@@ -44,7 +45,7 @@ extension Node {
             let candidates = chainCandidates(for: request, suspicionTime: suspicionTime, at: now)
             let roundTrips = RoundTripTable(self, to: candidates.map(\.id))
             choice = chooseChain(
-                layerCount: manifest.layerCount, candidates: candidates,
+                layerCount: manifest.layerCount, candidates: candidates, layers: request.layers,
                 roundTripMicroseconds: { one, other in roundTrips.between(one, other) })
             if case .chain = choice { break }
         }
@@ -74,10 +75,11 @@ extension Node {
             neighborsChanged = true
         }
         let hasOpened = pipelines.client.hasOpened(id)
-        let ownLayersAt = settings.runsOwnLayers ? now + NodeSettings.ownLayersWait : .never
+        let late = losses.filter { $0.cause == .silent || $0.cause == .stuck }.map(\.node)
+        if hasOpened { remember(.late, of: late.filter { isStranger($0) }) }
         requests.update(id) { request in
             request.lost(losses, sequences: sequences, hasOpened: hasOpened, at: now)
-            request.ownLayersAt = ownLayersAt
+            request.ownLayersAt = request.loadsHere ? now + NodeSettings.ownLayersWait : .never
         }
         replaceLostStages(of: id, at: now)
     }
@@ -182,12 +184,13 @@ extension Node {
         let hasWaited = request.beganAt + NodeSettings.lineTellTime <= now
         if hasWaited || pipelines.client.hasOpened(id), !request.hasToldMissing {
             requests.update(id) { $0.hasToldMissing = true }
-            emit(.requestWaiting(id, missing: missing))
+            tell(.requestWaiting(id, missing: missing), of: id)
         }
         askForLayers(missing, id, at: now)
         guard request.nextSearch <= now else { return }
         requests.update(id) { $0.nextSearch = now + NodeSettings.holderSearchInterval }
         searchHolders(of: request.model, missing: missing, at: now)
+        meetRegion(for: request, at: now)
     }
 
     /// Every holder of some layers has as many requests as it takes. Places at other stages are
@@ -200,7 +203,7 @@ extension Node {
         }
         if since + NodeSettings.lineTellTime <= now, !request.hasToldMissing {
             requests.update(id) { $0.hasToldMissing = true }
-            emit(.requestWaiting(id, missing: request.missing))
+            tell(.requestWaiting(id, missing: request.missing), of: id)
         }
         guard request.nextSearch <= now else { return }
         let chance = Int(random.next() % 256)
@@ -208,24 +211,19 @@ extension Node {
     }
 
     /// Whether somebody idle holds each of these layers, be it one that refused a moment ago.
-    private func areHeld(
+    func areHeld(
         _ layers: [LayerRange], for request: RoutedRequest, at now: Instant
     ) -> Bool {
         var all = request
         all.resting = []
-        let candidates = chainCandidates(for: all, suspicionTime: .zero, at: now)
-        return layers.allSatisfy { layers in
-            layers.range.allSatisfy { layer in
-                candidates.contains { $0.holding.layers.contains(layer) }
-            }
-        }
+        return chainCandidates(for: all, suspicionTime: .zero, at: now).covers(layers)
     }
 
     /// Ends a request with what is in its way.
     private mutating func giveUp(_ id: RequestID, _ missing: [LayerRange], at now: Instant) {
         guard let request = requests.remove(id) else { return }
         pipelines.client.cancel(id, into: &outgoing)
-        emit(.requestFailed(id, obstacle(to: request, missing: missing, at: now)))
+        tell(.requestFailed(id, obstacle(to: request, missing: missing, at: now)), of: id)
     }
 
     /// Where somebody holds the layers, what became of the last stage that was lost; else whether
@@ -237,6 +235,9 @@ extension Node {
             return .failed(.stageLost(loss))
         }
         if models[request.model]?.isLoading == true { return .loadingHere(missing) }
+        let held = holders(of: request.model, at: now)
+        let allowed = vetted(held.filter { isInRegion($0.id) }, for: request)
+        if held.covers(missing), !allowed.covers(missing) { return .holdersNotAllowed(missing) }
         // However many are loading, it will not be enough.
         if let shortage = shortage(of: request.model, at: now) { return .modelTooLarge(shortage) }
         let states = gossip.known.values.map(\.signed.state)
@@ -254,8 +255,21 @@ extension Node {
             state.presence != .idle && state.presence != .leaving
                 && state.holding(of: request.model) != nil
         }
-        guard let first = others.first else { return .layersMissing(missing) }
+        guard let first = others.first else {
+            let other = namesake(of: request.model, among: states)
+            return other.map { .namesake(pinned: request.model, served: $0) }
+                ?? .layersMissing(missing)
+        }
         return .holdersNotIdle(missing, nodeCount: others.count, first.presence)
+    }
+
+    /// Another model of the same name that these nodes serve instead.
+    private func namesake(of model: Digest, among states: [NodeState]) -> Digest? {
+        let served = states.flatMap(\.holdings).map(\.model)
+        guard !served.contains(model), let name = pieceCore.manifest(model)?.manifest.name else {
+            return nil
+        }
+        return served.first { pieceCore.manifest($0)?.manifest.name == name }
     }
 
     /// Everybody known to hold layers and not resting: neighbours first, then whom the DHT named.
@@ -265,7 +279,15 @@ extension Node {
         for request: RoutedRequest, suspicionTime: Interval = NodeSettings.suspicionTime,
         at now: Instant
     ) -> [ChainCandidate] {
-        let model = request.model
+        let candidates = holders(of: request.model, at: now).filter { candidate in
+            guard let record = knownRecord(of: candidate.id) else { return false }
+            return !request.avoided.contains(candidate.id) && !request.isResting(record, at: now)
+                && !isSuspected(record, for: suspicionTime, at: now) && isInRegion(candidate.id)
+        }
+        return vetted(candidates, for: request)
+    }
+
+    func holders(of model: Digest, at now: Instant) -> [ChainCandidate] {
         var candidates: [ChainCandidate] = []
         func add(_ state: NodeState) {
             guard state.presence == .idle, let holding = state.holding(of: model),
@@ -291,11 +313,6 @@ extension Node {
                 ChainCandidate(
                     id: ad.record.id, holding: ad.holding, layerMicroseconds: 0,
                     activeRequestCount: 0))
-        }
-        candidates.removeAll { candidate in
-            guard let record = knownRecord(of: candidate.id) else { return true }
-            return request.avoided.contains(candidate.id) || request.isResting(record, at: now)
-                || isSuspected(record, for: suspicionTime, at: now)
         }
         return candidates
     }
@@ -434,7 +451,15 @@ extension Node {
 /// What this node remembers of a request of its own to choose stages for it. The chain itself is
 /// the client's.
 struct RoutedRequest: Sendable {
+    let id: RequestID
     var model: Digest
+    let layerCount: Int
+    /// Those that its chain runs.
+    var layers: LayerRange
+    /// Opened by a check or an inquest, and not by the shell.
+    var isAuxiliary = false
+    /// While no second chain runs beside it.
+    var outcome = CheckOutcome.unchecked
     var positionLimit: Int
     /// Nodes that must have no part in it.
     var avoided: [NodeID] = []
@@ -453,7 +478,7 @@ struct RoutedRequest: Sendable {
     var lineSince: Instant?
     var turnCount = 0
     let beganAt: Instant
-    let patience: Interval
+    private(set) var patience: Interval
     /// When searching ends.
     var patienceEnd: Instant
     /// Layers that it waits for, and when the DHT is asked next for holders.
@@ -464,18 +489,41 @@ struct RoutedRequest: Sendable {
     var nextWanted = Instant.origin
     /// When this node itself runs layers that others lack, if it can.
     var ownLayersAt = Instant.never
+    var loadsHere = false
     /// When nodes that could take a stage's place are asked next whether they live.
     var nextSpares = Instant.origin
     /// The shell knows that layers are missing.
     var hasToldMissing = false
 
-    init(model: Digest, positionLimit: Int, patience: Interval, at now: Instant) {
+    init(
+        _ id: RequestID, model: Digest, layerCount: Int, positionLimit: Int, patience: Interval,
+        at now: Instant
+    ) {
+        self.id = id
+        self.layerCount = layerCount
+        layers = LayerRange(0, layerCount)
         self.model = model
         self.positionLimit = positionLimit
         self.patience = patience
         beganAt = now
         patienceEnd = now + patience
         nextSearch = now
+    }
+
+    /// Another request for the same work.
+    init(_ id: RequestID, beside other: RoutedRequest, at now: Instant) {
+        self.init(
+            id, model: other.model, layerCount: other.layerCount,
+            positionLimit: other.positionLimit,
+            patience: other.patience, at: now)
+        (layers, avoided, isAuxiliary) = (other.layers, other.avoided, true)
+    }
+
+    /// The same with another patience, from now on.
+    func waiting(_ patience: Interval, at now: Instant) -> RoutedRequest {
+        var request = self
+        (request.patience, request.patienceEnd) = (patience, now + patience)
+        return request
     }
 
     func isResting(_ record: NodeRecord, at now: Instant) -> Bool {
@@ -537,6 +585,14 @@ struct RoutedRequest: Sendable {
     }
 }
 
+extension [ChainCandidate] {
+    /// Whether each of these layers has a holder.
+    fileprivate func covers(_ layers: [LayerRange]) -> Bool {
+        layers.flatMap(\.range).allSatisfy { layer in contains { $0.holding.layers.contains(layer) }
+        }
+    }
+}
+
 extension LossCause {
     /// Whether the stage is well, and has no place or memory just now.
     var isFull: Bool {
@@ -550,7 +606,8 @@ extension LossCause {
     var rest: Interval? {
         switch self {
         case .givenUp: nil
-        case .refused, .failed(.unknownRequest), .failed(.memory): NodeSettings.refusedNodeRest
+        case .refused, .failed(.unknownRequest), .failed(.memory), .failed(.nextUnreachable):
+            NodeSettings.refusedNodeRest
         case .failed, .unreachable, .silent, .stuck: NodeSettings.lostNodeRest
         }
     }

@@ -244,7 +244,9 @@ extension Node {
         _ event: SessionEvent, at now: Instant, into outbox: inout Outbox
     ) {
         switch event {
-        case .established(let record, let address): established(record, address, at: now)
+        case .established(let record, let address):
+            tellRevocations(to: record.id, at: now, into: &outbox)
+            established(record, address, at: now)
         case .recordChanged(let record): kademlia.learn(record, at: now, into: &outgoing)
         case .message(let peer, let bytes): route(bytes, from: peer, at: now, into: &outbox)
         case .closed(let peer, let reason): closed(peer, reason, at: now)
@@ -348,6 +350,8 @@ extension Node {
         case .gossip: gossip.receive(bytes, from: peer, at: now, into: &outgoing)
         case .pieces: pieceCore.receive(bytes, from: peer, at: now, into: &outgoing)
         case .pipelines: pipelines.receive(bytes, from: party, at: now, into: &outgoing)
+        case .reachability where kind == .revocations:
+            receiveRevocations(bytes, from: peer, at: now, into: &outbox)
         case .reachability: receiveChannelMessage(bytes, from: peer, at: now, into: &outbox)
         }
     }

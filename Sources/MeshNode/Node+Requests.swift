@@ -19,27 +19,44 @@ extension Node {
     /// - Parameters:
     ///   - patience: how long to wait for layers that nobody holds, at the beginning and each time
     ///     when stages are lost.
+    ///   - layers: nil for all of them.
     ///   - avoided: nodes that must have no part in it.
     public mutating func openRequest(
-        model: Digest, positionLimit: Int, patience: Interval, without avoided: [NodeID] = [],
-        at now: Instant, into outbox: inout Outbox
+        model: Digest, layers: LayerRange? = nil, positionLimit: Int, patience: Interval,
+        without avoided: [NodeID] = [], at now: Instant, into outbox: inout Outbox
     ) -> RequestID {
         let id = pipelines.client.newRequest()
-        if requests.count >= Limits.entryRequestCount {
+        if requests.values.count(where: { !$0.isAuxiliary }) >= Limits.entryRequestCount {
             emit(.requestFailed(id, .tooMany))
-        } else {
+        } else if let manifest = pieceCore.manifest(model)?.manifest {
             var request = RoutedRequest(
-                model: model, positionLimit: positionLimit, patience: patience, at: now)
+                id, model: model, layerCount: manifest.layerCount, positionLimit: positionLimit,
+                patience: patience, at: now)
+            request.layers = layers ?? request.layers
             request.avoided = avoided
-            if settings.runsOwnLayers { request.ownLayersAt = now + NodeSettings.ownLayersWait }
-            requests[id] = request
-            advanceRequests(at: now)
+            open(request, at: now)
+        } else {
+            emit(.requestFailed(id, .unknownModel))
         }
         if isTransient {
             deadlines.refresh = min(deadlines.refresh, now + NodeSettings.visitorRefreshInterval)
         }
         settle(at: now, into: &outbox)
         return id
+    }
+
+    /// - Parameter loadsHere: whether this node may load what others lack.
+    mutating func open(_ request: RoutedRequest, loadsHere: Bool = true, at now: Instant) {
+        var request = request
+        request.loadsHere = loadsHere && settings.runsOwnLayers
+        if request.loadsHere { request.ownLayersAt = now + NodeSettings.ownLayersWait }
+        requests[request.id] = request
+        advanceRequests(at: now)
+    }
+
+    mutating func drop(_ id: RequestID) {
+        requests[id] = nil
+        pipelines.client.cancel(id, into: &outgoing)
     }
 
     /// Sends rows through the chain; false where as many steps as may be are under way.
@@ -51,6 +68,14 @@ extension Node {
         _ id: RequestID, position: Int, rowCount: Int, resultCount: Int, rows: [UInt8],
         mayBeCached: Bool = false, at now: Instant, into outbox: inout Outbox
     ) -> Bool {
+        if checks.contains(id) {
+            let step = Step(
+                request: id, index: 0, position: position, rowCount: rowCount,
+                resultCount: resultCount, rows: rows)
+            let isAdded = add(step, toCheck: id, at: now)
+            settle(at: now, into: &outbox)
+            return isAdded
+        }
         guard requests.contains(id) else { return false }
         let isSent = pipelines.step(
             id, position: position, rowCount: rowCount, resultCount: resultCount, rows: rows,
@@ -63,8 +88,10 @@ extension Node {
     public mutating func closeRequest(
         _ id: RequestID, at now: Instant, into outbox: inout Outbox
     ) {
-        requests[id] = nil
-        pipelines.client.close(id, at: now, into: &outgoing)
+        for lane in endCheck(of: id) {
+            requests[lane] = nil
+            pipelines.client.close(lane, at: now, into: &outgoing)
+        }
         settle(at: now, into: &outbox)
     }
 
@@ -72,8 +99,7 @@ extension Node {
     public mutating func cancelRequest(
         _ id: RequestID, at now: Instant, into outbox: inout Outbox
     ) {
-        requests[id] = nil
-        pipelines.client.cancel(id, into: &outgoing)
+        for lane in endCheck(of: id) { drop(lane) }
         settle(at: now, into: &outbox)
     }
 
@@ -128,8 +154,9 @@ extension Node {
         case .stepDone(let step):
             guard requests.contains(step.request) else { return }
             requests.update(step.request) { $0.progressed() }
-            emit(.stepDone(step))
+            tell(.stepDone(step), of: step.request)
         case .receipt(let receipt): emit(.receiptArrived(receipt))
+        case .testimony(let testimony, let peer): take(testimony, from: peer, at: now)
         case .stage(let work):
             noteStage(work, at: now)
             emit(.stage(work))
@@ -157,7 +184,9 @@ extension Node {
     /// What became of the chain of one of this node's own requests.
     private mutating func handle(_ event: PipelineEvent, of id: RequestID, at now: Instant) {
         switch event {
-        case .opened: emit(.requestOpened(id, pipelines.client.chain(of: id)))
+        case .opened:
+            tell(.requestOpened(id, pipelines.client.chain(of: id)), of: id)
+            considerCheck(of: id, at: now)
         case .overdue: askSpares(of: id, at: now)
         case .broken(_, let losses): stagesLost(losses, of: id, at: now)
         case .leaving(_, let node, let layers):
@@ -175,11 +204,16 @@ extension Node {
                 requests.update(id) { $0.needsStages = false }
             }
             note(.migrated(id, from: source, to: successor))
-        case .repaired: emit(.requestRepaired(id, pipelines.client.chain(of: id)))
-        case .rewound: emit(.requestRewound(id))
+        case .repaired:
+            let chain = pipelines.client.chain(of: id)
+            if requests[id]?.outcome == .trusted, !chain.allSatisfy({ isTrusted($0.node) }) {
+                requests.update(id) { $0.outcome = .unchecked }
+            }
+            tell(.requestRepaired(id, chain), of: id)
+        case .rewound: tell(.requestRewound(id), of: id)
         case .failed(_, let failure):
             requests[id] = nil
-            emit(.requestFailed(id, .failed(failure)))
+            tell(.requestFailed(id, .failed(failure)), of: id)
         default: break
         }
     }

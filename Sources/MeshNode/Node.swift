@@ -43,6 +43,16 @@ public struct Node: ~Copyable, Core {
     /// Peers asked by a visitor for what they know, one after another.
     var refreshCount = 0
     var requests = OrderedTable<RequestID, RoutedRequest>()
+    /// By the request that the shell knows.
+    var checks = OrderedTable<RequestID, CheckedRequest>()
+    var inquests: [Inquest] = []
+    /// What became of their requests, until `settle` hands it on.
+    var laneNews: [(RequestID, NodeEffect)] = []
+    var reputation: Reputation
+    var calendarSeconds: UInt64 = 0
+    /// Nobody may foresee which requests are checked, or whom chance prefers.
+    var checkEntropy: EntropyStream
+    let choiceSeed: UInt64
     var neighborsChanged = false
     var stateChanged = true
     var isLeaving = false
@@ -96,6 +106,10 @@ public struct Node: ~Copyable, Core {
             random: random.split(), isImpatient: settings.flags.contains(.transient))
         self.random = random.split()
         adSequence = settings.firstSequence
+        reputation = settings.trust.reputation
+        var secret = EntropyStream(seed: Digest.of(entropy.bytes, for: .token).raw)
+        choiceSeed = secret.nextUInt64()
+        checkEntropy = secret
         deadlines = NodeDeadlines(start: now)
     }
 
@@ -196,6 +210,7 @@ public struct Node: ~Copyable, Core {
             handle(event, at: now, into: &outbox)
             hadEvent = true
         }
+        while drainLaneNews(at: now) { hadEvent = true }
         return hadEvent
     }
 
@@ -304,6 +319,7 @@ extension Node {
         if searchDeadline <= now {
             searchManifests(at: now)
             advanceRequests(at: now)
+            fireInquests(at: now)
         }
     }
 
@@ -311,6 +327,7 @@ extension Node {
     var searchDeadline: Instant {
         var earliest = Instant.never
         for search in queries { earliest = min(earliest, search.nextTry) }
+        for inquest in inquests { earliest = min(earliest, inquest.deadline) }
         for request in requests.values { earliest = min(earliest, request.nextDeadline) }
         return earliest
     }

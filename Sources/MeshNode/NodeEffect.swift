@@ -2,6 +2,7 @@ public import Identity
 public import Pieces
 public import Pipelines
 public import Primitives
+public import Trust
 public import Wire
 
 /// What a node wants its shell to do. Each kind has one interpreter in the runtime and one in the
@@ -22,6 +23,11 @@ public enum NodeEffect: Sendable {
     case removePiece(PieceEntry)
     /// Good records to begin with after a restart.
     case keepSeeds([NodeRecord])
+    /// What is known of peers now, for later runs.
+    case keepReputation(Reputation)
+    /// A node has signed a wrong result.
+    case keepEvidence(Evidence)
+    case keepRevocations(Revocations)
 
     // Layers.
 
@@ -78,6 +84,14 @@ public enum RequestEnd: Hashable, Sendable {
     case unknownModel
     /// As many requests as the node serves at once are under way.
     case tooMany
+    /// Those who hold these layers are in another region, not trusted with them, or have lied.
+    case holdersNotAllowed([LayerRange])
+    /// It was to be computed twice, and there is no second chain.
+    case unconfirmed
+    /// Two chains have different results, and there is no third.
+    case disputed
+    /// Nobody holds the model, and nodes around serve another one of its name.
+    case namesake(pinned: Digest, served: Digest)
 }
 
 /// What a person who watches a node wants to read.

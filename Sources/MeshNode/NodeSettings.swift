@@ -4,6 +4,7 @@ public import Kademlia
 public import Placement
 public import Primitives
 public import Sessions
+public import Trust
 
 /// Everything a node is told at its start. Values, so that a simulated node is told the same.
 public struct NodeSettings: Sendable {
@@ -36,6 +37,7 @@ public struct NodeSettings: Sendable {
     public var kademlia: KademliaSettings
     public var gossip: GossipSettings
     public var placement: PlacementSettings
+    public var trust = TrustSettings()
     /// Above every state sequence and request number this identity ever used: wall-clock
     /// milliseconds at the start.
     public var firstSequence: UInt64

@@ -115,6 +115,14 @@ public struct ChainClient: ~Copyable {
         }
     }
 
+    /// Ends a request whose results were wrong; each stage is asked for its testimony.
+    public mutating func question(_ id: RequestID, into outgoing: inout MessageQueue) {
+        guard let request = remove(id.number) else { return }
+        for stage in request.stages + request.successors.values {
+            end(stage, .askTestimony, of: id, into: &outgoing)
+        }
+    }
+
     /// Tells a stage that its part is over.
     func end(
         _ stage: AssignedStage, _ kind: MessageKind, of id: RequestID,
@@ -328,6 +336,8 @@ struct AssignedStage: Sendable {
     var toldPrevious: Int?
     var confirmedPrevious: Int?
     var toldNext: Int?
+    /// The seat that has said that it can't reach this one.
+    var accuser: Int?
     /// Since when a question to it is unanswered.
     var askedAt: Instant?
     /// What it last said of itself, and since when that stands.

@@ -41,7 +41,13 @@ extension ChainClient {
             guard place + 1 < request.stages.count,
                 request.stages[place + 1].seat == failure.nextSeat
             else { return }
-            lose([place + 1], .unreachable, of: &request, at: now)
+            // One neighbour's word is not enough: the accused is asked. A second one is believed.
+            if request.stages[place + 1].accuser ?? failure.seat == failure.seat {
+                request.stages[place + 1].accuser = failure.seat
+                request.askAt = now
+            } else {
+                lose([place + 1], .unreachable, of: &request, at: now)
+            }
         default: lose([place], .failed(failure.reason), of: &request, at: now)
         }
         requests[number] = request
@@ -119,6 +125,12 @@ extension ChainClient {
         case (.lost(.silent), _):
             counters.stagesRevived += 1
             request.revive(place, isOpen: status.phase != .opening)
+        case (.serving, _):
+            // It lives, and the two can't work together: who said otherwise goes.
+            guard place > 0, request.stages[place].accuser == request.stages[place - 1].seat else {
+                break
+            }
+            lose([place - 1], .failed(.nextUnreachable), of: &request, at: now)
         default: break
         }
         request.note(status, of: place, at: now)

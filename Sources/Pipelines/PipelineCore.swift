@@ -113,6 +113,7 @@ public struct PipelineCore: ~Copyable, MessageCore {
                 } else {
                     try server.receive(message, kind, from: peer, at: now, into: &outgoing)
                 }
+            case .testimony: client.emit(.testimony(try Testimony(decoding: bytes), from: peer))
             case .openStage:
                 try server.receiveOffer(&reader, bytes, from: party, at: now, into: &outgoing)
             case .layersWanted:

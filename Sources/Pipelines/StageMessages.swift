@@ -424,11 +424,12 @@ public struct StageReceipt: Hashable, Sendable {
         outputChain = Digest(.zero)
     }
 
-    mutating func add(_ step: Step, output: [UInt8], microseconds: UInt32) {
+    /// - Parameter transcript: up to this step.
+    mutating func add(_ step: Step, _ transcript: Transcript, microseconds: UInt32) {
         stepCount += 1
         positionCount += step.rowCount
         computeMicroseconds += UInt64(microseconds)
-        outputChain = Digest.of(outputChain.bytes + output, for: .token)
+        outputChain = transcript.outputChain
     }
 
     func encode(keys: NodeKeys) -> [UInt8] {

@@ -116,6 +116,7 @@ public struct StageServer: ~Copyable {
     ) throws(WireError) {
         switch kind {
         case .closeStage: receiveClose(message, from: peer, into: &outgoing)
+        case .askTestimony: testify(message, to: peer, into: &outgoing)
         case .cancel: receiveCancel(message, from: peer)
         case .askStage: receiveQuestion(message, from: peer, at: now, into: &outgoing)
         case .replayTaken: receiveReplayTaken(message, from: peer, into: &outgoing)
@@ -366,7 +367,8 @@ public struct StageServer: ~Copyable {
         precondition(output.count == step.outputCount * request.offer.hiddenSize * 4)
         counters.stepsRun += 1
         requests.update(id) { request in
-            request.receipt.add(step, output: output, microseconds: microseconds)
+            request.transcript.add(step, output: output)
+            request.receipt.add(step, request.transcript, microseconds: microseconds)
             request.handedByteCount -= step.rows.count
             request.place.use(at: now)
             request.position = step.end
@@ -555,6 +557,21 @@ public struct StageServer: ~Copyable {
         forget(message.request)
     }
 
+    /// Ends a request with a testimony. A stage that was given its KV cache does not vouch for it.
+    private mutating func testify(
+        _ message: SeatMessage, to peer: NodeID, into outgoing: inout MessageQueue
+    ) {
+        guard let request = request(of: message, from: peer) else { return }
+        let offer = request.offer
+        if offer.source == nil {
+            let testimony = Testimony(
+                request: offer.request, model: offer.model, layers: offer.layers,
+                positionLimit: offer.positionLimit, transcript: request.transcript, keys: keys)
+            outgoing.send(testimony.encoded, to: peer)
+        }
+        forget(message.request)
+    }
+
     mutating func receiveCancel(_ message: SeatMessage, from peer: NodeID) {
         guard request(of: message, from: peer) != nil else { return }
         forget(message.request)
@@ -634,6 +651,7 @@ struct StageRequest: Sendable {
     var waiting = OrderedTable<Int, Step>()
     var waitingReplays = OrderedTable<Int, Step>()
     var receipt: StageReceipt
+    var transcript = Transcript()
     /// The stage frees itself when nothing came from the entry's side until then.
     var deadline: Instant
     /// The node leaves: the request goes to a successor, or is dropped.

@@ -40,4 +40,25 @@ extension Limits {
     public static let statesOfBearer = (burst: 128, interval: Interval.milliseconds(250))
     /// Lines of the log that peers cause; more are counted.
     public static let peerNotes = (burst: 1_000, interval: Interval.seconds(1))
+
+    // MARK: checks
+
+    /// Peers that a prompter remembers; the one that it has not met for longest is forgotten.
+    public static let reputationCount = 4_096
+    /// Chains that one request may use up to settle who is right; then it fails.
+    public static let laneCount = 16
+    /// Rows of all checked requests that are kept for a third chain. A request that finds no room
+    /// is still compared, and fails where its two chains differ.
+    public static let checkedByteCount = 256 << 20
+    /// Wrong chains that are searched for their liar at once; of more, all nodes are only doubted.
+    public static let inquestCount = 4
+    /// Files of evidence in a data folder; no more are written.
+    public static let evidenceCount = 16
+
+    // MARK: fleets
+
+    /// Members that are shut out and whose certificates have not ended yet; more are refused.
+    public static let revokedMemberCount = 16_384
+    /// The list of a fleet's members, some 500,000 of them; a longer one is refused.
+    public static let fleetFileByteCount = 64 << 20
 }

@@ -1,3 +1,4 @@
+public import MeshNode
 public import Pipelines
 import Tokenizers
 public import Transformers
@@ -56,6 +57,7 @@ public struct AnswerStats: Hashable, Sendable {
     public var acceptedDraftCount = 0
     /// Stages whose signed receipt arrived.
     public var receiptCount = 0
+    public var check = CheckOutcome.trusted
 
     public var tokensPerSecond: Double {
         guard decodeMicroseconds > 0 else { return 0 }

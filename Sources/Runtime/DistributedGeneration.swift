@@ -61,6 +61,8 @@ public struct DistributedGeneration {
     public private(set) var isResting = false
     /// Nodes that must have no part in it. Set before `begin`.
     public var avoidedNodes: [NodeID] = []
+    /// Layers that stay on this computer. Set before `run`.
+    public var privateLayers: PrivateLayers?
     /// Every node that had a part in it.
     public private(set) var nodes: [NodeID] = []
     /// Nothing more is sent while this is set: whoever reads the text is slow.
@@ -123,13 +125,15 @@ public struct DistributedGeneration {
     public mutating func begin(on loop: inout NodeLoop) {
         if startedAt == .origin { startedAt = SystemClock.now() }
         let (digest, old, patience) = (model.manifest.digest, request, patience)
-        let avoided = avoidedNodes
+        let (avoided, layers) = (avoidedNodes, privateLayers?.between)
         let limit = generation.cachePositionCount
         openedPositionCount = limit
+        privateLayers?.begin(positionLimit: limit, on: loop)
         request = loop.with { node, now, outbox in
             if let old { node.closeRequest(old, at: now, into: &outbox) }
             return node.openRequest(
-                model: digest, positionLimit: limit, patience: patience, without: avoided, at: now,
+                model: digest, layers: layers, positionLimit: limit, patience: patience,
+                without: avoided, at: now,
                 into: &outbox)
         }
     }
@@ -151,8 +155,13 @@ public struct DistributedGeneration {
             inFlight = []
             waiting = nil
             generation.rewind()
+            privateLayers?.begin(positionLimit: openedPositionCount, on: loop)
             goOn(on: &loop, &buffers)
         case .stepDone(let step) where step.request == request:
+            if let privateLayers, !step.isLast {
+                privateLayers.receive(step, on: loop)
+                return nil
+            }
             if let returned = receive(step) { return returned }
             goOn(on: &loop, &buffers)
         case .requestFailed(request, let end):
@@ -214,18 +223,14 @@ public struct DistributedGeneration {
         while let rows = waiting ?? generation.nextRows(draftedBy: drafter) {
             waiting = nil
             let ids = generation.ids(of: rows)
-            let bytes = buffers.embed(ids)
-            let isSent = loop.with { node, now, outbox in
-                node.step(
-                    request, position: rows.start, rowCount: ids.count,
-                    resultCount: rows.yieldingRowCount, rows: bytes,
-                    // Stages may have the prompt cached, from an earlier turn of the chat; what
-                    // they computed from its rows they have not.
-                    mayBeCached: !rows.foretellsPrompt
-                        && rows.start + ids.count <= generation.promptCount, at: now,
-                    into: &outbox)
-            }
-            guard isSent else {
+            let step = Step(
+                request: request, index: 0, position: rows.start, rowCount: ids.count,
+                resultCount: rows.yieldingRowCount, rows: buffers.embed(ids))
+            // Stages may have the prompt cached, from an earlier turn of the chat; what they
+            // computed from its rows they have not.
+            let mayBeCached =
+                !rows.foretellsPrompt && rows.start + ids.count <= generation.promptCount
+            guard send(step, mayBeCached: mayBeCached, on: &loop) else {
                 waiting = rows
                 return
             }
@@ -233,6 +238,21 @@ public struct DistributedGeneration {
             inFlight.append((rows, sentAt, begunAt))
             begunAt = sentAt
         }
+    }
+
+    /// False where as many steps as may be are under way.
+    private func send(_ step: Step, mayBeCached: Bool, on loop: inout NodeLoop) -> Bool {
+        guard let privateLayers else {
+            return loop.with { node, now, outbox in
+                node.step(
+                    step.request, position: step.position, rowCount: step.rowCount,
+                    resultCount: step.resultCount, rows: step.rows, mayBeCached: mayBeCached,
+                    at: now, into: &outbox)
+            }
+        }
+        guard inFlight.count < Limits.stepsInFlight else { return false }
+        privateLayers.send(step, on: loop)
+        return true
     }
 
     /// Gives the answer up, and what stages hold for it. What there is of the text stays.
@@ -253,6 +273,7 @@ public struct DistributedGeneration {
         answer.stats.firstTokenMicroseconds = (firstAt ?? end).since(startedAt).microseconds
         answer.stats.decodeMicroseconds = end.since(firstAt ?? end).microseconds
         answer.stats.decodedTokenCount = max(0, generation.answerIDs.count - 1)
+        answer.stats.check = request.map { loop.node.checkOutcome(of: $0) } ?? .unchecked
         if let request {
             loop.with { node, now, outbox in node.closeRequest(request, at: now, into: &outbox) }
         }
@@ -280,9 +301,10 @@ extension DistributedGeneration {
                 {
                     waits(obstacle)
                 }
-                guard let returned = try take(effect, on: &loop, &buffers) else { continue }
-                buffers.withLogits(of: returned) { logits in accept(returned, logits: logits) }
-                goOn(on: &loop, &buffers)
+                try follow(effect, on: &loop, &buffers)
+            }
+            for step in try privateLayers?.advance(on: &loop) ?? [] {
+                try follow(.stepDone(step), on: &loop, &buffers)
             }
             if isResting { goOn(on: &loop, &buffers) }
             if loop.isSignalled, !isFinished {
@@ -292,6 +314,14 @@ extension DistributedGeneration {
             }
         }
         return try finish(&loop)
+    }
+
+    private mutating func follow(
+        _ effect: NodeEffect, on loop: inout NodeLoop, _ buffers: inout EndsBuffers
+    ) throws(AnswerError) {
+        guard let returned = try take(effect, on: &loop, &buffers) else { return }
+        buffers.withLogits(of: returned) { logits in accept(returned, logits: logits) }
+        goOn(on: &loop, &buffers)
     }
 
     private func turn(_ loop: inout NodeLoop, _ limit: Instant) throws(AnswerError) -> [NodeEffect]

@@ -1,3 +1,4 @@
+import Glibc
 public import Identity
 public import Mailboxes
 public import MeshNode
@@ -22,8 +23,10 @@ public struct NodeLoopSettings: Sendable {
     public var cacheKeepTime = Limits.cacheKeepTimeDefault
     /// When to work for others; nil for a client, which never does.
     public var presence: PresenceSettings?
-    /// Has the owner's pause and the day's traffic.
+    /// Has the owner's pause, the day's traffic, and what is known of peers.
     public var directory: DataDirectory?
+    /// Tells the owner what they should know, whichever request has brought it to light.
+    public var warn: @Sendable (String) -> Void = { _ in }
     /// Computes only on cores that no other program wants.
     public var isBackground: Bool
     /// Asks the home's router to open a port for the node.
@@ -60,10 +63,14 @@ public struct NodeLoop: ~Copyable {
     let disk: WorkerThread
     public let engine: StageEngine
     let store: ModelStore?
+    private let directory: DataDirectory?
+    private let warn: @Sendable (String) -> Void
     private let watch: PresenceWatch?
     private let routerPort: RouterPort?
     private let board: CounterBoard
     private let dailyByteLimit: UInt64?
+    /// Not where the owner has said that nothing but a pause stops the node.
+    private let fallsSilent: Bool
     private var toldPieceBudget = Int.min
     /// Effects of this turn that the owner of the loop gets.
     private var remaining: [NodeEffect] = []
@@ -129,6 +136,8 @@ public struct NodeLoop: ~Copyable {
         self.engine = engine
         address = socket.address
         self.store = store
+        directory = settings.directory
+        warn = settings.warn
         node = Node(
             keys: keys, addresses: reachableAddresses(of: socket.address),
             settings: settings.node, entropy: Bytes32(SystemEntropy.bytes(32)),
@@ -137,7 +146,13 @@ public struct NodeLoop: ~Copyable {
         self.events = events
         self.interfaces = interfaces
         dailyByteLimit = settings.presence?.policy.dailyByteLimit
+        fallsSilent = settings.presence?.policy.mode != .always
         for news in watch?.first ?? [] { answers.post(.presence(news)) }
+        tellCalendar()
+    }
+
+    private mutating func tellCalendar() {
+        node.setCalendar(seconds: UInt64(clamping: time(nil)), at: SystemClock.now(), into: &outbox)
     }
 
     /// Wakes `turn` from any thread.
@@ -171,6 +186,7 @@ public struct NodeLoop: ~Copyable {
         let deadline = min(node.nextDeadline, interfaces?.nextLook ?? .never)
         let happened = try events.wait(until: min(limit, deadline))
         if happened.contains(.signal) { isSignalled = true }
+        tellCalendar()
         if happened.contains(.datagrams) { try receive() }
         takeAnswers()
         let now = SystemClock.now()
@@ -199,7 +215,9 @@ public struct NodeLoop: ~Copyable {
     /// daily limit, less a reserve for steps and gossip. At the limit itself the socket falls silent.
     private mutating func tellPieceBudget(at now: Instant) {
         guard let limit = dailyByteLimit, let watch else { return }
-        socket.trafficByteLimit = UInt64(clamping: Int(limit) - watch.trafficOffset)
+        if fallsSilent {
+            socket.trafficByteLimit = UInt64(clamping: Int(limit) - watch.trafficOffset)
+        }
         let kept = UInt64(Limits.pieceBudgetReserve)
         let left = Int(clamping: limit - min(limit, watch.todayByteCount + kept))
         guard left / Limits.chunkByteCount != toldPieceBudget / Limits.chunkByteCount else {
@@ -312,13 +330,36 @@ extension NodeLoop {
         case .removePiece(let piece):
             let isTaken = disk.submit { [store] in try? store?.remove(piece) }
             if !isTaken { try? store?.remove(piece) }
-        case .keepSeeds, .manifestFound, .manifestMissing, .pieceReady, .pieceFailed,
+        // These are written at once: a prompt's process ends a moment later.
+        case .keepReputation(let reputation): try? directory?.keep(reputation)
+        case .keepRevocations(let list): try? directory?.keep(list)
+        case .keepEvidence(let evidence): keep(evidence)
+        case .manifestFound(let signed):
+            let model = signed.manifest
+            warn(
+                "\(model.name) is from the mesh: digest \(model.digest), published by the key "
+                    + "\(signed.publisher.short); the name means this model from now on")
+            return false
+        case .keepSeeds, .manifestMissing, .pieceReady, .pieceFailed,
             .requestOpened,
             .requestWaiting, .requestRepaired, .requestRewound, .stepDone, .requestFailed,
             .receiptArrived, .statesArrived, .note:
             return false
         }
         return true
+    }
+
+    private func keep(_ evidence: Evidence) {
+        var sentence =
+            "node \(evidence.record.id.short) has signed a wrong result, and is not asked for a week"
+        do throws(DataError) {
+            if let file = try directory?.keep(evidence) {
+                sentence += "; bored audit \(file) shows it"
+            }
+        } catch {
+            sentence += "; the evidence is not kept: \(error)"
+        }
+        warn(sentence)
     }
 
     private mutating func start(_ work: StageWork) {

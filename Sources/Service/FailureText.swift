@@ -37,6 +37,21 @@ public enum FailureText {
                 + "computer, which always answers you: bored model get."
         case .unknownModel: return "Nobody has described the model \(model) yet: ask again."
         case .tooMany: return "This node serves as many requests as it takes: try again."
+        case .holdersNotAllowed(let missing):
+            let layers = missing.map(\.description).joined(separator: ", ")
+            return "Layers \(layers) of \(model) are held only by nodes that --region or --private "
+                + "rule out, or that have lied: start another node, or \(waiting)."
+        case .unconfirmed:
+            return "No second chain of other nodes, in other networks, can compute \(model) to "
+                + "compare: start more nodes, have the model on this computer, or ask with --check spot."
+        case .disputed:
+            return
+                "Two chains of nodes gave different results for \(model), so one of them is wrong, "
+                + "and no third could decide: ask again, or have the model on this computer."
+        case .namesake(let pinned, let served):
+            return "\(model) means \(pinned) on this computer, and the nodes within reach serve "
+                + "another model by that name, \(served). If you want that one, ask for it by its "
+                + "digest, or forget the first: bored model remove \(pinned.short)."
         case .failed(let failure): return sentence(for: failure, patience: patience)
         }
     }

@@ -6,7 +6,7 @@ struct CallGuard {
     private static let memory = Interval.hours(24)
 
     /// Whether somebody outside of private networks may have told this node an address.
-    private var hasMetStrangers = false
+    private(set) var hasMetStrangers = false
     /// Private networks in which peers were met; of this computer itself, each port by itself.
     private var shared = ExpiringSet<PeerAddress>(limit: Limits.accountCount)
     private var unanswered = RateLimits<PeerAddress>(limit: Limits.accountCount)

@@ -46,13 +46,13 @@ extension SessionCore {
         writer.write(index)
         // A record with a key of small order can't be spoken to: the tries run out.
         writer.write(
-            noise.writeInitiation(payload.bytes)
-                ?? [UInt8](repeating: 0, count: 96 + payload.count))
+            noise.writeInitiation(pass + payload.bytes)
+                ?? [UInt8](repeating: 0, count: 96 + pass.count + payload.count))
         let macKey = ProtocolConstants.macKey(
             swarm: context.settings.swarm.digest, responder: record.agreementKey)
         writer.write(keyedHash16(key: macKey, writer.bytes))
         writer.write([UInt8](repeating: 0, count: ProtocolConstants.macByteCount))
-        precondition(writer.count == ProtocolConstants.initiationByteCount)
+        precondition(writer.count == ProtocolConstants.initiationByteCount + pass.count)
         // The next try makes the answer to this one void, and the way by a relay is long.
         let isRelayed = sessions.entries[slot].candidates.first?.isRelayed == true
         let wait = max(
@@ -138,7 +138,7 @@ extension SessionCore {
     mutating func receiveResponse(
         _ bytes: Span<UInt8>, from source: PeerAddress, at now: Instant, into outbox: inout Outbox
     ) {
-        guard ProtocolConstants.responseByteCounts.contains(bytes.count) else {
+        guard ProtocolConstants.responseByteCounts.contains(bytes.count - pass.count) else {
             context.counters.droppedWrongSize += 1
             return
         }
@@ -155,10 +155,15 @@ extension SessionCore {
             context.counters.droppedUnauthentic += 1
             return
         }
-        guard let answer = openAnswer(payload, slot: slot) else {
+        let certificate = context.door?.admits(
+            Array(payload.prefix(pass.count)), of: sessions.entries[slot].id)
+        guard context.door == nil || certificate != nil,
+            let answer = openAnswer(Array(payload.dropFirst(pass.count)), slot: slot)
+        else {
             context.counters.droppedWrongRecord += 1
             return
         }
+        sessions.entries[slot].certificate = certificate
         let (initiatorKey, responderKey) = noise.split()
         let newKeys = SessionKeys(
             localIndex: index, remoteIndex: readUInt32(bytes, at: 4), sendKey: initiatorKey,
@@ -208,18 +213,19 @@ extension SessionCore {
         var mark: Session.InitiationMark
         var continuedIndex: UInt32
         var record: NodeRecord
+        var certificate: Certificate?
     }
 
     mutating func receiveInitiation(
         _ bytes: Span<UInt8>, from address: PeerAddress, at now: Instant, into outbox: inout Outbox
     ) {
-        guard bytes.count == ProtocolConstants.initiationByteCount else {
+        guard bytes.count == ProtocolConstants.initiationByteCount + pass.count else {
             context.counters.droppedWrongSize += 1
             return
         }
         let packet = array(bytes, 0..<bytes.count)
-        let mac1 = Array(packet[480..<496])
-        guard isSameSecret(mac1, keyedHash16(key: macKey, Array(packet[0..<480]))) else {
+        let mac1 = Array(packet.suffix(32).prefix(16))
+        guard isSameSecret(mac1, keyedHash16(key: macKey, Array(packet.dropLast(32)))) else {
             context.counters.droppedWrongMAC += 1
             return
         }
@@ -245,11 +251,11 @@ extension SessionCore {
             prologue: ProtocolConstants.prologue(
                 swarm: context.settings.swarm.digest, responder: keys.id),
             suite: keys.suite)
-        guard let payload = noise.readInitiation(Array(packet[8..<480])) else {
+        guard let payload = noise.readInitiation(Array(packet.dropLast(32).dropFirst(8))) else {
             context.counters.droppedUnauthentic += 1
             return nil
         }
-        var reader = ByteReader(payload)
+        var reader = ByteReader(payload.dropFirst(pass.count))
         guard let counter = try? reader.readUInt64(), let continued = try? reader.readUInt32(),
             let record = try? reader.readRecord(), reader.readRemaining().allSatisfy({ $0 == 0 }),
             record.agreementKey == noise.remoteStatic, record.id != keys.id
@@ -264,7 +270,8 @@ extension SessionCore {
         }
         let known = sessions.slot(of: record.id).flatMap { sessions.entries[$0].record }
         let isKnownRecord = known?.encoded == record.encoded
-        guard
+        let certificate = context.door?.admits(Array(payload.prefix(pass.count)), of: record.id)
+        guard context.door == nil || certificate != nil,
             isKnownRecord
                 || record.isAuthentic(
                     suite: context.suite, puzzleBitCount: context.settings.puzzleBitCount)
@@ -274,7 +281,7 @@ extension SessionCore {
         }
         return Request(
             noise: noise, remoteIndex: remoteIndex, mark: mark, continuedIndex: continued,
-            record: record)
+            record: record, certificate: certificate)
     }
 
     private mutating func answer(
@@ -296,6 +303,7 @@ extension SessionCore {
                 ?? allocateAnswering(request, address: address, at: now, into: &outbox)
         else { return }
         sessions.entries[slot].lastInitiation = request.mark
+        sessions.entries[slot].certificate = request.certificate
         let continues =
             request.continuedIndex != 0 && sessions.entries[slot].phase == .established
             && (sessions.entries[slot].current?.localIndex == request.continuedIndex
@@ -305,7 +313,7 @@ extension SessionCore {
         payload.write(UInt8(continues ? 1 : 0))
         payload.write(context.outerAddress(address))
         payload.write(context.ownRecord)
-        guard let message = noise.writeResponse(payload.bytes) else {
+        guard let message = noise.writeResponse(pass + payload.bytes) else {
             context.counters.droppedUnauthentic += 1
             if sessions.entries[slot].phase == .answering { vacate(slot) }
             return

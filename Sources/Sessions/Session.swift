@@ -57,6 +57,8 @@ struct Session {
     /// Whether this node's own side asked for the session, and wants to hear if it fails.
     var isWanted = false
     var lastActivity: Instant
+    /// In a fleet: by which the peer was let in.
+    var certificate: Certificate?
     var renewalBlockedUntil = Instant.origin
     var path: PathCheck?
     var search: PathSearch? {

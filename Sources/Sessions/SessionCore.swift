@@ -97,6 +97,9 @@ public struct SessionCore: ~Copyable, Core {
         sessions.slot(of: peer).flatMap { sessions.entries[$0].record }
     }
 
+    /// Whether a peer outside of private networks was ever met.
+    public var hasMetStrangers: Bool { context.calls.hasMetStrangers }
+
     /// Those with a session, or on the way to one.
     public var knownPeers: [NodeID] { sessions.peers }
 
@@ -450,6 +453,7 @@ struct SessionContext {
     var entropy: EntropyStream
     var paths = RelayedPaths()
     var calls = CallGuard()
+    var door: FleetDoor?
     var calledHosts = CalledHosts()
     /// Bytes of unfinished messages over all sessions.
     var reassemblyByteCount = 0
@@ -461,6 +465,7 @@ struct SessionContext {
         self.settings = settings
         suite = keys.suite
         ownID = keys.id
+        door = settings.door
         ownRecord = record
         events = GrowingRing(vacant: .unreachable(keys.id))
         self.entropy = EntropyStream(seed: entropy)

@@ -4,6 +4,8 @@ public import Primitives
 /// What a node may choose about its sessions; the wire's own constants are in `ProtocolConstants`.
 public struct SessionSettings: Sendable {
     public var swarm: SwarmKey
+    /// Nil in a swarm that anybody may join.
+    public var door: FleetDoor?
     /// Leading zero bits that a peer's id must show.
     public var puzzleBitCount: Int
     /// A session that carried nothing for so long is closed.

@@ -79,6 +79,7 @@ extension World {
         settings.sessions.puzzleBitCount = 0
         settings.memoryByteCount = simulated.memoryByteCount
         settings.layerLimit = simulated.layerLimit
+        settings.trust = self.settings.trust
         if let count = self.settings.activeViewCount { settings.gossip.activeLimit = count }
         if let count = self.settings.neighbourhoodCount {
             settings.gossip.neighbourhoodLimit = count

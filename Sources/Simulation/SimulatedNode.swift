@@ -25,6 +25,8 @@ final class SimulatedNode {
     var startedAt = Instant.origin
     /// Its owner pays for each byte, and so it works for nobody.
     var isMetered = false
+    /// Steps whose result it falsifies.
+    var liesPerMillion = 0
     /// What went over its line.
     var traffic = LineTraffic()
     /// It stands still: nothing runs, and what arrives waits in the socket.

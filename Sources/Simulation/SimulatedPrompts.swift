@@ -36,7 +36,7 @@ extension World {
     func prompt() {
         guard !isClosing else { return }
         schedule(.prompt, about: settings.promptInterval)
-        let index = random.below(nodes.count)
+        let index = random.below(prompterCount ?? nodes.count)
         let simulated = nodes[index]
         guard simulated.isAlive, !simulated.isPaused, simulated.prompts.count < 4 else { return }
         let patience: Interval = isHealed ? .seconds(20) : .seconds(5)
@@ -122,6 +122,10 @@ extension World {
         guard prompt.returnedCount < prompt.sentCount,
             step.rows[...] == prompt.steps[prompt.returnedCount].expected
         else {
+            if let count = wrongTextCount {
+                wrongTextCount = count + 1
+                return finishPrompt(ticket, prompt, index: index)
+            }
             verdict = .wrong("node \(index) got a wrong result for \(step.request)")
             return
         }

@@ -46,7 +46,7 @@ extension World {
         case .storeManifest, .storeChunkList, .storeChunk, .removePiece, .unload,
             .requestWaiting, .requestRepaired, .manifestFound, .manifestMissing, .pieceReady,
             .pieceFailed,
-            .receiptArrived,
+            .receiptArrived, .keepReputation, .keepEvidence, .keepRevocations,
             .statesArrived, .note:
             break
         }
@@ -112,6 +112,7 @@ extension World {
         simulated.caches.update(step.request) { cache in
             let runCount = step.isHashed ? 0 : step.rowCount
             time = simulated.layerMicroseconds * cache.layers.count * runCount
+            layerRowCount += cache.layers.count * runCount
             guard cache.rewind(to: step.position) else { return }
             output = outcome(of: step, cache: &cache, at: simulated)
         }
@@ -119,6 +120,11 @@ extension World {
             return add(.stage(.rowsNotKnown(step)), for: index, after: .microseconds(20))
         }
         output = output?.suffix(step.outputCount * rowByteCount)
+        if simulated.liesPerMillion > 0, let count = output?.count, count > 0,
+            random.chance(perMillion: simulated.liesPerMillion)
+        {
+            output?.replaceSubrange(count - rowByteCount..<count, with: randomRows(1))
+        }
         add(
             .stage(.computed(step, output: output, microseconds: UInt32(time))),
             for: index, after: .microseconds(time))

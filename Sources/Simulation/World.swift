@@ -66,6 +66,12 @@ public final class World {
     var fetchedByteCount: UInt64 = 0
     var crashCount = 0
     var partitionCount = 0
+    /// Only so many first nodes ask; nil for all.
+    var prompterCount: Int?
+    /// Prompts that had a wrong result; nil where a single one ends the world.
+    var wrongTextCount: Int?
+    /// Rows that nodes have run, once for each layer.
+    var layerRowCount = 0
     /// Sees every effect before it is performed.
     var watch: ((NodeEffect, Int) -> Void)?
     /// Prompts that began after the heal and ended well or not.

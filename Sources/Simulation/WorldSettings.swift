@@ -1,4 +1,5 @@
 public import Primitives
+public import Trust
 
 /// What a world is made of. With the seed, everything that happens in it follows.
 public struct WorldSettings: Sendable {
@@ -35,6 +36,8 @@ public struct WorldSettings: Sendable {
     public var usesRealCurves: Bool
     /// Nodes stand in cities around the earth, most of them behind routers, and join one by one.
     public var isInternet = false
+    /// How prompters check their results.
+    public var trust = TrustSettings()
 
     public init(nodeCount: Int, seed: UInt64) {
         self.nodeCount = nodeCount

@@ -62,6 +62,7 @@ extension MessageKind {
         case .openStage, .relinkStage, .putAd, .join, .forwardJoin, .neighbor, .shuffle, .states,
             .channelOpened:
             30 + byteCount / 2
+        case .revocations: 100 + byteCount / 100
         default: nil
         }
     }

@@ -56,11 +56,14 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
     case endMigration = 0x54
     case layersWanted = 0x55
     case rowsWanted = 0x56
+    case askTestimony = 0x57
+    case testimony = 0x58
 
     // Reachability
     case openChannel = 0x60
     case channelOpened = 0x61
     case keepAlive = 0x62
+    case revocations = 0x63
 
     /// Which module reads the message.
     public enum Module: Sendable { case kademlia, gossip, pieces, pipelines, reachability }

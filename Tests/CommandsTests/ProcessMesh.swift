@@ -77,6 +77,17 @@ final class ProcessMesh {
 
     func processID(_ index: Int) -> pid_t? { running[index]?.processID }
 
+    /// Until a node has loaded layers.
+    func waitForLayers(_ index: Int) throws {
+        let end = SystemClock.now() + .seconds(30)
+        while !log(index).contains(" ready ") {
+            guard SystemClock.now() < end else {
+                throw SystemError(code: ETIMEDOUT, call: log(index))
+            }
+            usleep(10_000)
+        }
+    }
+
     /// Where a node listens, as soon as it says so.
     func address(_ index: Int) throws -> PeerAddress {
         let deadline = SystemClock.now() + .seconds(20)

@@ -60,4 +60,23 @@ struct AddressVoteTests {
         }
         #expect(peer.node.record.addresses == [claims[0]])
     }
+
+    @Test func `three networks don't move an address at which as many others see the node`() throws
+    {
+        let peer = network.add(1, isSilentOnAddress: true)
+        let addresses = (1...6).map { PeerAddress(198, 51, UInt8($0), 1, port: 9) }
+        let outer = peer.address
+        for (index, address) in addresses.prefix(3).enumerated() {
+            let honest = network.add(UInt8(10 + index), isSilentOnAddress: true)
+            honest.address = address
+            network.with(honest) { $0.meet([outer], at: network.now, into: &$1) }
+        }
+        network.run(for: .minutes(2))
+        var intruders = try meet(peer, from: addresses.suffix(3))
+        for (index, address) in addresses.suffix(3).enumerated() {
+            say(claims[0], &intruders[index], from: address, to: peer)
+        }
+        network.run(for: .minutes(2))
+        #expect(peer.node.record.addresses == [outer])
+    }
 }

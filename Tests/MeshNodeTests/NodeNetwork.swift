@@ -31,6 +31,9 @@ final class Peer: NetworkNode<PeerAddress> {
     /// How far its clock is ahead of the others'.
     fileprivate var clockLead = Interval.zero
     var computeCount = 0
+    /// The step whose result it falsifies.
+    var falseStepIndex: Int?
+    var evidence: [Evidence] = []
 
     init(keys: NodeKeys, address: PeerAddress, node: consuming Node) {
         self.keys = keys
@@ -169,7 +172,8 @@ final class NodeNetwork: VirtualNetwork<PeerAddress, Peer> {
         case .stage(.closeCache(let id)): peer.caches.remove(id)
         case .stage(.compute(let offer, let step)):
             peer.computeCount += 1
-            let output = NodeNetwork.run(offer.layers, step.rows)
+            var output = NodeNetwork.run(offer.layers, step.rows)
+            if step.index == peer.falseStepIndex { output[0] ^= 1 }
             peer.node.finish(
                 .computed(step, output: output, microseconds: 10), at: now, into: &outbox)
         case .storeManifest(let manifest):
@@ -186,6 +190,7 @@ final class NodeNetwork: VirtualNetwork<PeerAddress, Peer> {
             peer.waiting[request] = peer.node.obstacle(to: request, at: now)
         case .stepDone(let step): peer.done.append(step)
         case .receiptArrived(let account): peer.receipts.append(account)
+        case .keepEvidence(let evidence): peer.evidence.append(evidence)
         case .keepSeeds(let records): peer.seeds = records
         case .note(let note): peer.notes.append(note)
         default: break

@@ -261,6 +261,7 @@ final class PipelineNetwork: VirtualNetwork<NodeID, PipelineNetwork.Member> {
             sendSteps(&outgoing)
         case .failed(_, let why): failure = why
         case .receipt(let receipt): receipts.append(receipt)
+        case .testimony: break
         case .successorLost(_, let node, _):
             lostSuccessors += members.indices.filter { members[$0].keys.id == node }
         case .meet, .layersWanted, .overdue: break

@@ -81,6 +81,9 @@ import Wire
             ("unknownStep", nil, "stepFailed", entry),
             ("closeLastStage", nil, "lastStageAccount", entry),
             ("closeStage", nil, "stageReceipt", entry),
+            ("openStage", nil, "stageOpened", entry),
+            ("step", "madeBytes", "passedStep", later),
+            ("askTestimony", nil, "testimony", entry),
         ]
         for step in steps {
             let letters = try talk(step.name, computing: step.output)

@@ -105,6 +105,11 @@ def vectors():
         "stepFailed": b"\x45" + unknown + varint(0) + b"\x08" + varint(0),
         "closeStage": b"\x46" + REQUEST + varint(1), "cancel": b"\x48" + REQUEST + varint(1),
         "stageReceipt": account(REQUEST, [made], 3),
+        "askTestimony": b"\x57" + REQUEST + varint(1),
+        "testimony": STAGE.signed(
+            b"\x58" + REQUEST + MODEL + varint(1) + varint(3) + varint(40) + varint(1)
+            + blake(bytes(32) + varint(0) + varint(3) + varint(3) + given, "bored token")
+            + blake(bytes(32) + made, "bored token")),
         "layersWanted": b"\x55" + MODEL + varint(4) + varint(6),
     }
 

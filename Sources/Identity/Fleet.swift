@@ -1,0 +1,156 @@
+public import Primitives
+
+/// A swarm with a lock: its nodes meet only those for whom the fleet's key has signed
+/// (Protocol.md, "Fleets").
+public struct Fleet: Hashable, Sendable {
+    private static let prefix = "fleet:"
+
+    public let key: PublicKey
+
+    public init(key: PublicKey) { self.key = key }
+
+    /// Nil for the name of a swarm that is no fleet.
+    public init?(swarm name: String) {
+        guard name.hasPrefix(Self.prefix),
+            let bytes = Bytes32(hexadecimal: name.dropFirst(Self.prefix.count))
+        else { return nil }
+        key = PublicKey(bytes)
+    }
+
+    public var swarmName: String { Self.prefix + key.description }
+}
+
+/// A fleet's word that somebody is its member, where, and until when.
+public struct Certificate: Hashable, Sendable {
+    public static let regionByteCount = 8
+    public static let byteCount = 32 + regionByteCount + 8 + 64
+    private static let purpose = Array("bored member".utf8)
+
+    public let member: NodeID
+    /// Empty where the fleet says nothing of it.
+    public let region: String
+    /// The first second since 1970 in which it no longer holds.
+    public let until: UInt64
+    public let encoded: [UInt8]
+
+    public init(member: NodeID, region: String, until: UInt64, fleet keys: NodeKeys) {
+        precondition(region.utf8.count <= Self.regionByteCount)
+        (self.member, self.region, self.until) = (member, region, until)
+        var writer = ByteWriter()
+        writer.write(member)
+        writer.write(region.utf8)
+        writer.write(repeatElement(UInt8(0), count: Self.regionByteCount - region.utf8.count))
+        writer.write(until)
+        encoded = writer.bytes + keys.sign(Self.purpose + writer.bytes).bytes
+    }
+
+    public init(decoding bytes: [UInt8]) throws(WireError) {
+        guard bytes.count == Self.byteCount else { throw .invalid }
+        var reader = ByteReader(bytes)
+        member = try reader.read32(NodeID.self)
+        let letters = try reader.readBytes(Self.regionByteCount).prefix { $0 != 0 }
+        guard letters.allSatisfy({ (32..<127).contains($0) }) else { throw .invalid }
+        region = String(decoding: letters, as: UTF8.self)
+        until = try reader.readUInt64()
+        encoded = bytes
+    }
+
+    public func isOf(_ fleet: Fleet, suite: CryptoSuite) -> Bool {
+        suite.verify(
+            Signature(encoded.suffix(64)), of: Self.purpose + encoded.dropLast(64), by: fleet.key)
+    }
+}
+
+/// Members that a fleet has shut out before their certificates end. The highest sequence wins.
+public struct Revocations: Hashable, Sendable {
+    private static let purpose = Array("bored revoked".utf8)
+
+    public let sequence: UInt64
+    public let members: [NodeID]
+    public let encoded: [UInt8]
+
+    public init(sequence: UInt64, members: [NodeID], fleet keys: NodeKeys) {
+        (self.sequence, self.members) = (sequence, members)
+        var writer = ByteWriter()
+        writer.write(sequence)
+        writer.writeVarint(members.count)
+        for member in members { writer.write(member) }
+        encoded = writer.bytes + keys.sign(Self.purpose + writer.bytes).bytes
+    }
+
+    public init(decoding bytes: [UInt8]) throws(WireError) {
+        var reader = ByteReader(bytes)
+        sequence = try reader.readUInt64()
+        var members: [NodeID] = []
+        for _ in 0..<(try reader.readCount(limit: Limits.revokedMemberCount)) {
+            members.append(try reader.read32(NodeID.self))
+        }
+        guard reader.remaining == 64 else { throw .invalid }
+        (self.members, encoded) = (members, bytes)
+    }
+
+    public func isOf(_ fleet: Fleet, suite: CryptoSuite) -> Bool {
+        suite.verify(
+            Signature(encoded.suffix(64)), of: Self.purpose + encoded.dropLast(64), by: fleet.key)
+    }
+}
+
+/// A node's side of a fleet's door: the pass that it shows in each handshake, and whom it lets in.
+///
+/// Prompts have new keys each time. So a pass is a certificate together with its member's word
+/// for the node that bears it.
+public struct FleetDoor: Sendable {
+    public static let passByteCount = Certificate.byteCount + 32 + 8 + 64
+    private static let purpose = Array("bored bearer".utf8)
+
+    public let fleet: Fleet
+    public let pass: [UInt8]
+    public private(set) var revocations: Revocations?
+    private var revoked: Set<NodeID> = []
+    /// Since 1970.
+    public var calendarSeconds: UInt64
+    private let suite: CryptoSuite
+
+    public init(
+        _ fleet: Fleet, certificate: Certificate, member keys: NodeKeys, bearer: NodeID,
+        calendarSeconds: UInt64
+    ) {
+        (self.fleet, self.calendarSeconds, suite) = (fleet, calendarSeconds, keys.suite)
+        var writer = ByteWriter()
+        writer.write(certificate.encoded)
+        writer.write(keys.signingKey)
+        writer.write(keys.puzzleNonce)
+        writer.write(keys.sign(Self.purpose + fleet.key.bytes + bearer.bytes).bytes)
+        pass = writer.bytes
+    }
+
+    /// The certificate by which a pass lets a node in; nil where it doesn't.
+    public func admits(_ pass: [UInt8], of bearer: NodeID) -> Certificate? {
+        var reader = ByteReader(pass)
+        guard pass.count == Self.passByteCount,
+            let certificate = try? Certificate(decoding: reader.readBytes(Certificate.byteCount)),
+            let key = try? reader.read32(PublicKey.self), let nonce = try? reader.readUInt64(),
+            holds(certificate), Puzzle.nodeID(of: key, nonce: nonce) == certificate.member,
+            certificate.isOf(fleet, suite: suite),
+            suite.verify(
+                Signature(reader.readRemaining()),
+                of: Self.purpose + fleet.key.bytes + bearer.bytes, by: key)
+        else { return nil }
+        return certificate
+    }
+
+    /// Whether a certificate has neither ended nor been revoked.
+    public func holds(_ certificate: Certificate) -> Bool {
+        calendarSeconds < certificate.until && !revoked.contains(certificate.member)
+    }
+
+    /// True where a list is the fleet's, and newer than the one that was known.
+    @discardableResult
+    public mutating func take(_ list: Revocations) -> Bool {
+        guard list.sequence > revocations?.sequence ?? 0, list.isOf(fleet, suite: suite) else {
+            return false
+        }
+        (revocations, revoked) = (list, Set(list.members))
+        return true
+    }
+}

@@ -1,0 +1,128 @@
+public import Identity
+public import Primitives
+internal import Wire
+
+/// What went into a stage and what came out, as two chains of hashes over its steps.
+public struct Transcript: Hashable, Sendable {
+    public private(set) var stepCount = 0
+    public private(set) var inputChain = Digest(.zero)
+    public private(set) var outputChain = Digest(.zero)
+
+    public init() {}
+
+    /// - Parameter step: as a stage runs it, with `isLast` set.
+    public mutating func add(_ step: Step, output: [UInt8]) {
+        var writer = ByteWriter(reserving: step.rows.count + 48)
+        writer.write(inputChain)
+        for number in [step.position, step.rowCount, step.outputCount] {
+            writer.writeVarint(number)
+        }
+        writer.write(step.rows)
+        stepCount += 1
+        inputChain = Digest.of(writer.bytes, for: .token)
+        outputChain = Digest.of(outputChain.bytes + output, for: .token)
+    }
+
+    /// Whether the same rows went in, and others came out.
+    public func contradicts(_ other: Transcript) -> Bool {
+        inputChain == other.inputChain && outputChain != other.outputChain
+    }
+
+    fileprivate init(from reader: inout ByteReader) throws(WireError) {
+        stepCount = try reader.readCount(limit: Limits.stepIndex)
+        inputChain = try reader.read32(Digest.self)
+        outputChain = try reader.read32(Digest.self)
+    }
+}
+
+/// A stage's signed word that some layers make these rows of those (Protocol.md, "Testimonies").
+public struct Testimony: Hashable, Sendable {
+    public let request: RequestID
+    public let model: Digest
+    public let layers: LayerRange
+    /// Some models turn positions otherwise in long contexts.
+    public let positionLimit: Int
+    public let transcript: Transcript
+    /// As it crosses the wire, signature included.
+    public let encoded: [UInt8]
+
+    public init(
+        request: RequestID, model: Digest, layers: LayerRange, positionLimit: Int,
+        transcript: Transcript, keys: NodeKeys
+    ) {
+        (self.request, self.model, self.layers) = (request, model, layers)
+        (self.positionLimit, self.transcript) = (positionLimit, transcript)
+        var writer = ByteWriter(reserving: 256)
+        writer.write(MessageKind.testimony.rawValue)
+        request.write(into: &writer)
+        writer.write(model)
+        for number in [layers.lower, layers.upper, positionLimit, transcript.stepCount] {
+            writer.writeVarint(number)
+        }
+        writer.write(transcript.inputChain)
+        writer.write(transcript.outputChain)
+        writer.write(keys.sign(writer.bytes).bytes)
+        encoded = writer.bytes
+    }
+
+    public init(decoding bytes: [UInt8]) throws(WireError) {
+        var reader = ByteReader(bytes)
+        guard try reader.readUInt8() == MessageKind.testimony.rawValue else { throw .invalid }
+        request = try RequestID(from: &reader)
+        model = try reader.read32(Digest.self)
+        let lower = try reader.readCount(limit: Limits.layerCount)
+        let upper = try reader.readCount(limit: Limits.layerCount)
+        guard lower < upper else { throw .invalid }
+        layers = LayerRange(lower, upper)
+        positionLimit = try reader.readCount(limit: Limits.positionCount)
+        transcript = try Transcript(from: &reader)
+        guard reader.remaining == 64 else { throw .truncated }
+        encoded = bytes
+    }
+
+    public func isGiven(by record: NodeRecord, suite: CryptoSuite) -> Bool {
+        isSigned(encoded, by: record.signingKey, suite: suite)
+    }
+}
+
+/// A testimony and the rows that it is about: whoever has the layers can see whether it is true.
+public struct Evidence: Hashable, Sendable {
+    private static let mark = Array("bored evidence 1\n".utf8)
+
+    public let record: NodeRecord
+    public let testimony: Testimony
+    /// As a last stage runs them: the result count says which outputs the testimony covers.
+    public let steps: [Step]
+
+    public init(record: NodeRecord, testimony: Testimony, steps: [Step]) {
+        self.record = record
+        self.testimony = testimony
+        self.steps = steps
+    }
+
+    public var encoded: [UInt8] {
+        var writer = ByteWriter()
+        writer.write(Self.mark)
+        writer.write(record)
+        writer.writeBlob(testimony.encoded)
+        for step in steps { writer.writeBlob(step.encode(isDone: false)) }
+        return writer.bytes
+    }
+
+    public init(decoding bytes: [UInt8]) throws(WireError) {
+        var reader = ByteReader(bytes)
+        guard try reader.readBytes(Self.mark.count) == Self.mark else { throw .invalid }
+        record = try reader.readRecord()
+        testimony = try Testimony(decoding: try reader.readBlob(limit: Limits.datagramByteCount))
+        var steps: [Step] = []
+        for _ in 0..<testimony.transcript.stepCount {
+            var part = ByteReader(try reader.readBlob(limit: Limits.messageByteCount))
+            guard try part.readUInt8() == MessageKind.step.rawValue else { throw .invalid }
+            var step = try Step(from: &part, .step)
+            step.isLast = true
+            steps.append(step)
+        }
+        try reader.finish()
+        self.steps = steps
+    }
+}

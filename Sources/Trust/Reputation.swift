@@ -1,0 +1,123 @@
+public import Primitives
+
+/// What peers were worth to this prompter: in time or not, right or not. It is never told to others,
+/// and nobody else's word changes it.
+///
+/// It outlives the process, so its times are seconds since 1970.
+public struct Reputation: Sendable {
+    public enum Conduct: Sendable {
+        /// Another chain had the same results.
+        case right
+        /// It stopped answering in the middle of a request.
+        case late
+        /// It was part of a chain that was wrong.
+        case doubted
+        /// The wrong result was its own.
+        case lied
+    }
+
+    private struct Standing: Sendable {
+        /// Checked requests in a row that were right.
+        var streak = 0
+        var faultCount = 0
+        var shunnedUntil: UInt64 = 0
+        var notedAt: UInt64 = 0
+    }
+
+    private static let version: UInt8 = 1
+    private static let countMaximum = 1_000
+    private var standings = OrderedTable<NodeID, Standing>()
+
+    public init() {}
+
+    /// With what is forgotten by now.
+    private func standing(of peer: NodeID, at seconds: UInt64) -> Standing {
+        var standing = standings[peer] ?? Standing()
+        let age = seconds - min(seconds, standing.notedAt)
+        standing.streak >>= age / TrustSettings.streakHalfLifeSeconds
+        standing.faultCount >>= age / TrustSettings.faultHalfLifeSeconds
+        return standing
+    }
+
+    public mutating func note(_ conduct: Conduct, of peer: NodeID, at seconds: UInt64) {
+        var standing = standing(of: peer, at: seconds)
+        switch conduct {
+        case .right:
+            standing.streak = min(standing.streak + 1, Self.countMaximum)
+            standing.faultCount /= 2
+        case .late: standing.faultCount += 1
+        case .doubted: (standing.streak, standing.faultCount) = (0, standing.faultCount + 4)
+        case .lied:
+            (standing.streak, standing.shunnedUntil) = (0, seconds + TrustSettings.shunSeconds)
+        }
+        standing.faultCount = min(standing.faultCount, Self.countMaximum)
+        standing.notedAt = seconds
+        keep(standing, of: peer)
+    }
+
+    private mutating func keep(_ standing: Standing, of peer: NodeID) {
+        standings[peer] = standing
+        guard standings.count > Limits.reputationCount else { return }
+        let times = standings.values.map { max($0.notedAt, $0.shunnedUntil) }
+        if let oldest = times.indices.min(by: { times[$0] < times[$1] }) {
+            standings.remove(standings.keys[oldest])
+        }
+    }
+
+    public func isShunned(_ peer: NodeID, at seconds: UInt64) -> Bool {
+        standings[peer]?.shunnedUntil ?? 0 > seconds
+    }
+
+    public func isNew(_ peer: NodeID, at seconds: UInt64) -> Bool {
+        standing(of: peer, at: seconds).streak < TrustSettings.probationCount
+    }
+
+    public func faultCount(of peer: NodeID, at seconds: UInt64) -> Int {
+        standing(of: peer, at: seconds).faultCount
+    }
+
+    /// The chance that a request with this peer in it is checked.
+    public func checksPerMillion(of peer: NodeID, least: Int, at seconds: UInt64) -> Int {
+        isNew(peer, at: seconds)
+            ? 1_000_000 : max(least, 1_000_000 / standing(of: peer, at: seconds).streak)
+    }
+
+    // MARK: between processes
+
+    /// Takes in what another process has noted: the later word counts, and a lie always.
+    public mutating func merge(_ other: Reputation) {
+        for (peer, theirs) in zip(other.standings.keys, other.standings.values) {
+            let ours = standings[peer] ?? theirs
+            var later = theirs.notedAt > ours.notedAt ? theirs : ours
+            later.shunnedUntil = max(ours.shunnedUntil, theirs.shunnedUntil)
+            keep(later, of: peer)
+        }
+    }
+
+    public var encoded: [UInt8] {
+        var writer = ByteWriter()
+        writer.write(Self.version)
+        writer.writeVarint(standings.count)
+        for (peer, standing) in zip(standings.keys, standings.values) {
+            writer.write(peer)
+            writer.writeVarint(standing.streak)
+            writer.writeVarint(standing.faultCount)
+            writer.writeVarint(standing.shunnedUntil)
+            writer.writeVarint(standing.notedAt)
+        }
+        return writer.bytes
+    }
+
+    public init(decoding bytes: [UInt8]) throws(WireError) {
+        var reader = ByteReader(bytes)
+        guard try reader.readUInt8() == Self.version else { throw .invalid }
+        for _ in 0..<(try reader.readCount(limit: Limits.reputationCount)) {
+            let peer = try reader.read32(NodeID.self)
+            standings[peer] = Standing(
+                streak: try reader.readCount(limit: Self.countMaximum),
+                faultCount: try reader.readCount(limit: Self.countMaximum),
+                shunnedUntil: try reader.readVarint(), notedAt: try reader.readVarint())
+        }
+        try reader.finish()
+    }
+}
