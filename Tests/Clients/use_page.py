@@ -386,10 +386,13 @@ def refused(browser: Browser, server: Server) -> None:
     ask(tab, "Hello?")
     say("answers all the same", tab.value(texts(".answer .text"))[:16])
     tab.call("Page.removeScriptToEvaluateOnNewDocument", identifier=rule)
-    begin(tab, server.address)
-    origin = server.address.rstrip("/")
-    tab.call("Storage.overrideQuotaForOrigin", origin=origin, quotaSize=1)
+    # Of an origin that has written lately, the browser remembers how much room there was.
+    origin = server.address.rstrip("/").replace("127.0.0.1", "localhost")
+    tab.call("Storage.overrideQuotaForOrigin", origin=origin, quotaSize=100_000)
+    begin(tab, origin + "/")
     ask(tab, "words " * 400_000)
+    # The chat is written a moment after its answer is shown.
+    tab.wait(texts(".note > span"))
     say("full", tab.value(texts(".note > span")))
     tab.call("Storage.overrideQuotaForOrigin", origin=origin)
     tab.call("Page.close")
