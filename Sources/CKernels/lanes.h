@@ -102,8 +102,8 @@ FUNCTION uint64_t read_probe(const void *bytes, size_t byte_count) {
 enum { PROBE_SUMS = 12, PROBE_STEPS = 256 };
 
 FUNCTION int32_t float_probe(size_t rounds, const int32_t *x) {
-    lanes_f weights = SPLAT((float)x[0]), sums[PROBE_SUMS];
-    for (int i = 0; i < PROBE_SUMS; i++) sums[i] = weights;
+    lanes_f weights = SPLAT(bored_float_of_bits((uint32_t)x[0])), sums[PROBE_SUMS];
+    for (int i = 0; i < PROBE_SUMS; i++) sums[i] = SPLAT((float)i);
     for (size_t round = 0; round < rounds; round++)
         for (int step = 0; step < PROBE_STEPS; step++)
 #pragma clang loop unroll(full)
@@ -134,7 +134,9 @@ FUNCTION int32_t byte_probe(size_t rounds, const int32_t *x) {
 
 FUNCTION size_t multiply_probe(int is_quantized, size_t rounds, int32_t *result) {
     int32_t x[PROBE_STEPS];
-    for (int i = 0; i < PROBE_STEPS; i++) x[i] = (i * 0x01030507 + *result) & 0x3F3F3F3F;
+    // As floats they lie between 0.5 and 1: subnormal ones are very slow on Intel's processors.
+    for (int i = 0; i < PROBE_STEPS; i++)
+        x[i] = ((i * 0x030507 + *result) & 0x3F3F3F) | 0x3F000000;
     *result ^= is_quantized ? byte_probe(rounds, x) : float_probe(rounds, x);
     return rounds * PROBE_STEPS * LANES * (is_quantized ? PROBE_WEIGHTS * QUAD : PROBE_SUMS);
 }
