@@ -3,7 +3,7 @@
 
 usage: Scripts/measure-privacy.py [REPOSITORY]     a model of Llama's kind with bfloat16 weights
 
-Needs numpy, tokenizers and huggingface_hub. The text is the beginning of LICENSE. Each row that the
+Needs numpy, tokenizers 0.22 and huggingface_hub. The text is that of LICENSE. Each row that the
 stage gets is compared by cosine with two tables that anybody can make: the embedding, and what the
 private layers make of each token when it follows one other token.
 """

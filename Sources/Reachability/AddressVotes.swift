@@ -33,7 +33,7 @@ struct AddressVotes: Sendable {
     }
 
     /// A new address that enough agree on, and clearly more than on any other of its family; none
-    /// so soon after another. A vote for a told address counts as long as its voter's session lives.
+    /// so soon after another. A vote for a told address counts while its voter's session lives.
     ///
     /// - Parameter trustsCallers: whether one who has called this node there is enough.
     mutating func takeAgreed(

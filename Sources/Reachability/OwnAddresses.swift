@@ -45,7 +45,7 @@ struct OwnAddresses: Sendable {
         if isLocal(address), !met.contains(address) { met.append(address) }
     }
 
-    /// Peers agree on an address outside. Of the earlier ones, that stays at which most sessions live.
+    /// Peers agree on an address outside. The earlier one with most sessions stays.
     mutating func learn(_ address: PeerAddress, witnessCount: (PeerAddress) -> Int) {
         let earlier = outside.sorted { witnessCount($0) > witnessCount($1) }
         outside = [address] + earlier.prefix(Limits.outsideAddressCount - 1)

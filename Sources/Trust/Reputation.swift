@@ -1,6 +1,6 @@
 public import Primitives
 
-/// What peers were worth to this prompter: in time or not, right or not. It is never told to others,
+/// What peers were worth to this prompter: in time or not, right or not. It is never told,
 /// and nobody else's word changes it.
 ///
 /// It outlives the process, so its times are seconds since 1970.

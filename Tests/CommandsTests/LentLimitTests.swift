@@ -10,11 +10,23 @@ import Wire
 
 /// What an owner has lent is the limit, as the kernel counts it.
 @Suite(.serialized, .built("bored")) struct LentLimitTests {
+    /// The number so many words behind a label, in one of the kernel's files about a process.
+    private func number(_ offset: Int, behind label: String, in file: String, of process: pid_t?)
+        throws -> Int
+    {
+        let descriptor = unsafe open("/proc/\(process ?? 0)/\(file)", O_RDONLY | O_CLOEXEC)
+        defer { close(descriptor) }
+        var bytes = [UInt8](repeating: 0, count: 65_536)
+        // The array's own size is passed. These files say that they are empty.
+        let count = unsafe read(descriptor, &bytes, bytes.count)
+        let words = String(decoding: bytes.prefix(max(0, count)), as: UTF8.self).split {
+            $0.isWhitespace
+        }
+        return try #require(words.drop { $0 != label }.dropFirst(offset).first.flatMap { Int($0) })
+    }
+
     private func peakKibibytes(of process: pid_t?) throws -> Int {
-        let status = String(
-            decoding: try FileBytes.read("/proc/\(process ?? 0)/status"), as: UTF8.self)
-        let words = status.split { $0.isWhitespace }.drop { $0 != "VmHWM:" }
-        return try #require(words.dropFirst().first.flatMap { Int($0) })
+        try number(1, behind: "VmHWM:", in: "status", of: process)
     }
 
     @Test
@@ -52,10 +64,7 @@ import Wire
             try machines.run(on: anna, question + machines.peer("meet")).code == 2
         }
         #expect(unanswered != nil)
-        let table = String(
-            decoding: try FileBytes.read("/proc/\(node.processID)/net/dev"), as: UTF8.self)
-        let words = table.split { $0.isWhitespace }.drop { $0 != "eth0:" }
-        let sent = try #require(words.dropFirst(9).first.flatMap { Int($0) })
+        let sent = try number(9, behind: "eth0:", in: "net/dev", of: node.processID)
         #expect((10_000..<50 << 10).contains(sent))
     }
 }

@@ -189,7 +189,9 @@ final class Machines {
     /// Starts a node on a machine; it ends with this value.
     @discardableResult
     func startNode(on machine: Int, _ arguments: [String]) throws -> ChildProcess {
-        let own = ["node", "--run", "always", "--swarm", "machines", "--data", data(machine)]
+        let own =
+            ["node", "--swarm", "machines", "--data", data(machine)]
+            + (arguments.contains("--run") ? [] : ["--run", "always"])
         let node = try start(machine, [program] + own + arguments, log: log(machine))
         nodes.append(node)
         return node

@@ -153,8 +153,9 @@ final class ProcessMesh {
     func prompt(_ text: String, through peer: PeerAddress? = nil, _ extra: [String] = []) throws
         -> Run
     {
+        let wait = extra.contains("--wait") ? [] : ["--wait", "30"]
         let way =
-            peer.map { ["--peer", $0.description, "--swarm", swarm, "--wait", "30"] }
+            peer.map { ["--peer", $0.description, "--swarm", swarm] + wait }
             ?? ["--alone"]
         return try run(
             ["prompt", text, "--json", "--data", clientData, "--max-tokens", "40"] + way + extra)

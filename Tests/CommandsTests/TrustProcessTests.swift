@@ -28,7 +28,7 @@ import Wire
     private func spoilWeights(of index: Int, in mesh: ProcessMesh) throws {
         let model = try #require(ModelStore(in: try DataDirectory(mesh.data(index))).models().first)
         let piece = model.manifest.piece(ofLayer: 2)
-        let path = "\(mesh.data(index))/pieces/\(piece.root)"
+        let path = "\(mesh.data(index))/models/pieces/\(piece.root)"
         try FileManager.default.setAttributes([.posixPermissions: 0o644], ofItemAtPath: path)
         let file = try FileHandle(forUpdating: URL(filePath: path))
         try file.seek(toOffset: piece.byteCount / 2)

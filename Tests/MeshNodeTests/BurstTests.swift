@@ -19,7 +19,8 @@ struct BurstTests {
         ).encoded()
         var now = network.now
         for _ in 0..<2 * Limits.nodeEffectCount {
-            now = now + .milliseconds(100)
+            // As fast as the log takes lines for good.
+            now = now + Limits.peerNotes.interval
             for message in [probe, GossipMessage.disconnect.encoded()] {
                 peer.node.receive(
                     message: message, from: intruder.keys.id, at: now, into: &network.outbox)

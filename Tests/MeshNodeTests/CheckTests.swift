@@ -129,6 +129,20 @@ struct CheckTests {
         #expect(first.openCacheCount == 1 && second.openCacheCount == 1)
     }
 
+    @Test func `prompters differ in whom of equal nodes they ask, and avoid who has failed them`() {
+        let (_, holders) = village(holderCount: 3, layers: 4) { _ in }
+        var chosen: Set<NodeID> = []
+        for number in 60..<UInt8(72) {
+            let entry = network.add(number, meeting: holders.map(\.address), flags: [.transient]) {
+                $0.trust.check = .spot
+                $0.trust.reputation.note(.late, of: holders[0].id, at: 0)
+            }
+            network.run(for: .seconds(4))
+            ask(entry) { chosen.formUnion($0.map(\.id)) }
+        }
+        #expect(chosen == [holders[1].id, holders[2].id])
+    }
+
     @Test func `private layers go to trusted nodes, or nowhere`() {
         let (entry, holders) = village(holderCount: 3, layers: 4) {
             ($0.trusted, $0.privateLayerCount) = ([NodeKeys.seeded(2, suite: .simulated).id], 1)

@@ -21,6 +21,10 @@ struct StrangerTests {
         return peer
     }
 
+    private func count(_ name: String, of peer: Peer) -> UInt64 {
+        peer.node.metrics.modules.flatMap(\.counts).first { $0.name == name }?.value ?? 0
+    }
+
     private func say(_ bytes: [UInt8], from peer: Peer, to node: Peer) {
         network.with(node) { $0.receive(message: bytes, from: peer.id, at: network.now, into: &$1) }
     }
@@ -35,7 +39,7 @@ struct StrangerTests {
         ).encoded()
     }
 
-    /// Tells a node of 24 invented ones for 40 s; the bytes told, and those sent to their addresses.
+    /// Tells a node of 24 invented ones for 40 s; the bytes told, and those sent to them.
     private func invent(at victims: [PeerAddress]) -> (told: Int, sent: Int) {
         let node = network.add(1)
         let teller = stranger(2, net: 1, meeting: node)
@@ -63,12 +67,29 @@ struct StrangerTests {
         #expect(invent(at: victims.compactMap { PeerAddress($0) }).sent == 0)
     }
 
+    @Test(arguments: [true, false])
+    func `the DHT hands on a record only with the network in which its owner was met`(
+        isHonest: Bool
+    ) throws {
+        let node = network.add(1)
+        let real = PeerAddress(198, 51, 7, 1, port: 4_000)
+        let peer = network.add(
+            2, isSilentOnAddress: true,
+            advertising: [isHonest ? real : PeerAddress(192, 0, 2, 7, port: 53)])
+        peer.address = real
+        network.with(peer) { $0.meet([node.address], at: network.now, into: &$1) }
+        let asker = stranger(3, net: 1, meeting: node)
+        let before = node.node.counters.sent.kademlia
+        say([MessageKind.findAds.rawValue, 1, 0, 0, 0] + peer.id.bytes, from: asker, to: node)
+        #expect(node.has(peer) && (node.node.counters.sent.kademlia - before > 100) == isHonest)
+    }
+
     @Test func `states go no further from a stranger, and at one a second from their owner`() {
         let node = network.add(1)
         let links = (2...5).map { network.add($0, meeting: [node.address]) }
         network.run(for: .seconds(10))
         let teller = stranger(9, net: 1, meeting: node)
-        func adopted() -> UInt64 { links[1].node.metrics.gossip.statesAdopted }
+        func adopted() -> UInt64 { count("statesAdopted", of: links[1]) }
         // Digests bring the latest one every few seconds, whoever has told it.
         for (owner, bearer, most) in [(UInt64(100), teller, UInt64(4)), (2, links[0], 20)] {
             let before = adopted()
@@ -144,9 +165,6 @@ struct StrangerTests {
             message.writeBlob(ad.encoded)
             say(message.bytes, from: peer, to: node)
         }
-        let counts = node.node.metrics.modules.flatMap(\.counts)
-        #expect(
-            counts.first { $0.name == "adsStored" }?.value == UInt64(Limits.storedAdsPerNetwork + 1)
-        )
+        #expect(count("adsStored", of: node) == Limits.storedAdsPerNetwork + 1)
     }
 }
