@@ -6,7 +6,7 @@ FROM ${SWIFT_IMAGE} AS build
 RUN apt-get update \
  && apt-get install -y --no-install-recommends pkg-config libsodium-dev liblz4-dev libpcre2-dev \
     libutf8proc-dev libcurl4-openssl-dev libevent-dev libedit-dev libnatpmp-dev libminiupnpc-dev \
-    libqrencode-dev \
+    libqrencode-dev opencl-c-headers \
     libjs-markdown-it libjs-highlight.js libjs-katex \
  && rm -rf /var/lib/apt/lists/*
 WORKDIR /src

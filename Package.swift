@@ -131,6 +131,9 @@ let package = Package(
                 "Grammars", "Trust", "Mailboxes", "Discovery", "CLinux", "CMulticast", "CModel",
                 "CRouter",
             ]),
+        // libOpenCL, loaded by a process of its own where somebody wants a graphics card.
+        .target(name: "CDevice", cSettings: [.define("_GNU_SOURCE")]),
+        module("Devices", ["Primitives", "Tensors", "Runtime", "CDevice"]),
         module("HTTP", ["Primitives", "Mailboxes", "CEvent"]),
         module(
             "Service",
@@ -146,7 +149,7 @@ let package = Package(
                 "MeshNode", "Simulation", "Mailboxes", "Runtime", "Transformers", "Tensors",
                 "Templates", "Tokenizers", "JSON", "Checkpoints", "Downloads", "Grammars",
                 "Gateway", "HTTP", "Discovery", "Trust",
-                "Service", "CEdit", "CQRCode", "CUTF8Proc",
+                "Service", "Devices", "CEdit", "CQRCode", "CUTF8Proc",
             ]),
 
         // MARK: executables
@@ -158,7 +161,7 @@ let package = Package(
             [
                 "Primitives", "Identity", "Wire", "Sessions", "Gossip", "Pieces", "Pipelines",
                 "MeshNode", "Simulation", "Tensors", "JSON", "Checkpoints", "Transformers",
-                "Mailboxes", "Runtime", "CAllocations",
+                "Mailboxes", "Runtime", "Trust", "Devices", "CAllocations",
             ]),
         program("bored-tidy", []),
 
@@ -217,7 +220,7 @@ let package = Package(
             "Commands",
             [
                 "Primitives", "Identity", "Wire", "JSON", "Checkpoints", "Tensors", "Tokenizers",
-                "Runtime", "Commands", "Gateway", "Discovery", "Sessions", "Pipelines",
+                "Runtime", "Commands", "Gateway", "Discovery", "Sessions", "Pipelines", "Devices",
                 "TestServer",
             ]),
     ]

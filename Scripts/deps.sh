@@ -3,16 +3,17 @@
 set -euo pipefail
 
 packages=(libsodium-dev liblz4-dev libpcre2-dev libutf8proc-dev libcurl4-openssl-dev
-    libevent-dev libedit-dev libnatpmp-dev libminiupnpc-dev libqrencode-dev
+    libevent-dev libedit-dev libnatpmp-dev libminiupnpc-dev libqrencode-dev opencl-c-headers
     libjs-markdown-it libjs-highlight.js libjs-katex pkg-config)
 modules=(libsodium liblz4 libpcre2-8 libutf8proc libcurl libevent libedit miniupnpc libqrencode)
 # Without a pkg-config file.
-header=/usr/include/natpmp.h
+headers=(natpmp.h CL/cl.h)
 # Built into the gateway's page.
 scripts=(markdown-it/markdown-it.js highlight.js/highlight.min.js katex/katex.js)
 
 complete() {
-    command -v pkg-config > /dev/null && pkg-config --exists "${modules[@]}" && [ -e "$header" ] || return 1
+    command -v pkg-config > /dev/null && pkg-config --exists "${modules[@]}" || return 1
+    for header in "${headers[@]}"; do [ -e "/usr/include/$header" ] || return 1; done
     for script in "${scripts[@]}"; do [ -e "/usr/share/javascript/$script" ] || return 1; done
 }
 
@@ -26,7 +27,7 @@ if ! complete; then
                 && "${apt[@]}" install -y --no-install-recommends "${packages[@]}" > /dev/null; }
     fi
     if ! complete; then
-        echo "These libraries are missing: libsodium, lz4, pcre2 (8 bit), utf8proc, curl, libevent, libedit, natpmp, miniupnpc, libqrencode, markdown-it, highlight.js, katex, pkg-config." >&2
+        echo "These libraries are missing: libsodium, lz4, pcre2 (8 bit), utf8proc, curl, libevent, libedit, natpmp, miniupnpc, libqrencode, OpenCL's headers, markdown-it, highlight.js, katex, pkg-config." >&2
         echo "On Debian or Ubuntu: sudo apt-get install ${packages[*]}" >&2
         exit 1
     fi

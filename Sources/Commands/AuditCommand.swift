@@ -65,12 +65,12 @@ enum AuditCommand: Command {
             testimony.layers.range.allSatisfy({ model.isComplete[$0 + 1] })
         else {
             throw CommandError(
-                "This takes layers \(testimony.layers) of the model \(testimony.model): bring it to "
-                    + "this computer with bored model get.")
+                "This takes layers \(testimony.layers) of the model \(testimony.model): bring it "
+                    + "here with bored model get.")
         }
         let stage = try LocalStage(
             testimony.layers, of: model.manifest, in: store,
-            kernels: Kernels(level: try settings.kernelLevel()),
+            kernels: try settings.kernels(),
             pool: try ThreadPool(threadCount: try settings.threadCount()))
         try stage.begin(positionLimit: testimony.positionLimit)
         var truth = Transcript()

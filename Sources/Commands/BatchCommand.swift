@@ -51,7 +51,7 @@ enum BatchCommand: Command {
         defer { service.finish() }
         let embedder = try Embedder(
             ModelStore(in: try settings.dataDirectory()), threadCount: try settings.threadCount(),
-            kernels: Kernels(level: try settings.kernelLevel()))
+            kernels: try settings.kernels())
         defer { embedder.finish() }
         var runner = try BatchRunner(
             plan, BatchLines(path: input), output, service, embedder, signals: SignalPipe(), choice

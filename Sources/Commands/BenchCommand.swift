@@ -25,7 +25,7 @@ enum BenchCommand: Command {
 
     static func run(_ settings: Settings) throws -> Int32 {
         let tokenCount = try settings.integer("tokens", in: 8...4_096) ?? 32
-        let kernels = Kernels(level: try settings.kernelLevel())
+        let kernels = try settings.kernels()
         let pool = try ThreadPool(threadCount: try settings.threadCount())
         let (name, model) = try model(settings)
         let limits = MachineLimits(kernels: kernels, pool: pool)

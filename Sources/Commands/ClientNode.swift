@@ -32,7 +32,7 @@ enum ClientNode {
             node: node, listen: PeerAddress(high: 0, low: 0, port: 0))
         if settings.command.option("threads") != nil {
             loopSettings.threadCount = try settings.threadCount()
-            loopSettings.kernelLevel = try settings.kernelLevel()
+            loopSettings.kernels = try settings.kernels()
         }
         try settings.addTrust(to: &loopSettings)
         try settings.addMembership(to: &loopSettings, for: identity.keys.id)

@@ -17,7 +17,7 @@ enum EmbedCommand: Command {
 
     static func run(_ settings: Settings) throws -> Int32 {
         let source = try ModelSource.open(settings.operands[0], settings)
-        let kernels = Kernels(level: try settings.kernelLevel())
+        let kernels = try settings.kernels()
         let encoder = try source.encoder(kernels)
         let tokenizer = try Tokenizer(try source.tokenizerModel())
         var ids = try tokenizer.encodeWhole(

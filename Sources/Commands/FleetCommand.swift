@@ -18,7 +18,7 @@ enum FleetNewCommand: Command {
         let lock = try directory.lockRoster()
         if let old = try directory.roster() {
             throw CommandError(
-                "This folder has the key of the fleet \(old.name): make another one with --data DIR."
+                "This folder has the key of the fleet \(old.name): make another with --data DIR."
             )
         }
         var roster = Roster(
@@ -28,8 +28,8 @@ enum FleetNewCommand: Command {
         try directory.keep(own)
         FleetListCommand.show(roster, settings)
         Console.note(
-            "(Keep a copy of \(directory.rosterPath), and keep it secret. Next: bored node, then bored "
-                + "fleet invite.)")
+            "(Keep a copy of \(directory.rosterPath), and keep it secret. Next: bored node, "
+                + "then bored fleet invite.)")
         return 0
     }
 }

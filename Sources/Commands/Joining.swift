@@ -35,7 +35,7 @@ enum Joining {
             let name = "fleet:" + key.trimmingSpaces.lowercased()
             guard Fleet(swarm: name) != nil, values["swarm"]?.last ?? name == name else {
                 throw UsageError(
-                    "--fleet takes the 64 digits that bored fleet list prints, and no other --swarm."
+                    "--fleet takes the 64 digits that bored fleet list prints, and no --swarm."
                 )
             }
             values["swarm"] = [name]

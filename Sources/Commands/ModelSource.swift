@@ -134,7 +134,7 @@ struct OfflineModel {
         let source = try ModelSource.open(settings.operands[0], settings)
         name = source.name
         model = try source.localModel()
-        kernels = Kernels(level: try settings.kernelLevel())
+        kernels = try settings.kernels()
         pool = try ThreadPool(threadCount: try settings.threadCount())
     }
 

@@ -134,7 +134,7 @@ enum NodeCommand: Command {
         var loop = NodeLoopSettings(node: node, listen: listen)
         loop.asksRouter = !settings.flag("no-port-mapping") && node.advertisedAddresses.isEmpty
         loop.threadCount = try settings.threadCount()
-        loop.kernelLevel = try settings.kernelLevel()
+        loop.kernels = try settings.kernels()
         loop.cacheByteLimit =
             try settings.byteCount("cache")
             ?? min(Limits.cacheByteCountDefault, Int(clamping: whole / 4))

@@ -5,7 +5,7 @@ import Service
 import Transformers
 import Wire
 
-/// `bored prompt --private`: the first and the last layers run on this computer, or on trusted nodes.
+/// `bored prompt --private`: the first and last layers run on this computer, or on trusted nodes.
 enum PrivatePrompt {
     static let options: [OptionSpecification] = [
         .init(
@@ -49,7 +49,7 @@ enum PrivatePrompt {
         let count = trustedCount > 0 ? trustedCount : try layerCount(settings) ?? fitting(manifest)
         guard 2 * count >= all || model.shape.rowSize == model.shape.hiddenSize else {
             throw CommandError(
-                "Every layer of \(manifest.name) is told the tokens, so all of them have to be private: "
+                "Every layer of \(manifest.name) is told the tokens, so all have to be private: "
                     + "ask with --private-layers \(all).")
         }
         guard trustedCount == 0 else { return .mesh }

@@ -113,7 +113,7 @@ enum PromptCommand: Command {
         _ settings: Settings, _ model: TextModel, promptIDs: [Int],
         _ generation: GenerationSettings, _ store: ModelStore
     ) throws -> (any Drafter)? {
-        let kernels = Kernels(level: try settings.kernelLevel())
+        let kernels = try settings.kernels()
         switch settings.string("draft") ?? "auto" {
         case "none": return nil
         case "text": return PromptLookup()
@@ -155,7 +155,7 @@ enum PromptCommand: Command {
         }
         let model = try TextModel(stored.manifest, store: store)
         introduce(model, settings)
-        let kernels = Kernels(level: try settings.kernelLevel())
+        let kernels = try settings.kernels()
         let pool = try ThreadPool(threadCount: try settings.threadCount())
         let writer = AnswerPrinter(settings)
         let answer: Answer

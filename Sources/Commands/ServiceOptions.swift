@@ -98,7 +98,7 @@ enum ServiceOptions {
     ) throws -> NodeLoopSettings {
         var loop = NodeLoopSettings(node: node, listen: listen)
         loop.threadCount = try settings.threadCount()
-        loop.kernelLevel = try settings.kernelLevel()
+        loop.kernels = try settings.kernels()
         loop.cacheByteLimit =
             try settings.byteCount("cache")
             ?? min(Limits.cacheByteCountDefault, Int(clamping: MachineMemory.byteCount / 4))

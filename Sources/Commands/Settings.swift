@@ -254,6 +254,7 @@ public struct CommandSpecification: Hashable, Sendable {
         self.operandCount = operandCount
         // Whoever can join through a peer can do so in every way.
         self.options = options.flatMap { $0 == .peers ? OptionSpecification.ways : [$0] }
+            .flatMap { $0 == .kernel ? OptionSpecification.computing : [$0] }
         self.notes = notes
     }
 

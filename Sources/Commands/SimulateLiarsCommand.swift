@@ -34,7 +34,8 @@ enum SimulateLiarsCommand {
             if fault != nil || framed > 0 || (way.check == .twice && wrong > 0) { exitCode = 3 }
             guard settings.wantsJSON else {
                 Console.sentence(
-                    "\(way.name): \(wrong) of \(sum(\.textCount)) texts wrong, \(sum(\.failedCount)) "
+                    "\(way.name): \(wrong) of \(sum(\.textCount)) texts wrong, "
+                        + "\(sum(\.failedCount)) "
                         + "prompts failed; work \(decimal(work, 2)); evidence against liars "
                         + "\(sum(\.convictionCount)), against others \(framed)"
                         + (fault.map { "; \($0)" } ?? ""))

@@ -15,7 +15,7 @@ extension OptionSpecification {
             "trust", .list("NODE"), "a node that is believed like this computer, by its whole id",
             plural: "trust"),
         .init(
-            "region", .value("NAME"), "in a fleet: let only nodes compute that are certified there"),
+            "region", .value("NAME"), "in a fleet: ask only nodes that are certified there"),
     ]
 }
 
@@ -49,7 +49,8 @@ extension NodeID {
     init(typed word: String, for what: String) throws(UsageError) {
         guard let bytes = Bytes32(hexadecimal: word.trimmingSpaces.lowercased()) else {
             throw UsageError(
-                "\(what) takes all 64 digits of a node's id, as bored key prints it there, not '\(word)'."
+                "\(what) takes all 64 digits of a node's id, as bored key prints it there, "
+                    + "not '\(word)'."
             )
         }
         self.init(bytes)

@@ -16,7 +16,7 @@ public struct NodeLoopSettings: Sendable {
     /// Where to listen; port 0 takes any.
     public var listen: PeerAddress
     public var threadCount: Int
-    public var kernelLevel: KernelLevel
+    public var kernels: Kernels
     /// Memory for the KV caches of all requests together.
     public var cacheByteLimit: Int
     /// How long pages of an ended request are kept for the client's next one.
@@ -36,7 +36,7 @@ public struct NodeLoopSettings: Sendable {
         self.node = node
         self.listen = listen
         threadCount = 1
-        kernelLevel = .detected
+        kernels = Kernels(level: .detected)
         cacheByteLimit = Limits.cacheByteCountDefault
         presence = nil
         directory = nil
@@ -103,7 +103,7 @@ public struct NodeLoop: ~Copyable {
         let answers = Mailbox<LoopAnswer>(
             capacity: Limits.loopAnswerCount, doorbell: events.doorbell)
         let engine = StageEngine(
-            kernels: Kernels(level: settings.kernelLevel), pool: pool,
+            kernels: settings.kernels, pool: pool,
             cacheByteLimit: settings.cacheByteLimit, keepTime: settings.cacheKeepTime)
         // Everything that can throw comes before the first property is set.
         let compute = try WorkerThread(name: "bored-compute", isBackground: isBackground) {
@@ -212,7 +212,7 @@ public struct NodeLoop: ~Copyable {
     }
 
     /// Tells the node how many bytes it may spend on fetching pieces today: what is left of the
-    /// daily limit, less a reserve for steps and gossip. At the limit itself the socket falls silent.
+    /// daily limit, less a reserve for steps and gossip. At the limit the socket falls silent.
     private mutating func tellPieceBudget(at now: Instant) {
         guard let limit = dailyByteLimit, let watch else { return }
         if fallsSilent {
@@ -351,7 +351,7 @@ extension NodeLoop {
 
     private func keep(_ evidence: Evidence) {
         var sentence =
-            "node \(evidence.record.id.short) has signed a wrong result, and is not asked for a week"
+            "node \(evidence.record.id.short) has signed a wrong result, and is left out for a week"
         do throws(DataError) {
             if let file = try directory?.keep(evidence) {
                 sentence += "; bored audit \(file) shows it"

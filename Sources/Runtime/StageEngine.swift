@@ -192,6 +192,7 @@ public final class StageEngine: Sendable {
             let workspace = state.workspaces[model] ?? Workspace(shape)
             state.workspaces[model] = workspace
             state.models[model] = loaded
+            kernels.device?.sweep()
             let byteCount = pieces.reduce(0) { $0 + $1.byteCount }
             return measure(loaded, workspace) ?? max(1, byteCount / layers.count / 4_000)
         }
@@ -221,6 +222,7 @@ public final class StageEngine: Sendable {
             state.workspaces[model] = nil
             state.pool.forgetKept()
         }
+        kernels.device?.sweep()
         bored_memory_return()
     }
 

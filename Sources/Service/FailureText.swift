@@ -43,7 +43,7 @@ public enum FailureText {
                 + "rule out, or that have lied: start another node, or \(waiting)."
         case .unconfirmed:
             return "No second chain of other nodes, in other networks, can compute \(model) to "
-                + "compare: start more nodes, have the model on this computer, or ask with --check spot."
+                + "compare: start more nodes, have the model here, or ask with --check spot."
         case .disputed:
             return
                 "Two chains of nodes gave different results for \(model), so one of them is wrong, "

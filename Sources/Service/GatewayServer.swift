@@ -58,7 +58,7 @@ public struct GatewayServer: ~Copyable {
         inner.signalled = { messages.require { $0.stop() } }
         let embedder = try Embedder(
             inner.store, threadCount: inner.loop.threadCount,
-            kernels: Kernels(level: inner.loop.kernelLevel))
+            kernels: inner.loop.kernels)
         let reader = try CallReader()
         service = try AnswerService(inner)
         self.reader = reader

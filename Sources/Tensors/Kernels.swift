@@ -31,11 +31,14 @@ public enum KernelLevel: String, Sendable, CaseIterable {
 /// A row's result never depends on the rows beside it, nor on how many threads there are.
 public struct Kernels: Sendable {
     public let level: KernelLevel
+    /// Takes the matrix products that it wants.
+    public let device: (any ProductDevice)?
 
     /// Traps where this machine can't run `level`.
-    public init(level: KernelLevel) {
+    public init(level: KernelLevel, device: (any ProductDevice)? = nil) {
         precondition(level.isSupported, "this machine can't run the kernel level")
         self.level = level
+        self.device = device
     }
 
     var code: CInt { level.code }

@@ -17,7 +17,7 @@ extension Kernels {
             rowCount: rowCount, into: &y, outputLayout ?? RowLayout(stride: matrix.outputCount))
         if matrix.format != .float16, scratch.isTwoTerm {
             unsafe multiplyTwoTerms(
-                &product, panelCount: matrix.panelCount, scratch: &scratch, pool: pool)
+                &product, of: matrix, scratch: &scratch, pool: pool)
             return
         }
         if matrix.format != .float16 {
@@ -25,7 +25,7 @@ extension Kernels {
             unsafe product.groups = UnsafePointer(groups)
             unsafe quantize(product, into: groups, pool: pool)
         }
-        unsafe multiply(product, panelCount: matrix.panelCount, pool: pool)
+        unsafe multiply(product, of: matrix, pool: pool)
     }
 
     /// A whole product as the kernels take it, without rounded rows. Traps unless all rows lie in
@@ -63,10 +63,16 @@ extension Kernels {
     }
 
     /// Threads share the work by rows where there are many, otherwise by panels.
-    func multiply(_ product: bored_product, panelCount: Int, pool: some ParallelFor) {
+    func multiply(_ product: bored_product, of matrix: PanelMatrix, pool: some ParallelFor) {
+        if let device, unsafe device.wants(matrix, rowCount: product.row_count),
+            unsafe device.multiply(
+                DeviceProduct(matrix, product), isAbandoned: { pool.isAbandoned })
+        {
+            return
+        }
         nonisolated(unsafe) let product = unsafe product
         let parts = unsafe ProductParts(
-            product, panelCount: panelCount, threadCount: pool.threadCount,
+            product, panelCount: matrix.panelCount, threadCount: pool.threadCount,
             least: panelsTogether(rowCount: product.row_count, format: product.format),
             streamCount: streamCount(rowCount: product.row_count, format: product.format))
         let work = unsafe product.row_count * product.input_count * product.output_count
@@ -112,7 +118,7 @@ extension Kernels {
 extension Kernels {
     /// Rows of x become two rows each: their sum, rounded, is the result.
     func multiplyTwoTerms(
-        _ product: inout bored_product, panelCount: Int, scratch: inout ProductScratch,
+        _ product: inout bored_product, of matrix: PanelMatrix, scratch: inout ProductScratch,
         pool: some ParallelFor
     ) {
         let (rowCount, inputCount) = unsafe (product.row_count, product.input_count)
@@ -144,7 +150,7 @@ extension Kernels {
         unsafe product.row_count = 2 * rowCount
         unsafe product.y = sums
         unsafe product.y_stride = outputCount
-        unsafe multiply(product, panelCount: panelCount, pool: pool)
+        unsafe multiply(product, of: matrix, pool: pool)
         for row in 0..<rowCount {
             unsafe bored_sum(
                 sums + row * outputCount, sums + (rowCount + row) * outputCount, outputCount,
@@ -212,7 +218,10 @@ extension Kernels {
         _ list: inout ProductList, by x: borrowing FloatBuffer, into y: inout FloatBuffer,
         scratch: inout ProductScratch, pool: some ParallelFor
     ) {
-        guard !scratch.isTwoTerm else {
+        let isForDevice = device.map { device in
+            list.entries.allSatisfy { device.wants($0.matrix, rowCount: $0.rowCount) }
+        }
+        guard !scratch.isTwoTerm, isForDevice != true else {
             for entry in list.entries {
                 multiply(
                     entry.matrix, by: x, inputLayout: entry.input, rowCount: entry.rowCount,

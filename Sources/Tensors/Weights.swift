@@ -75,7 +75,7 @@ extension MutableRawSpan {
     public let outputCount: Int
     public let inputCount: Int
     public let format: WeightFormat
-    let bytes: WeightBytes
+    public let bytes: WeightBytes
     let byteOffset: Int
 
     /// Traps unless the offset is a multiple of 64 and the whole matrix lies inside `bytes`.
@@ -95,7 +95,7 @@ extension MutableRawSpan {
     }
 
     public var panelCount: Int { (outputCount + Self.panelWidth - 1) / Self.panelWidth }
-    var panelByteCount: Int { bored_panel_bytes(format.code, inputCount) }
+    public var panelByteCount: Int { bored_panel_bytes(format.code, inputCount) }
 
     /// Bytes of such a matrix in panels: always a multiple of 64. Traps unless the format holds
     /// rows of `inputCount` numbers.
@@ -108,7 +108,7 @@ extension MutableRawSpan {
     }
 
     // Inside `bytes`, which this value keeps alive; checked by `init`.
-    var base: UnsafePointer<UInt8> {
+    public var base: UnsafePointer<UInt8> {
         unsafe UnsafePointer((bytes.base + byteOffset).assumingMemoryBound(to: UInt8.self))
     }
 

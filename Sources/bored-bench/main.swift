@@ -6,11 +6,13 @@ switch words.first {
 case nil:
     KernelBench.run()
     SessionBench.run()
+    TrustBench.run()
     AllocationBench.run()
     try ServingBench.run()
 case "kernels": KernelBench.run()
 case "threads": KernelBench.compareThreads()
 case "sessions": SessionBench.run()
+case "trust": TrustBench.run()
 case "serving": try ServingBench.run()
 case "abandon": try AbandonBench.run()
 case "allocations": AllocationBench.run()
@@ -32,6 +34,6 @@ case "worlds":
 default:
     print(
         "bored-bench [kernels | threads | sessions | allocations | serving | abandon | fuzz | "
-            + "worlds]")
+            + "trust | worlds]")
     exit(64)
 }

@@ -1,0 +1,109 @@
+import Primitives
+import Runtime
+public import Tensors
+
+/// Multiply-adds in a second, for one kind of product.
+public struct DeviceSpeed: Hashable, Sendable {
+    public let format: WeightFormat
+    public let rowCount: Int
+    public let device: Double
+    public let processor: Double
+}
+
+/// What a device shows at its start: that every kernel gives the processor's bits, and how fast.
+struct DeviceTrial: Sendable {
+    /// For Float16 and for 4 bits: a single row, then a prompt's rows.
+    private(set) var speeds: [DeviceSpeed] = []
+    /// What the smallest product takes.
+    private var overheadSeconds = Double.infinity
+
+    init(of device: Device, beside level: KernelLevel, pool: some ParallelFor) throws(DeviceError) {
+        var random = SeededRandom(seed: 1)
+        /// Seconds on the device and on the processor, the best of some tries.
+        func compare(
+            _ matrix: PanelMatrix, rowCount: Int, scale: Float = 1
+        ) throws(DeviceError) -> [Double] {
+            var x = FloatBuffer(count: rowCount * matrix.inputCount)
+            x.write((0..<x.count).map { _ in (Float(random.below(1 << 24)) * 0x1p-23 - 1) * scale })
+            var scratch = ProductScratch(rowCount: rowCount, inputCount: matrix.inputCount)
+            let before = device.productCount
+            var (seconds, results) = ([Double.infinity, .infinity], Set<[UInt32]>())
+            for side in [0, 0, 1, 1] {
+                var y = FloatBuffer(count: rowCount * matrix.outputCount)
+                let start = SystemClock.now()
+                Kernels(level: level, device: side == 0 ? device : nil).multiply(
+                    matrix, by: x, rowCount: rowCount, into: &y, scratch: &scratch, pool: pool)
+                seconds[side] = min(seconds[side], SystemClock.now().since(start).seconds)
+                results.insert(y.array().map(\.bitPattern))
+            }
+            guard device.productCount == before + 2 else {
+                throw DeviceError("has failed in its self-test")
+            }
+            guard results.count == 1 else {
+                let what = scale < 1 ? "very small numbers" : "\(matrix.format.name) weights"
+                throw DeviceError("computes other bits than the processor with \(what)")
+            }
+            return seconds
+        }
+        for format in WeightFormat.allCases {
+            let matrix = PanelMatrix.random(format, outputCount: 70, inputCount: 768)
+            // Some cards take subnormal numbers for zero.
+            for (rowCount, scale): (Int, Float) in [(1, 1), (11, 1), (1, 0x1p-99), (3, 0x1p-130)] {
+                overheadSeconds = min(
+                    overheadSeconds, try compare(matrix, rowCount: rowCount, scale: scale)[0])
+            }
+        }
+        // A card is only busy with thousands of outputs.
+        let outputCount = device.description.isGraphicsCard ? 8_192 : 512
+        for format in [WeightFormat.float16, .q4K] {
+            let matrix = PanelMatrix.random(format, outputCount: outputCount, inputCount: 4_096)
+            for rowCount in [1, DeviceSettings.promptRowCount] {
+                let seconds = try compare(matrix, rowCount: rowCount)
+                let work = Double(rowCount * matrix.outputCount * matrix.inputCount)
+                speeds.append(
+                    DeviceSpeed(
+                        format: format, rowCount: rowCount, device: work / seconds[0],
+                        processor: work / seconds[1]))
+            }
+        }
+    }
+
+    /// A product takes as long as its weights need to be read, or its arithmetic.
+    func seconds(_ speed: (DeviceSpeed) -> Double, _ matrix: PanelMatrix, rowCount: Int) -> Double {
+        let first = matrix.format == .float16 ? 0 : 2
+        return Double(matrix.outputCount * matrix.inputCount)
+            * max(1 / speed(speeds[first]), Double(rowCount) / speed(speeds[first + 1]))
+    }
+
+    func isQuicker(at matrix: PanelMatrix, rowCount: Int) -> Bool {
+        overheadSeconds + seconds(\.device, matrix, rowCount: rowCount)
+            < seconds(\.processor, matrix, rowCount: rowCount)
+    }
+}
+
+extension PanelMatrix {
+    /// Any bits, but for scales: those are finite and below 2.
+    public static func random(_ format: WeightFormat, outputCount: Int, inputCount: Int)
+        -> PanelMatrix
+    {
+        var random = SeededRandom(seed: UInt64(outputCount))
+        let byteCount = outputCount * format.rowByteCount(inputCount: inputCount)
+        var rows = (0..<byteCount).map { _ in UInt8(truncatingIfNeeded: random.next()) }
+        // The bytes of a block that have the highest bit of an exponent.
+        let (places, mask): ([Int], UInt8) =
+            switch format {
+            case .float16, .q8, .q4: ([1], 0xBF)
+            case .q4K, .q5K: ([1, 3], 0xBF)
+            case .q6K: ([209], 0xBF)
+            case .mxfp4: ([0, 17], 0x7F)
+            }
+        for block in stride(from: 0, to: byteCount, by: format.blockByteCount) {
+            for place in places { rows[block + place] &= mask }
+        }
+        let panels = pack(
+            bytes: rows, outputCount: outputCount, inputCount: inputCount, format: format)
+        return PanelMatrix(
+            bytes: WeightBytes(copying: panels), byteOffset: 0, outputCount: outputCount,
+            inputCount: inputCount, format: format)
+    }
+}

@@ -1,0 +1,46 @@
+import Devices
+import Pipelines
+import Primitives
+import Runtime
+import Tensors
+import Trust
+import Wire
+
+/// What safety among strangers costs honest work: a step's account and transcript, against the
+/// products of one layer in 4 bits, which is the least that a stage computes.
+enum TrustBench {
+    static func run() {
+        for hiddenSize in [768, 2_048] {
+            let id = RequestID(entry: NodeID(.zero), number: 1)
+            let rows = [UInt8](repeating: 1, count: 4 * hiddenSize)
+            let step = Step(request: id, index: 0, position: 0, rowCount: 1, rows: rows)
+            var (accounts, transcript) = (Accounts(), Transcript())
+            let keeping = best {
+                _ = accounts.admits(
+                    .step, byteCount: rows.count, from: Party(id.entry), at: .origin)
+                transcript.add(step, output: rows)
+            }
+            let matrix = PanelMatrix.random(
+                .q4K, outputCount: 12 * hiddenSize, inputCount: hiddenSize)
+            let x = FloatBuffer(count: hiddenSize)
+            var y = FloatBuffer(count: matrix.outputCount)
+            var scratch = ProductScratch(rowCount: 1, inputCount: hiddenSize)
+            let computing = best {
+                Kernels(level: .detected).multiply(
+                    matrix, by: x, rowCount: 1, into: &y, scratch: &scratch, pool: SerialFor())
+            }
+            print(
+                "trust, rows of \(hiddenSize): \(decimal(keeping * 1e6, 1)) µs a step, "
+                    + "\(decimal(100 * keeping / computing, 1)) % of one layer")
+        }
+    }
+
+    /// Seconds.
+    private static func best(_ body: () -> Void) -> Double {
+        (0..<200).reduce(.infinity) { least, _ in
+            let start = SystemClock.now()
+            body()
+            return min(least, SystemClock.now().since(start).seconds)
+        }
+    }
+}

@@ -1,0 +1,144 @@
+import Devices
+import Foundation
+import Primitives
+import Runtime
+import Tensors
+import Testing
+
+private let firstDevice: DeviceDescription? = {
+    let found = (try? BuiltProgram("bored").path).flatMap {
+        DeviceDescription.all(program: $0).first
+    }
+    if found == nil { print("SKIPPED: no OpenCL device (Debian: pocl-opencl-icd)") }
+    return found
+}()
+
+/// Products on an OpenCL device have the processor's bits, whatever happens to the device.
+@Suite(.serialized, .enabled(if: firstDevice != nil, "needs an OpenCL device")) struct DeviceTests {
+    private func start(byteLimit: Int = 1 << 30) throws -> Device {
+        try Device(
+            try #require(firstDevice), byteLimit: byteLimit, takesAll: true, beside: .detected,
+            pool: SerialFor()
+        ) { _ in }
+    }
+
+    private func product(
+        _ matrix: PanelMatrix, rowCount: Int = 2, on device: Device?
+    ) -> [UInt32] {
+        var random = SeededRandom(seed: UInt64(rowCount))
+        var x = FloatBuffer(count: rowCount * matrix.inputCount)
+        x.write((0..<x.count).map { _ in Float(random.below(20_001) - 10_000) / 777 })
+        var y = FloatBuffer(count: rowCount * matrix.outputCount)
+        var scratch = ProductScratch(
+            rowCount: rowCount, inputCount: matrix.inputCount,
+            twoTermOutputCount: rowCount == 9 ? matrix.outputCount : nil)
+        Kernels(level: .scalar, device: device).multiply(
+            matrix, by: x, rowCount: rowCount, into: &y, scratch: &scratch, pool: SerialFor())
+        return y.array().map(\.bitPattern)
+    }
+
+    @Test func `products of every format and shape equal those of the scalar reference`() throws {
+        let device = try start()
+        let shapes = [(1, 256, 1), (33, 512, 8), (95, 1_024, 9), (64, 256, 300), (4_200, 1_024, 2)]
+        for format in WeightFormat.allCases {
+            for (outputCount, inputCount, rowCount) in shapes {
+                let matrix = PanelMatrix.random(
+                    format, outputCount: outputCount, inputCount: inputCount)
+                let isSame =
+                    product(matrix, rowCount: rowCount, on: device)
+                    == product(matrix, rowCount: rowCount, on: nil)
+                #expect(isSame, "\(format), \(outputCount) outputs")
+            }
+        }
+        #expect(device.productCount == WeightFormat.allCases.count * shapes.count)
+    }
+
+    @Test
+    func `weights beyond its memory stay with the processor, and those that are gone make room`()
+        throws
+    {
+        let device = try start(byteLimit: 100_000)
+        var matrices = (0..<3).map {
+            PanelMatrix.random(.float16, outputCount: 94 + $0, inputCount: 256)
+        }
+        for matrix in matrices { #expect(product(matrix, on: device) == product(matrix, on: nil)) }
+        #expect(device.productCount == 2 && device.byteCount == 2 * 96 * 256 * 2)
+        matrices.removeFirst(2)
+        device.sweep()
+        #expect(device.byteCount == 0)
+        #expect(
+            product(matrices[0], on: device) == product(matrices[0], on: nil)
+                && device.productCount == 3)
+    }
+
+    @Test(arguments: [SIGKILL, SIGSTOP])
+    func `a device that crashes or hangs costs no result, and is started again`(signal: Int32)
+        throws
+    {
+        let device = try start()
+        let matrix = PanelMatrix.random(.q4K, outputCount: 64, inputCount: 256)
+        let expected = product(matrix, on: device)
+        kill(try #require(device.processID), signal)
+        #expect(product(matrix, on: device) == expected && device.productCount == 1)
+        let end = SystemClock.now() + .seconds(60)
+        while device.productCount == 1, SystemClock.now() < end {
+            #expect(product(matrix, on: device) == expected)
+            usleep(50_000)
+        }
+        #expect(device.productCount == 2)
+    }
+
+    @Test func `a device that takes very small numbers for zero is not used`() throws {
+        guard firstDevice?.isGraphicsCard == false else {
+            return print("SKIPPED: only PoCL can be told to compute wrongly")
+        }
+        let mesh = try ProcessMesh(named: "flush")
+        let log = mesh.data(0)
+        let words = [
+            "POCL_EXTRA_BUILD_FLAGS=-cl-denorms-are-zero", mesh.program, "prompt", "Hi", "--alone",
+            "--device", "0", "--data", mesh.clientData,
+        ]
+        #expect(try ChildProcess(path: "/usr/bin/env", arguments: words, log: log).wait() == 0)
+        let output = try String(contentsOfFile: log, encoding: .utf8)
+        #expect(output.contains("is not used: it computes other bits"), "\(output)")
+    }
+
+    @Test func `a node with a device and one without write the text of one machine`() throws {
+        let mesh = try ProcessMesh(named: "device")
+        try mesh.start(0, ["--layers", "3"])
+        try mesh.start(
+            1, peer: try mesh.address(0),
+            ["--layers", "3", "--device", "0", "--device-memory", "600K"])
+        try mesh.waitForLayers(1)
+        #expect(mesh.log(1).contains("matrix products run on"))
+        let answer = try mesh.prompt(
+            "What is a mesh?", through: try mesh.address(0), ["--seed", "7"])
+        #expect(answer.code == 0, "\(answer.output)")
+        #expect(
+            answer.field("ids")
+                == (try mesh.prompt("What is a mesh?", ["--seed", "7"])).field("ids"))
+    }
+
+    @Test func `every family of the reference models has the same logits on a device`() throws {
+        let folder =
+            (ProcessInfo.processInfo.environment["BORED_REFERENCE"] ?? "../shared/models")
+            + "/random"
+        let files =
+            FileManager.default.subpaths(atPath: folder)?.filter { $0.hasSuffix(".gguf") } ?? []
+        guard !files.isEmpty else { return print("SKIPPED: no \(folder); set BORED_REFERENCE") }
+        let mesh = try ProcessMesh(named: "families")
+        for file in files {
+            let words = [
+                "model", "logits", "\(folder)/\(file)", "--tokens", "1,5,9,2,7,3,8,4,6", "--data",
+                mesh.clientData,
+            ]
+            let (plain, beside) = (try mesh.run(words), try mesh.run(words + ["--device", "0"]))
+            let lines = beside.output.split(separator: "\n").filter {
+                !$0.hasPrefix("(matrix products run on")
+            }
+            let isSame = lines == plain.output.split(separator: "\n")
+            #expect(
+                plain.code == 0 && isSame && beside.output.count > plain.output.count, "\(file)")
+        }
+    }
+}
