@@ -1,10 +1,9 @@
 import Primitives
 
 /// Byte-pair encoding (Sennrich et al. 2016), with merges by rank or, as in SentencePiece, by
-/// score: both become a table from pairs of symbols to a rank and the symbol that they merge into.
+/// score.
 ///
-/// Symbols are token ids. Characters and bytes that may be part of a token without being one have
-/// symbols above the vocabulary.
+/// Symbols are token ids. Characters and bytes that are no token have symbols above the vocabulary.
 struct BytePairEncoder: Sendable {
     struct Entry: Sendable {
         /// Lower is merged earlier; of equal ones the leftmost.
@@ -12,18 +11,29 @@ struct BytePairEncoder: Sendable {
         var result: UInt32
     }
 
+    /// Bytes as a key, without a copy, and hashed all at once.
+    private struct Text: Hashable, Sendable {
+        let bytes: ArraySlice<UInt8>
+
+        init(_ bytes: ArraySlice<UInt8>) { self.bytes = bytes }
+
+        func hash(into hasher: inout Hasher) {
+            // The buffer does not leave the closure.
+            unsafe bytes.withUnsafeBytes { unsafe hasher.combine(bytes: $0) }
+        }
+    }
+
     private let model: TokenizerModel
     private var entries: [UInt64: Entry] = [:]
-    /// Symbols by their text. SentencePiece, character pairs: tokens and single characters. Byte
-    /// pairs, merges ignored: tokens.
-    private var symbols: [[UInt8]: UInt32] = [:]
+    /// Tokens by their text; of byte pairs only where merges are ignored.
+    private var symbols: [Text: UInt32] = [:]
     private var byteSymbols: [UInt32]
 
     init(_ model: TokenizerModel) {
         self.model = model
         byteSymbols = (0..<256).map { UInt32(model.tokens.count + $0) }
         switch model.kind {
-        case .sentencePiece: addScoredPairs()
+        case .sentencePiece: addScoredSymbols()
         case .bytePairs:
             addByteSymbols()
             addRankedPairs()
@@ -44,7 +54,9 @@ struct BytePairEncoder: Sendable {
             if token.count == 1, Int(byteSymbols[Int(token[0])]) >= model.tokens.count {
                 byteSymbols[Int(token[0])] = UInt32(id)
             }
-            if model.ignoresMerges, symbols[token] == nil { symbols[token] = UInt32(id) }
+            if model.ignoresMerges, symbols[Text(token[...])] == nil {
+                symbols[Text(token[...])] = UInt32(id)
+            }
         }
     }
 
@@ -53,7 +65,8 @@ struct BytePairEncoder: Sendable {
             if model.types[id] == .byte, let byte = byteValue(ofToken: model.tokens[id]) {
                 byteSymbols[Int(byte)] = UInt32(id)
             }
-            if symbols[model.tokens[id]] == nil { symbols[model.tokens[id]] = UInt32(id) }
+            let text = Text(model.tokens[id][...])
+            if symbols[text] == nil { symbols[text] = UInt32(id) }
         }
     }
 
@@ -67,71 +80,46 @@ struct BytePairEncoder: Sendable {
         }
     }
 
-    /// Every split of a token into two symbols is a merge with the token's score. Long tokens are
-    /// left out: the work for their splits grows with the square of their length.
-    private mutating func addScoredPairs() {
-        func isMergeable(_ id: Int) -> Bool {
-            self.isMergeable(id) && model.tokens[id].count <= Limits.mergedTokenByteCount
+    /// Long tokens are left out: each merge looks up all the bytes that it would join.
+    private mutating func addScoredSymbols() {
+        symbols.reserveCapacity(model.tokens.count)
+        // Of tokens with the same text the first one counts.
+        for id in model.tokens.indices.reversed()
+        where isMergeable(id) && model.tokens[id].count <= Limits.mergedTokenByteCount {
+            symbols[Text(model.tokens[id][...])] = UInt32(id)
         }
-        for id in model.tokens.indices {
-            if model.types[id] == .byte, let byte = byteValue(ofToken: model.tokens[id]) {
+        for id in model.tokens.indices where model.types[id] == .byte {
+            if let byte = byteValue(ofToken: model.tokens[id]) {
                 byteSymbols[Int(byte)] = UInt32(id)
-            }
-            if isMergeable(id), symbols[model.tokens[id]] == nil {
-                symbols[model.tokens[id]] = UInt32(id)
-            }
-        }
-        let ranks = scoreRanks()
-        var characterCount = 0
-        for id in model.tokens.indices where isMergeable(id) {
-            let token = model.tokens[id]
-            guard symbols[token] == UInt32(id) else { continue }
-            let starts = characterStarts(token[...]).dropFirst()
-            for start in starts {
-                let halves = [Array(token[..<start]), Array(token[start...])]
-                let isOne = [start == starts.first, start == starts.last]
-                for side in 0..<2 where isOne[side] && symbols[halves[side]] == nil {
-                    // Above the 256 symbols for bytes.
-                    symbols[halves[side]] = UInt32(model.tokens.count + 256 + characterCount)
-                    characterCount += 1
-                }
-                guard let left = symbols[halves[0]], let right = symbols[halves[1]] else {
-                    continue
-                }
-                let entry = Entry(rank: ranks[id], result: UInt32(id))
-                entries[UInt64(left) << 32 | UInt64(right)] = entry
             }
         }
     }
 
-    /// By id: the number of distinct higher scores.
-    private func scoreRanks() -> [UInt32] {
-        let order = model.tokens.indices.sorted { model.scores[$0] > model.scores[$1] }
-        var ranks = [UInt32](repeating: 0, count: model.tokens.count)
-        var rank: UInt32 = 0
-        for (previous, id) in zip(order, order.dropFirst()) {
-            if model.scores[id] < model.scores[previous] { rank += 1 }
-            ranks[id] = rank
-        }
-        return ranks
+    /// In SentencePiece two symbols merge where their text is a token, the highest score first.
+    private func scoredEntry(for text: ArraySlice<UInt8>) -> Entry? {
+        guard let id = symbols[Text(text)] else { return nil }
+        // The bits of negative numbers rise as these fall; adding zero makes -0 and 0 alike.
+        let bits = (Float(model.scores[Int(id)]) + 0).bitPattern
+        return Entry(rank: bits >> 31 == 1 ? bits : 0x7FFF_FFFF - bits, result: id)
     }
 
     /// Appends the ids of one word of characters, which has U+2581 for spaces already.
     func append(charactersOf text: ArraySlice<UInt8>, to ids: inout [Int]) {
-        if isTakenWhole(text), let id = symbols[Array(text)], Int(id) < model.tokens.count {
+        if isTakenWhole(text), let id = symbols[Text(text)], Int(id) < model.tokens.count {
             return ids.append(Int(id))
         }
         let starts = characterStarts(text)
         var queue = MergeQueue(reserving: starts.count)
         for (index, start) in starts.enumerated() {
             let end = index + 1 < starts.count ? starts[index + 1] : text.endIndex
-            if let symbol = symbols[Array(text[start..<end])] {
+            if let symbol = symbols[Text(text[start..<end])] {
                 queue.append(symbol, at: start)
             } else if !dropsUnknown || hasBytes(text[start..<end]) {
                 queue.append(UInt32.max, at: start)
             }
         }
-        queue.merge(entries)
+        let isScored = model.kind == .sentencePiece
+        queue.merge(end: text.endIndex) { isScored ? scoredEntry(for: text[$1]) : entries[$0] }
         var wasUnknown = false
         queue.forEach(end: text.endIndex) { symbol, range in
             if Int(symbol) < model.tokens.count {
@@ -150,13 +138,13 @@ struct BytePairEncoder: Sendable {
 
     /// Appends the ids of one word of bytes.
     func append(bytesOf word: ArraySlice<UInt8>, to ids: inout [Int]) {
-        if model.ignoresMerges, let id = symbols[Array(word)] { return ids.append(Int(id)) }
+        if model.ignoresMerges, let id = symbols[Text(word)] { return ids.append(Int(id)) }
         var queue = MergeQueue(reserving: word.count)
         for index in word.indices {
             let symbol = byteSymbols[Int(word[index])]
             if Int(symbol) < model.tokens.count || !dropsUnknown { queue.append(symbol, at: index) }
         }
-        queue.merge(entries)
+        queue.merge(end: word.endIndex) { pair, _ in entries[pair] }
         queue.forEach(end: word.endIndex) { symbol, _ in
             if Int(symbol) < model.tokens.count {
                 ids.append(Int(symbol))
@@ -230,8 +218,11 @@ struct MergeQueue {
         symbols.append(Symbol(value: value, previous: index - 1, next: -1, start: start))
     }
 
-    mutating func merge(_ entries: [UInt64: BytePairEncoder.Entry]) {
-        for index in symbols.indices.dropLast() { consider(index, entries) }
+    /// What two symbols merge into, by both their values, or by their range of the text.
+    typealias Merges = (UInt64, Range<Int>) -> BytePairEncoder.Entry?
+
+    mutating func merge(end: Int, by merges: Merges) {
+        for index in symbols.indices.dropLast() { consider(index, end, merges) }
         while let best = candidates.popFirst() {
             let left = Int(UInt32(truncatingIfNeeded: best.key))
             let right = Int(symbols[left].next)
@@ -244,8 +235,8 @@ struct MergeQueue {
             // No symbol has this value, so pairs with the removed slot no longer match.
             symbols[right].value = .max
             symbols[right].next = -1
-            if symbols[left].previous >= 0 { consider(Int(symbols[left].previous), entries) }
-            consider(left, entries)
+            if symbols[left].previous >= 0 { consider(Int(symbols[left].previous), end, merges) }
+            consider(left, end, merges)
         }
     }
 
@@ -261,11 +252,13 @@ struct MergeQueue {
         }
     }
 
-    private mutating func consider(_ left: Int, _ entries: [UInt64: BytePairEncoder.Entry]) {
+    private mutating func consider(_ left: Int, _ end: Int, _ merges: Merges) {
         let right = Int(symbols[left].next)
         guard right >= 0 else { return }
         let (first, second) = (symbols[left].value, symbols[right].value)
-        guard let entry = entries[UInt64(first) << 32 | UInt64(second)] else { return }
+        let after = Int(symbols[right].next)
+        let range = symbols[left].start..<(after < 0 ? end : symbols[after].start)
+        guard let entry = merges(UInt64(first) << 32 | UInt64(second), range) else { return }
         candidates.insert(
             Candidate(
                 key: UInt64(entry.rank) << 32 | UInt64(left), left: first, right: second,
