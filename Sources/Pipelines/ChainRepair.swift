@@ -303,8 +303,10 @@ extension ClientRequest {
             stages[place].progress = progress
             stages[place].progressAt = now
         }
+        // Steps from before its time may yet come back by the old way, and it needs them all.
         if status.phase == .waiting || status.phase == .computing,
-            status.position >= stages[place].resumePosition
+            status.position >= stages[place].resumePosition,
+            status.nextStepIndex >= stages[place].proofIndex
         {
             stages[place].isRebuilt = true
         }

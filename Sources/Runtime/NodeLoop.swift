@@ -64,6 +64,8 @@ public struct NodeLoop: ~Copyable {
     public let engine: StageEngine
     let store: ModelStore?
     private let directory: DataDirectory?
+    /// Each holder that was asked tells of a model; its owner hears of it once.
+    private var lastFound: Digest?
     private let warn: @Sendable (String) -> Void
     private let watch: PresenceWatch?
     private let routerPort: RouterPort?
@@ -336,6 +338,7 @@ extension NodeLoop {
         case .keepEvidence(let evidence): keep(evidence)
         case .manifestFound(let signed):
             let model = signed.manifest
+            guard exchange(&lastFound, with: model.digest) != model.digest else { return false }
             warn(
                 "\(model.name) is from the mesh: digest \(model.digest), published by the key "
                     + "\(signed.publisher.short); the name means this model from now on")
@@ -509,7 +512,7 @@ extension NodeLoop {
             node.finish(result, at: now, into: &outbox)
             return
         }
-        openedCaches.answer(id, isOpen: refusal == nil)
+        guard openedCaches.answer(id, isOpen: refusal == nil) else { return }
         let isWanted = node.finish(result, at: now, into: &outbox)
         if refusal == nil, !isWanted, openedCaches.close(id) {
             compute.require { [engine] in engine.close(id) }
@@ -545,11 +548,14 @@ public struct OpenedCaches {
         pending[id, default: 0] += 1
     }
 
-    /// The engine has answered an opening.
-    public mutating func answer(_ id: RequestID, isOpen: Bool) {
+    /// The engine has answered an opening. False where a later one is still to be answered: this
+    /// cache is about to be closed, and would take the steps with it that came meanwhile.
+    @discardableResult
+    public mutating func answer(_ id: RequestID, isOpen: Bool) -> Bool {
         let count = (pending[id] ?? 1) - 1
         pending[id] = count == 0 ? nil : count
         if count == 0, !isOpen { ids.remove(id) }
+        return count == 0
     }
 
     /// Removes it; whether there was a cache to free.

@@ -35,8 +35,8 @@ import Testing
         caches.ask(id)
         var closed = [caches.close(id)]
         caches.ask(id)
-        caches.answer(id, isOpen: false)
-        caches.answer(id, isOpen: true)
+        let counts = [caches.answer(id, isOpen: false), caches.answer(id, isOpen: true)]
+        #expect(counts == [false, true], "the stage hears of the last opening alone")
         closed.append(caches.close(id))
         #expect(closed == [true, true] && caches.count == 0)
     }
