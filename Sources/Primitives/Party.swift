@@ -10,6 +10,9 @@ public struct Party: Hashable, Comparable, Sendable {
         network = address.flatMap { $0.isPrivate ? nil : $0.prefix } ?? peer.raw.first
     }
 
+    /// Whether it is outside of private networks.
+    public var isPublic: Bool { network != peer.raw.first }
+
     public static func < (left: Party, right: Party) -> Bool {
         left.network != right.network ? left.network < right.network : left.peer < right.peer
     }

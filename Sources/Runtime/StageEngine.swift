@@ -539,8 +539,8 @@ extension StageEngine.State {
                 return try pool.open(
                     shape: shape, layers: layers, capacity: capacity, firstCount: firstCount)
             } catch {
-                // Nobody gives way to what would never fit.
-                guard error.neededByteCount <= pool.byteLimit,
+                // Nobody gives way to what would have to give way itself.
+                guard error.neededByteCount <= pool.byteLimit / (party.isPublic ? 2 : 1),
                     let id = request(yieldingTo: party, wanting: 1)
                 else { throw error }
                 displaced.append(id)
@@ -553,7 +553,18 @@ extension StageEngine.State {
         let places = caches.values.map(\.place)
         let index = Place.yielding(
             among: places, to: party, wanting: wanting, at: SystemClock.now())
-        return index.map { caches.keys[$0] }
+        return (index ?? hoard(beside: party)).map { caches.keys[$0] }
+    }
+
+    /// A stranger's request that has more than half of the memory while others want some. At home a
+    /// long text keeps what it has, and the owner's next prompt waits for it.
+    private func hoard(beside party: Party) -> Int? {
+        guard caches.values.contains(where: { $0.place.party.network != party.network }) else {
+            return nil
+        }
+        return caches.values.firstIndex {
+            $0.place.party.isPublic && $0.kvCache.promisedByteCount > pool.byteLimit / 2
+        }
     }
 
     mutating func shareBatches() {

@@ -12,7 +12,7 @@ public final class RequestKVCache {
     let states: RecurrentState?
     private let pool: KeyValuePool?
     /// What is reserved in the pool.
-    private var promisedByteCount: Int
+    public private(set) var promisedByteCount: Int
     /// By page: its key in the prefix cache, or nil if only this request can use it.
     private var pageKeys: [Digest?] = []
     private var keptUntil: Instant?

@@ -2,6 +2,7 @@ import Pipelines
 import Primitives
 import Runtime
 import Testing
+import Transformers
 
 /// Prompters share a stage evenly, however many requests each of them opens.
 struct FairShareTests {
@@ -40,6 +41,20 @@ struct FairShareTests {
         #expect(dropped == [request(UInt64(heldCount - 1))])
         #expect(throws: StageRefusal.self) { try stage.open(request(200)) }
         #expect(try !stage.run(modest, 0..<200).isEmpty)
+    }
+
+    @Test(arguments: [true, false])
+    func `one request keeps nearly all memory at home, and not among strangers`(isStranger: Bool)
+        throws
+    {
+        let stage = try Stage(cacheByteLimit: 16 * Stage.pageByteCount)
+        let (large, small) = (request(0), request(0, entry: 2))
+        try stage.engine.open(
+            large, model: stage.model, layers: stage.layers, hiddenSize: stage.shape.hiddenSize,
+            positionLimit: 512, resumePosition: 470,
+            party: Party(large.entry, at: PeerAddress(isStranger ? 198 : 10, 51, 100, 1, port: 1)))
+        let isTaken = (try? stage.open(small)) != nil
+        #expect(isTaken == isStranger)
     }
 
     @Test func `a place that is not used goes to whoever asks`() {
