@@ -54,7 +54,7 @@ def model_file(folder: str, shape: str, kind: str) -> str:
 def ask(address: str, prompt: str, seed: int, count: int) -> tuple[float, float, int]:
     """Streams an answer: when its first text came, when its last, and how many pieces it had."""
     body = {"model": "measured", "prompt": prompt, "max_tokens": count, "seed": seed, "stream": True,
-            "temperature": 1, "top_k": 40, "ignore_eos": True, "logit_bias": {"2": -100}}
+            "temperature": 1, "top_k": 40, "logit_bias": {"2": -100}}
     request = urllib.request.Request(
         address + "/v1/completions", json.dumps(body).encode(),
         {"Content-Type": "application/json"})
