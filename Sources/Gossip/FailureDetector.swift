@@ -257,7 +257,7 @@ struct FailureDetector: Sendable {
     ///
     /// - Parameter isKnown: whether this node has the target's record: else it can't be reached.
     mutating func relayProbe(
-        of target: NodeID, isKnown: Bool, number: UInt32, for peer: NodeID, at now: Instant,
+        of target: NodeID, isKnown: Bool, number: UInt32, for peer: NodeID, until: Instant,
         _ context: inout GossipContext, into outgoing: inout MessageQueue
     ) {
         guard isKnown, relays.count < Limits.gossipMarkCount else {
@@ -265,9 +265,7 @@ struct FailureDetector: Sendable {
             return
         }
         let own = drawNumber()
-        relays[own] = Relay(
-            asker: peer, askerNumber: number, target: target,
-            until: now + context.settings.probeTimeoutMinimum)
+        relays[own] = Relay(asker: peer, askerNumber: number, target: target, until: until)
         let probe = GossipMessage.probe(
             number: own, isNeighbor: false, sequence: 0, links: [], far: [])
         context.send(probe, to: target, into: &outgoing)

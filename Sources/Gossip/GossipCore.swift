@@ -124,7 +124,16 @@ public struct GossipCore: ~Copyable, MessageCore {
     public mutating func peerClosed(
         _ peer: NodeID, at now: Instant, into outgoing: inout MessageQueue
     ) {
+        guard view.isLink(peer) else { return }
         dropLink(to: peer, at: now)
+        // No probe will miss it now, and a patient node would believe in it for minutes.
+        if !states.isDoubted(peer) {
+            let until = now + callDelay(of: peer) + settings.suspicionTimeout
+            states.doubt(peer, askedAt: now, until: until, context)
+            guard states.isDoubted(peer) else { return }
+            askOwnState(of: peer, into: &outgoing)
+        }
+        tell(ofSilence: peer, heardFrom: peer, into: &outgoing)
     }
 
     /// A message to this peer could not be delivered: no session came about.
@@ -276,14 +285,15 @@ public struct GossipCore: ~Copyable, MessageCore {
 
     private func probeInterval(of peer: NodeID, at now: Instant) -> Interval {
         let isMetered = context.record.isMetered || record(of: peer)?.isMetered ?? false
-        return isMetered ? settings.meteredProbeInterval : restInterval(at: now)
+        let isHidden = context.record.isHidden || record(of: peer)?.isHidden ?? false
+        return isMetered ? settings.meteredProbeInterval : restInterval(isHidden: isHidden, at: now)
     }
 
     /// Grows while nothing changes, among nodes that don't take silence for death.
-    private func restInterval(at now: Instant) -> Interval {
+    private func restInterval(isHidden: Bool = false, at now: Instant) -> Interval {
         guard context.hasPatientCompany else { return settings.probeInterval }
-        let gap = min(now.since(stirredAt) / 8, settings.probeIntervalMaximum)
-        return max(gap, settings.probeInterval)
+        let most = isHidden ? settings.hiddenProbeIntervalMaximum : settings.probeIntervalMaximum
+        return max(min(now.since(stirredAt) / 8, most), settings.probeInterval)
     }
 
     /// Looks whether somebody is near who expects to hear of everybody every few seconds.
@@ -437,12 +447,18 @@ public struct GossipCore: ~Copyable, MessageCore {
             context.send(.probeReply(number: number, .unreached), to: peer, into: &outgoing)
             return
         }
-        let until = now + settings.suspicionTimeout * detector.patience
+        let delay = callDelay(of: target)
+        let until = now + delay + settings.suspicionTimeout * detector.patience
         states.doubt(target, askedAt: now, until: until, context)
         expireAt = min(expireAt, until)
         detector.relayProbe(
-            of: target, isKnown: record(of: target) != nil, number: number, for: peer, at: now,
-            &context, into: &outgoing)
+            of: target, isKnown: record(of: target) != nil, number: number, for: peer,
+            until: now + delay + settings.probeTimeoutMinimum, &context, into: &outgoing)
+    }
+
+    /// A node behind a router answers later, if there is no link with it: a channel comes first.
+    private func callDelay(of peer: NodeID) -> Interval {
+        record(of: peer)?.isHidden == true && !view.isLink(peer) ? settings.channelDelay : .zero
     }
 
     /// Takes in states that a peer sent. Only what is new is verified, and handed on.
@@ -536,6 +552,8 @@ struct GossipContext: ~Copyable {
     }
 
     var id: NodeID { record.id }
+    /// With so many links a node can wait for more.
+    var enoughLinkCount: Int { record.isMetered ? 1 : settings.joinLinkCount }
 
     mutating func send(_ message: GossipMessage, to peer: NodeID, into outgoing: inout MessageQueue)
     {

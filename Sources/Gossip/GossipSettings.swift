@@ -23,6 +23,8 @@ public struct GossipSettings: Sendable {
     public var probeInterval = Interval.seconds(2)
     /// Among patient nodes the gap is an eighth of the time since something changed, up to this.
     public var probeIntervalMaximum = Interval.seconds(12)
+    /// The same where an end of the link is behind a router, and has channels to pay for as well.
+    public var hiddenProbeIntervalMaximum = Interval.seconds(16)
     /// The same where an end of the link is on a metered line.
     public var meteredProbeInterval = Interval.seconds(25)
     /// Entries about others in a probe, beside those about the sender's own links.
@@ -60,6 +62,8 @@ public struct GossipSettings: Sendable {
     /// Bounds of a probe's timeout; between them it is smoothed RTT + 4 deviations (RFC 6298).
     public var probeTimeoutMinimum = Interval.milliseconds(500)
     public var probeTimeoutMaximum = Interval.seconds(3)
+    /// What a call takes longer where a common peer has to open a channel.
+    public var channelDelay = Interval.milliseconds(2_500)
     public var indirectProbeCount = 3
     /// How long a peer that answers nobody stays suspect before its link is given up.
     public var suspicionTimeout = Interval.seconds(3)
@@ -102,6 +106,8 @@ public struct GossipSettings: Sendable {
     public var promoteInterval = Interval.milliseconds(200)
     public var promoteIntervalMaximum = Interval.minutes(10)
     public var promoteCount = 3
+    /// From this gap on it asks one.
+    static let calmPromoteInterval = Interval.seconds(10)
     /// How often a node without a short way to most of those it knows asks one of them for a link,
     /// and how old its links must be by then: their digests have told who is behind them.
     public var bridgeInterval = Interval.milliseconds(500)

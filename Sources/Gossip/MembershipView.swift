@@ -84,8 +84,21 @@ struct MembershipView: Sendable {
     private func isWorthLink(_ other: NodeRecord, _ context: borrowing GossipContext) -> Bool {
         let own = context.record
         guard other.isHidden, links.count >= context.settings.joinLinkCount else { return true }
-        let needsRelay = own.isHidden && [own, other].contains { $0.reach?.ipv4 == .hard }
-        return !needsRelay && !own.isMetered && !other.isMetered
+        return !own.needsRelay(to: other) && !own.isMetered && !other.isMetered
+    }
+
+    /// A link that a third node relays because of this node's router, where others are enough.
+    func spareRelayedLink(_ context: borrowing GossipContext) -> NodeID? {
+        let own = context.record
+        guard own.reach?.ipv4 == .hard, links.count > context.settings.joinLinkCount else {
+            return nil
+        }
+        for peer in links.keys {
+            // A metered link costs little, and its other end would not easily find a new one.
+            guard let other = context.records[peer], !other.isMetered else { continue }
+            if own.needsRelay(to: other) { return peer }
+        }
+        return nil
     }
 
     // MARK: changes of the views
@@ -104,8 +117,11 @@ struct MembershipView: Sendable {
         to peer: NodeID, isAgreed: Bool, at now: Instant, _ context: inout GossipContext
     ) {
         links.remove(peer)
-        promoteGap = nil
-        optimiseGap = nil
+        // Behind routers each search costs channels, and one exchange of links leads to the next.
+        if !isAgreed || !context.record.isHidden || links.count < context.settings.joinLinkCount {
+            promoteGap = nil
+            optimiseGap = nil
+        }
         if !isAgreed {
             // Something was lost: look around as often as in the beginning.
             shuffleGap = nil
@@ -264,7 +280,7 @@ struct MembershipView: Sendable {
     mutating func refused(by peer: NodeID, at now: Instant, _ context: inout GossipContext) {
         resting.insert(peer, until: now + context.settings.retryInterval)
         addToReserve(peer, &context)
-        if links.count < context.settings.joinLinkCount { promoteAt = now }
+        if links.count < context.enoughLinkCount { promoteAt = now }
     }
 
     /// Periodic: fills free places among the links, and tries the first contacts while there are
@@ -282,11 +298,11 @@ struct MembershipView: Sendable {
         if links.isEmpty { retryContacts(at: now, &context, into: &outgoing) }
         bridge(to: known, at: now, &context, into: &outgoing)
         var wanted = min(
-            settings.promoteCount, settings.activeLimit - links.count - requested.count)
+            gap < GossipSettings.calmPromoteInterval ? settings.promoteCount : 1, settings.activeLimit - links.count - requested.count)
         guard wanted > 0 else { return }
         // Where nobody has a place left, a node with some links can wait for one.
         promoteGap =
-            links.count < settings.joinLinkCount
+            links.count < context.enoughLinkCount
             ? nil : min(gap * 2, settings.promoteIntervalMaximum)
         var candidates: [NodeID] = []
         for peer in known.keys where isCandidate(peer, at: now, context) {
@@ -432,11 +448,14 @@ struct MembershipView: Sendable {
         by peer: NodeID, known: OrderedTable<NodeID, KnownState>, at now: Instant,
         _ context: inout GossipContext, into outgoing: inout MessageQueue
     ) {
-        guard reachedOut.remove(peer), isCandidate(peer, at: now, context), known[peer] == nil,
+        guard reachedOut.remove(peer), known[peer] == nil,
             !context.record.isMetered || links.isEmpty
         else { return }
         let isSmall = isWhole(known, context.settings)
-        strangerCount += 1
+        let isWanted = isCandidate(peer, at: now, context)
+        // One that is too dear for a link counts, too, or it would be asked for ever.
+        if isWanted || context.records[peer]?.isHidden == true { strangerCount += 1 }
+        guard isWanted else { return }
         if isSmall || context.random.below(8) == 0 {
             request(peer, .high, at: now, &context, into: &outgoing)
         }
@@ -713,6 +732,9 @@ extension GossipCore {
     /// Periodic: X-BOT's exchange (Leitao 2009), reduced. Asks the nearest stranger for the place
     /// of the farthest near link.
     mutating func optimiseLinks(at now: Instant, into outgoing: inout MessageQueue) {
+        while let dear = view.spareRelayedLink(context) {
+            cutLink(to: dear, at: now, into: &outgoing)
+        }
         view.scheduleOptimising(at: now, &context)
         guard !context.record.isTransient, view.links.count >= settings.activeLimit
         else { return }
@@ -723,5 +745,12 @@ extension GossipCore {
         }
         guard let best, farthestNearLink(worseThan: best.roundTrip) != nil else { return }
         view.request(best.peer, .near, at: now, &context, into: &outgoing)
+    }
+}
+
+extension NodeRecord {
+    /// Whether the two routers leave no direct way.
+    fileprivate func needsRelay(to other: NodeRecord) -> Bool {
+        isHidden && other.isHidden && (reach?.ipv4 == .hard || other.reach?.ipv4 == .hard)
     }
 }

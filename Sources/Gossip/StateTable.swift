@@ -302,7 +302,8 @@ struct StateTable: Sendable {
             }
             return false
         }
-        let isOld = doubts[owner].map { heardAt <= $0.askedAt } ?? false
+        // A farewell is no news of a life, and may come after the end of its session.
+        let isOld = state.presence != .leaving && doubts[owner].map { heardAt <= $0.askedAt } == true
         guard !isOld, now.since(heardAt) < expiry(of: item.signed, context) else {
             context.counters.statesRefused += 1
             return false

@@ -44,10 +44,11 @@ extension KademliaCore {
             soft = max(
                 settings.softTimeoutMinimum, roundTrip.smoothed + roundTrip.variation * 4)
         }
+        let needsChannel = known == nil && record(of: peer)?.isHidden == true
         requests[number] = KademliaRequest(
             peer: peer, purpose: purpose, sentAt: now, hadSession: known != nil,
             softDeadline: now + min(soft, settings.hardTimeout),
-            hardDeadline: now + settings.hardTimeout)
+            hardDeadline: now + (needsChannel ? settings.channelTimeout : settings.hardTimeout))
         counters.requestsSent += 1
         return number
     }

@@ -10,6 +10,8 @@ public struct KademliaSettings: Sendable {
     public var urgentConcurrency = 5
     /// Nodes that a lookup wants to hear of, and nodes that store an ad (Kademlia's k).
     public var closestCount = 16
+    /// Of those, how many behind routers get the ad.
+    public var hiddenKeeperCount = 4
     /// Whether ads are also kept by, and looked for at, all nodes of their topic's region.
     public var keepsRegions = true
     /// Between two liveness checks, whatever the size of the table. After a failed one the gap is
@@ -37,6 +39,8 @@ public struct KademliaSettings: Sendable {
     public var softTimeoutUnknown = Interval.milliseconds(500)
     /// No answer by then is a miss.
     public var hardTimeout = Interval.seconds(2)
+    /// The same of a node behind a router: its anchor has to be met first.
+    public var channelTimeout = Interval.seconds(5)
     /// A node that just failed is not asked again for this long.
     public var failureMemory = Interval.seconds(30)
     /// The longest life of a lookup.

@@ -88,8 +88,20 @@ extension KademliaCore {
         _ ad: Ad, topic: NodeID, to nodes: [NodeRecord], publication: LookupID, at now: Instant,
         into outgoing: inout MessageQueue
     ) {
+        let nodes = keepers(among: nodes)
         replicas.remember(nodes, of: topic, at: now)
         sendAd(ad, topic: topic, to: nodes, publication: publication, at: now, into: &outgoing)
+    }
+
+    /// Each ad costs a parked car a handshake, and a node behind a router a channel as well: of
+    /// these a few are enough. They are drawn, since the nearest could be anybody's choice.
+    private mutating func keepers(among nodes: [NodeRecord]) -> [NodeRecord] {
+        var keepers = nodes.filter { !$0.isMetered && !$0.isHidden }
+        var hidden = nodes.filter { !$0.isMetered && $0.isHidden }
+        for _ in 0..<min(hidden.count, settings.hiddenKeeperCount) {
+            keepers.append(hidden.remove(at: random.below(hidden.count)))
+        }
+        return keepers.count < settings.hiddenKeeperCount ? nodes : keepers
     }
 
     private mutating func sendAd(

@@ -12,18 +12,21 @@ extension Node {
     /// Asks peers that may know another one to open a channel to it; where there is none, its
     /// anchors are called first.
     ///
-    /// - Parameter isUrgent: several are asked at once. Each channel costs all three some packets.
-    mutating func askForChannel(
-        to record: NodeRecord, isUrgent: Bool = true, at now: Instant, into outbox: inout Outbox
-    ) {
+    /// Each channel costs all three some packets, so several are asked at once only where somebody
+    /// may be waiting, or where one has not been enough.
+    mutating func askForChannel(to record: NodeRecord, at now: Instant, into outbox: inout Outbox) {
         guard let reach = record.reach, !reach.isOpen, record.id != id, !isLeaving else { return }
         // A busy neighbour is late, too: nobody else knows a better way to it.
         guard record.isHidden || record.addresses.contains(where: { !$0.isPrivate }) else { return }
-        let helpers = helpers(to: record).prefix(isUrgent ? .max : 1)
-        let isAnchorHere = helpers.contains { helper in reach.anchors.contains { $0.isOf(helper) } }
         let isRepeated = reachability.isWanted(record.id, at: now)
+        let isUrgent =
+            isTransient || stageCount > 0 || !requests.isEmpty
+            || gossip.activePeers.contains(record.id)
+        let askedCount = isUrgent || isRepeated ? Int.max : 1
+        let helpers = helpers(to: record).prefix(askedCount)
+        let isAnchorHere = helpers.contains { helper in reach.anchors.contains { $0.isOf(helper) } }
         guard !helpers.isEmpty || !reach.anchors.isEmpty,
-            reachability.wantsChannel(to: record.id, at: now)
+            reachability.wantsChannel(to: record.id, isUrgent: isUrgent, at: now)
         else { return }
         book.add(record)
         for helper in helpers { outgoing.send(.openChannel(target: record.id), to: helper) }
@@ -31,7 +34,7 @@ extension Node {
         let others = reach.anchors.filter { anchor in
             !anchor.isOf(id) && !helpers.contains(where: anchor.isOf)
         }
-        for anchor in others.prefix(isUrgent ? .max : 1) {
+        for anchor in others.prefix(askedCount) {
             sessions.inquire(anchor.address, isHearsay: true, at: now, into: &outbox)
         }
     }
@@ -78,6 +81,7 @@ extension Node {
         case .openChannel(let target): openChannel(from: peer, to: target, at: now)
         case .channelOpened(let end): use(end, of: peer, at: now, into: &outbox)
         case .keepAlive: break
+        case .askKnock(let seconds): reachability.knock(at: peer, when: now + .seconds(Int(seconds)))
         }
     }
 
@@ -129,8 +133,11 @@ extension Node {
 
     /// Keeps sessions with a few peers that strangers reach, so that these can open channels to
     /// this node, and names them in the record.
-    mutating func tendAnchors(at now: Instant) {
+    mutating func tendAnchors(at now: Instant, into outbox: inout Outbox) {
         guard !isTransient, !isLeaving else { return }
+        for peer in reachability.takeDueKnocks(at: now) {
+            sessions.knock(at: peer, now: now, into: &outbox)
+        }
         let links = gossip.activePeers
         let candidates = sessions.establishedPeers.compactMap { peer -> AnchorCandidate? in
             guard let address = sessions.directAddress(of: peer), !address.isPrivate,
@@ -146,9 +153,30 @@ extension Node {
         guard record.isHidden else { return }
         for anchor in reachability.anchorIDs {
             let heardAt = sessions.heardAt(from: anchor) ?? now
-            guard now.since(heardAt) >= NodeSettings.keepAliveInterval else { continue }
+            guard now.since(heardAt) >= reachability.mappingLife.keepAliveInterval else { continue }
             outgoing.send(.keepAlive, to: anchor)
         }
+        measureMappingLife(with: candidates, at: now)
+    }
+
+    /// An anchor or a link can't help: the way to them has to stay open meanwhile.
+    private mutating func measureMappingLife(with candidates: [AnchorCandidate], at now: Instant) {
+        if let helper = reachability.mappingLife.helper {
+            reachability.mappingLife.look(
+                heardAt: sessions.heardAt(from: helper),
+                silence: sessions.longestSilence(before: helper), at: now)
+        }
+        guard reachability.mappingLife.wantsTrial(at: now) else { return }
+        let anchors = reachability.anchorIDs
+        let spare = candidates.filter { one in
+            one.isOpen && !one.isLink && !anchors.contains(one.id)
+                && sessions.heardAt(from: one.id).map { now.since($0) } ?? .zero
+                    >= NodeSettings.helperSilence
+        }
+        guard !spare.isEmpty else { return }
+        let helper = spare[random.below(spare.count)].id
+        let wait = reachability.mappingLife.begin(with: helper, at: now)
+        outgoing.send(.askKnock(seconds: UInt8(wait.seconds)), to: helper)
     }
 }
 
@@ -161,6 +189,8 @@ extension MessageQueue {
 extension Node {
     /// Whether what is sent to a peer goes through a third node.
     public func isRelayed(_ peer: NodeID) -> Bool { sessions.isRelayed(peer) }
+    /// After what silence an anchor gets a packet: what this node's router was found to allow.
+    public var keepAliveInterval: Interval { reachability.mappingLife.keepAliveInterval }
     /// Where a peer is, as far as there is a session with it.
     public func address(of peer: NodeID) -> PeerAddress? { sessions.address(of: peer) }
 }

@@ -214,10 +214,7 @@ extension Node {
                 return kademlia.peerUnreachable(peer, at: now, into: &outgoing)
             }
             sessions.connect(to: record, address: nil, at: now, into: &outbox)
-            if record.isHidden {
-                let isUrgent = isTransient || message.module == .pipelines
-                askForChannel(to: record, isUrgent: isUrgent, at: now, into: &outbox)
-            }
+            if record.isHidden { askForChannel(to: record, at: now, into: &outbox) }
         }
         let verdict = sessions.send(
             message.bytes, to: peer, priority: message.priority, at: now, into: &outbox)

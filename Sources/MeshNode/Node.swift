@@ -301,7 +301,7 @@ extension Node {
             }
             measureDemand()
             adoptAgreedAddress(at: now)
-            tendAnchors(at: now)
+            tendAnchors(at: now, into: &outbox)
             // Load changes too often to be pushed each time.
             if gossip.ownState.activeRequestCount != stageCount { stateChanged = true }
         }

@@ -68,8 +68,8 @@ extension NodeSettings {
     /// A node that a request lost or that refused it is left out of its chain for so long.
     static let lostNodeRest = Interval.seconds(5)
     static let refusedNodeRest = Interval.milliseconds(500)
-    /// Routers forget a way that nothing used for 30 s; anchors are looked after every 2 s.
-    static let keepAliveInterval = Interval.seconds(26)
+    /// A peer that was silent for so long will probably stay so while the router is measured.
+    static let helperSilence = Interval.seconds(10)
     /// Anchors of a node that pays for each byte.
     static let meteredAnchorCount = 2
     /// The round trip that is assumed before one was measured.

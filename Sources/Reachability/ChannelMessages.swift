@@ -10,6 +10,8 @@ public enum ChannelMessage: Equatable, Sendable {
     case channelOpened(ChannelEnd)
     /// Keeps the way through a router open.
     case keepAlive
+    /// To a peer that strangers reach: send one packet after so many seconds.
+    case askKnock(seconds: UInt8)
 
     public init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = ByteReader(bytes)
@@ -23,6 +25,7 @@ public enum ChannelMessage: Equatable, Sendable {
                     wasAsked: wasAsked == 1, number: try reader.readUInt32(),
                     address: try reader.readAddress(), record: try reader.readRecord()))
         case .keepAlive: self = .keepAlive
+        case .askKnock: self = .askKnock(seconds: try reader.readUInt8())
         default: throw .invalid
         }
         guard reader.isAtEnd else { throw .trailing }
@@ -41,6 +44,9 @@ public enum ChannelMessage: Equatable, Sendable {
             writer.write(end.address)
             writer.write(end.record)
         case .keepAlive: writer.write(MessageKind.keepAlive.rawValue)
+        case .askKnock(let seconds):
+            writer.write(MessageKind.askKnock.rawValue)
+            writer.write(seconds)
         }
         return writer.bytes
     }

@@ -45,6 +45,9 @@ public struct ReachabilityCore: Sendable {
     private var wanted = ExpiringSet<NodeID>(limit: Limits.channelMarkCount)
     private var asked = ExpiringSet<NodeID>(limit: Limits.channelMarkCount)
     private var askers = OrderedTable<NodeID, TokenBucket>()
+    public var mappingLife = MappingLife()
+    /// Peers that measure their routers, until they are to be knocked at.
+    private var knocks = ExpiringSet<NodeID>(limit: Limits.channelMarkCount)
 
     /// - Parameters:
     ///   - local: the machine's addresses, the likeliest first.
@@ -62,7 +65,7 @@ public struct ReachabilityCore: Sendable {
     /// The machine has other addresses: what peers saw before is no longer so.
     public mutating func networkChanged(to addresses: [PeerAddress]) {
         guard own.change(to: addresses) else { return }
-        votes = AddressVotes()
+        (votes, mappingLife) = (AddressVotes(), MappingLife())
         (mappings, anchors, calledAt, outsideSince) = ([], [], (nil, nil), nil)
     }
 
@@ -163,12 +166,24 @@ public struct ReachabilityCore: Sendable {
 
     public var anchorIDs: [NodeID] { anchors.map(\.id) }
 
+    /// A peer asks for a packet after some time.
+    public mutating func knock(at peer: NodeID, when moment: Instant) {
+        knocks.insert(peer, until: moment)
+    }
+
+    public mutating func takeDueKnocks(at now: Instant) -> [NodeID] {
+        knocks.removeExpired(at: now)
+    }
+
     // MARK: channels
 
     /// Whether a channel to a peer is to be asked for now.
-    public mutating func wantsChannel(to peer: NodeID, at now: Instant) -> Bool {
+    public mutating func wantsChannel(to peer: NodeID, isUrgent: Bool, at now: Instant) -> Bool {
         guard !asked.contains(peer, at: now) else { return false }
-        asked.insert(peer, until: now + ReachabilitySettings.channelAskInterval)
+        let rest =
+            isUrgent
+            ? ReachabilitySettings.channelAskInterval : ReachabilitySettings.calmChannelAskInterval
+        asked.insert(peer, until: now + rest)
         wanted.insert(peer, until: now + ReachabilitySettings.channelWait)
         return true
     }

@@ -13,4 +13,18 @@ enum ReachabilitySettings {
     /// How long a channel is waited for, and after what time it may be asked for again.
     static let channelWait = Interval.seconds(4)
     static let channelAskInterval = Interval.milliseconds(700)
+    /// The same where nobody waits: by then an anchor far away was called, and has answered.
+    static let calmChannelAskInterval = Interval.milliseconds(1_700)
+    /// Routers forget a way that nothing used for 30 s at the worst; anchors are looked after every
+    /// 2 s.
+    static let keepAliveInterval = Interval.seconds(26)
+    /// Silences that are tried, each so often. Most routers that pass 30 s have 60, 120 or more,
+    /// and a session is idle after 180.
+    static let trialWaits = [Interval.seconds(55), .seconds(110)]
+    static let trialCount = 2
+    /// For the way of a packet, and for a helper that looks at its clock every 2 s.
+    static let trialSlack = Interval.seconds(2)
+    /// The pause after a trial that has shown nothing, and after the last one.
+    static let trialRest = Interval.minutes(2)
+    static let measuringInterval = Interval.hours(24)
 }

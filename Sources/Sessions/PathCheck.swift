@@ -84,6 +84,12 @@ extension Session {
         search = next
     }
 
+    /// A packet has come. Relayed ones of third nodes count as activity, and use the same way.
+    mutating func noteSilence(endedBy source: PeerAddress, at now: Instant) {
+        guard source == address, !source.isRelayed else { return }
+        longestSilence = max(longestSilence, now.since(max(heardAt, sealedAt, lastActivity)))
+    }
+
     /// Whether the peer has answered nothing for a while at the address that it had.
     private var isStalled: Bool { transport.probeCount >= 2 }
 

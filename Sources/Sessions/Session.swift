@@ -69,6 +69,10 @@ struct Session {
     var pathBlockedUntil = Instant.origin
     /// When the last authentic packet came from `address`.
     var heardAt: Instant
+    /// When the last packet went out, whatever it had.
+    var sealedAt = Instant.origin
+    /// The longest time without a packet either way that one of the peer has ended.
+    var longestSilence = Interval.zero
     /// When the core was last told that the peer may be elsewhere.
     var stallToldAt = Instant.origin
     /// A challenge to answer, and where it came from.
@@ -292,6 +296,7 @@ struct Session {
             bodyByteCount: context.writer.count - ProtocolConstants.dataHeaderByteCount, key: key,
             counter: transport.sent.next)
         context.hand(context.writer.bytes.span.extracting(0..<total), to: target, into: &outbox)
+        sealedAt = packet.sentAt
         context.counters.packetsSent += 1
         context.counters.bytesSent += UInt64(total)
         current?.byteCount += UInt64(total)

@@ -93,6 +93,11 @@ public struct SessionCore: ~Copyable, Core {
         sessions.slot(of: peer).map { sessions.entries[$0].heardAt }
     }
 
+    /// The longest time without a packet either way after which one of a peer has come directly.
+    public func longestSilence(before peer: NodeID) -> Interval {
+        sessions.slot(of: peer).map { sessions.entries[$0].longestSilence } ?? .zero
+    }
+
     public func record(of peer: NodeID) -> NodeRecord? {
         sessions.slot(of: peer).flatMap { sessions.entries[$0].record }
     }
@@ -137,11 +142,24 @@ public struct SessionCore: ~Copyable, Core {
         sessions.entries[slot].isWanted = true
         context.counters.messagesSent += 1
         if uncompressedByteCount > 0 { context.counters.messagesCompressed += 1 }
-        if now.since(sessions.entries[slot].heardAt) > SessionSettings.mappingLifetime {
+        // A peer keeps the ways to its anchors open itself, as seldom as its router allows.
+        if now.since(sessions.entries[slot].heardAt) > SessionSettings.mappingLifetime,
+            sessions.entries[slot].record?.reach?.anchors.contains(where: { $0.isOf(keys.id) })
+                != true
+        {
             tellStall(slot)
         }
         service(slot, at: now, into: &outbox)
         return .accepted
+    }
+
+    /// Sends one packet that is not sent again, and that nobody misses.
+    public mutating func knock(at peer: NodeID, now: Instant, into outbox: inout Outbox) {
+        guard let slot = sessions.slot(of: peer), let address = directAddress(of: peer),
+            sessions.entries[slot].isAddressProven
+        else { return }
+        sessions.entries[slot].sendPathFrame(
+            FrameKind.pathChallenge, 0, to: address, at: now, context: &context, into: &outbox)
     }
 
     /// Whether all queues together have room for a message, be it by ending the session of a peer
@@ -316,6 +334,7 @@ public struct SessionCore: ~Copyable, Core {
         case .confirmation: confirm(slot, at: now)
         case .opened: break
         }
+        sessions.entries[slot].noteSilence(endedBy: address, at: now)
         var (outcome, isNewest) = sessions.entries[slot].take(
             index: index, counter: counter, byteCount: bytes.count, from: address, at: now,
             context: &context)

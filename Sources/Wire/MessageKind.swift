@@ -64,6 +64,7 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
     case channelOpened = 0x61
     case keepAlive = 0x62
     case revocations = 0x63
+    case askKnock = 0x64
 
     /// Which module reads the message.
     public enum Module: Sendable { case kademlia, gossip, pieces, pipelines, reachability }

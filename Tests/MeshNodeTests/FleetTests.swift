@@ -25,7 +25,9 @@ struct FleetTests {
     }
 
     private func add(_ number: UInt8, _ door: FleetDoor?, meeting others: [Peer] = []) -> Peer {
-        network.add(number, meeting: others.map(\.address)) { $0.sessions.door = door }
+        network.add(number, meeting: others.map(\.address), flags: [.patient]) {
+            $0.sessions.door = door
+        }
     }
 
     @Test func `certificates, passes and revocations have the bytes of another implementation`()
@@ -95,6 +97,7 @@ struct FleetTests {
         #expect(first.has(lost))
         tell(by: holder)
         #expect(!network.run(for: .seconds(30)) { peers.contains { $0.has(lost) } })
+        #expect(!peers.contains { $0.knows(lost) })
         let late = add(20, door(20), meeting: [lost, first])
         network.run(for: .seconds(5))
         #expect(late.has(first) && !late.has(lost))

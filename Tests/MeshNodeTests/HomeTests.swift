@@ -53,6 +53,31 @@ struct HomeTests {
         #expect(!one.notes.contains(.lost(other.id)) && !other.notes.contains(.lost(one.id)))
     }
 
+    @Test(arguments: [(30, 26_000), (60, 49_500), (180, 99_000)])
+    func `anchors get packets as seldom as the router was measured to allow`(
+        lifeSeconds: Int, milliseconds: Int
+    ) {
+        let first = homes.addOpen(1)
+        let hosts = (10..<30).map { homes.addOpen($0, meeting: [first]) }
+        network.run(for: .seconds(10))
+        let (home, router) = homes.addHome(2, .cone, meeting: [first])
+        router.lifetime = .seconds(lifeSeconds)
+        // Helpers are whom the node has met lately.
+        for _ in 0..<12 {
+            network.run(for: .seconds(100))
+            for host in hosts where !home.has(host) {
+                network.with(home) { $0.reach(host.id, at: network.now, into: &$1) }
+            }
+        }
+        #expect(home.node.keepAliveInterval == .milliseconds(milliseconds))
+        network.run(for: .minutes(5))
+        let stranger = homes.addOpen(3)
+        network.with(stranger) { $0.meet([first.address], at: network.now, into: &$1) }
+        network.run(for: .seconds(5))
+        network.with(stranger) { $0.lookUp(home.id, at: network.now, into: &$1) }
+        #expect(network.run(for: .seconds(5)) { stranger.has(home) })
+    }
+
     @Test func `nodes in one home use its own addresses`() {
         let open = homes.addOpen(1)
         let (one, _) = homes.addHome(2, .cone, meeting: [open])

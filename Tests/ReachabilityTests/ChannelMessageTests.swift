@@ -39,7 +39,7 @@ struct ChannelMessageTests {
             address: PeerAddress(198, 51, 100, 7, port: 20_000), record: record)
         for (name, message) in [
             ("openChannel", ChannelMessage.openChannel(target: record.id)),
-            ("channelOpened", .channelOpened(end)),
+            ("channelOpened", .channelOpened(end)), ("askKnock", .askKnock(seconds: 110)),
         ] {
             #expect(try message.encoded == vector(name))
             #expect(try ChannelMessage(decoding: vector(name)) == message)

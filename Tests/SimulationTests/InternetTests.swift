@@ -23,7 +23,7 @@ import Testing
         settings.measureFor = .minutes(20)
         let report = World.rest(settings)
         show("seed 1: \(report.unmetered.bytesPerSecond), \(report.metered.bytesPerSecond) B/s")
-        #expect(report.unmetered.bytesPerSecond < 700 && report.metered.bytesPerSecond < 100)
+        #expect(report.unmetered.bytesPerSecond < 500 && report.metered.bytesPerSecond < 75)
         #expect(report.statesLost == 0)
     }
 

@@ -121,6 +121,7 @@ def wire():
         "topicOfName": blake(b"boredling", "bored name"),
         "reach": reach, "recordWithReach": reachable,
         "openChannel": b"\x60" + node_id(nonce),
+        "askKnock": b"\x64" + bytes([110]),
         "channelOpened": b"\x61\x01" + u32(0x01020304) + ipv4(198, 51, 100, 7, 20_000) + blob(reachable),
     }
 
