@@ -197,10 +197,10 @@ extension TokenizerModel {
         try require(
             merges.count <= mergeLimit, "merges", "at most \(mergeLimit)", "\(merges.count)")
         for (index, merge) in merges.enumerated() {
-            let ids = [merge.left, merge.right, merge.result]
+            let (left, right, result) = (merge.left, merge.right, merge.result)
             try require(
-                ids.allSatisfy { (0..<count).contains($0) }, "merge \(index)",
-                "ids below \(count)", "\(ids)")
+                min(left, right, result) >= 0 && max(left, right, result) < count, "merge \(index)",
+                "ids below \(count)", "\([left, right, result])")
         }
         let stepCount = max(normalizations.count, splittings.count)
         try require(
@@ -279,8 +279,10 @@ extension TokenizerModel {
     }
 }
 
+/// Asked of each token and merge at each start, so its words are made only for a fault.
 private func require(
-    _ isTrue: Bool, _ place: String, _ expected: String, _ found: String
+    _ isTrue: Bool, _ place: @autoclosure () -> String, _ expected: @autoclosure () -> String,
+    _ found: @autoclosure () -> String
 ) throws(TokenizerError) {
-    guard isTrue else { throw .invalid(place: place, expected: expected, found: found) }
+    guard isTrue else { throw .invalid(place: place(), expected: expected(), found: found()) }
 }
