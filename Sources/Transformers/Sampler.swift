@@ -90,15 +90,16 @@ public struct Sampler: Sendable {
     private mutating func weigh(best: Int, selectedCount: Int) -> Double {
         let highest = Double(logits[best])
         let temperature = Double(settings.temperature)
-        ranking.rank(logits)
-        if selectedCount < logits.count {
-            for id in weights.indices { weights[id] = 0 }
-            for rank in 0..<selectedCount { weights[ranking.id(at: rank, logits)] = 1 }
-        }
+        ranking.rank(logits, wantedCount: selectedCount)
         var total = 0.0
-        for id in weights.indices where selectedCount == logits.count || weights[id] != 0 {
+        func add(_ id: Int) {
             weights[id] = ExactMath.exponential((Double(logits[id]) - highest) / temperature)
             total = total + weights[id]
+        }
+        if selectedCount < logits.count {
+            for id in (0..<selectedCount).map({ ranking.id(at: $0, logits) }).sorted() { add(id) }
+        } else {
+            for id in weights.indices { add(id) }
         }
         return total
     }
@@ -287,16 +288,32 @@ struct TokenRanking: Sendable {
     private var sortedBucketCount = 0
     private var sortedCount = 0
 
-    /// Ranks tokens anew. No logit may be NaN. O(vocabulary).
-    mutating func rank(_ logits: [Float]) {
+    /// Ranks tokens anew, the first `wantedCount` at least. No logit may be NaN. O(vocabulary).
+    mutating func rank(_ logits: [Float], wantedCount: Int = .max) {
         if ids.count != logits.count {
             ids = Array(repeating: 0, count: logits.count)
             spare = ids
         }
         (sortedBucketCount, sortedCount) = (0, 0)
-        Self.distribute(
-            logits.indices.lazy.map(Int32.init), into: &ids, ends: &bucketEnds
-        ) { Int(Self.key(logits[Int($0)]) >> Self.leadingShift) }
+        func digit(_ id: Int32) -> Int { Int(Self.key(logits[Int(id)]) >> Self.leadingShift) }
+        let stretch = logits.count / wantedCount
+        guard stretch > 1 else {
+            return Self.distribute(
+                logits.indices.lazy.map(Int32.init), into: &ids, ends: &bucketEnds, by: digit)
+        }
+        // Each of so many stretches has a token at or above the lowest of their highest ones.
+        var floor = Float.infinity
+        for start in stride(from: 0, to: stretch * wantedCount, by: stretch) {
+            var highest = -Float.infinity
+            for id in start..<start + stretch where logits[id] > highest { highest = logits[id] }
+            floor = min(floor, highest)
+        }
+        var count = 0
+        for id in logits.indices where logits[id] >= floor {
+            spare[count] = Int32(id)
+            count += 1
+        }
+        Self.distribute(spare[..<count], into: &ids, ends: &bucketEnds, by: digit)
     }
 
     /// The id at a rank, counted from 0. `logits` are those that were ranked.
