@@ -133,7 +133,7 @@ let package = Package(
             ]),
         // libOpenCL, loaded by a process of its own where somebody wants a graphics card.
         .target(name: "CDevice", cSettings: [.define("_GNU_SOURCE")]),
-        module("Devices", ["Primitives", "Tensors", "Runtime", "CDevice"]),
+        module("Devices", ["Primitives", "Tensors", "Transformers", "Runtime", "CDevice"]),
         module("HTTP", ["Primitives", "Mailboxes", "CEvent"]),
         module(
             "Service",
@@ -221,7 +221,7 @@ let package = Package(
             [
                 "Primitives", "Identity", "Wire", "JSON", "Checkpoints", "Tensors", "Tokenizers",
                 "Runtime", "Commands", "Gateway", "Discovery", "Sessions", "Pipelines", "Devices",
-                "TestServer",
+                "Transformers", "TestServer",
             ]),
     ]
 )

@@ -189,10 +189,10 @@ static void functions(int level) {
 }
 
 int main(void) {
-    static const char *const names[] = {"scalar", "avx2", "avx512", "neon"};
+    static const char *const names[] = {"scalar", "avx2", "avx512", "neon", "avx512bw"};
     uint64_t first = 0;
     int differ = 0;
-    for (int level = BORED_SCALAR; level <= BORED_NEON; level++) {
+    for (int level = BORED_SCALAR; level <= BORED_AVX512BW; level++) {
         if (!bored_level_supported(level)) continue;
         state = 1;
         digest = 0xCBF29CE484222325u;

@@ -43,7 +43,7 @@ int bored_device_start(const char *program, int number, bored_device *device) {
     if (file >= 0) close(file);
     close(ends[1]);
     if (status == 0) {
-        *device = (bored_device){process, ends[0], memory};
+        *device = (bored_device){process, ends[0], memory, memory + bored_device_area_size};
         return 0;
     }
     if (memory != MAP_FAILED) munmap(memory, shared_size);
@@ -54,7 +54,7 @@ int bored_device_start(const char *program, int number, bored_device *device) {
 
 void bored_device_end(bored_device *device) {
     close(device->socket);
-    munmap(device->memory, shared_size);
+    munmap(device->area, shared_size);
     kill(device->process, SIGKILL);
     // One that hangs inside of the kernel is not waited for.
     for (int turn = 0; turn < 100 && waitpid(device->process, NULL, WNOHANG) == 0; turn++)

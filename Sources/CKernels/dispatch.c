@@ -6,6 +6,7 @@ static const struct bored_kernels *kernels_of(int level) {
 #if defined(__x86_64__)
     case BORED_AVX2: return &bored_avx2_kernels;
     case BORED_AVX512: return &bored_avx512_kernels;
+    case BORED_AVX512BW: return &bored_avx512bw_kernels;
 #elif defined(__aarch64__)
     case BORED_NEON: return &bored_neon_kernels;
 #endif
@@ -20,10 +21,12 @@ int bored_level_supported(int level) {
     case BORED_AVX2:
         return __builtin_cpu_supports("avx2") && __builtin_cpu_supports("fma")
             && __builtin_cpu_supports("f16c");
-    case BORED_AVX512:
+    case BORED_AVX512BW:
         return bored_level_supported(BORED_AVX2) && __builtin_cpu_supports("avx512f")
             && __builtin_cpu_supports("avx512vl") && __builtin_cpu_supports("avx512bw")
-            && __builtin_cpu_supports("avx512dq") && __builtin_cpu_supports("avx512vnni");
+            && __builtin_cpu_supports("avx512dq");
+    case BORED_AVX512:
+        return bored_level_supported(BORED_AVX512BW) && __builtin_cpu_supports("avx512vnni");
 #elif defined(__aarch64__)
     case BORED_NEON: return 1;
 #endif
@@ -32,8 +35,9 @@ int bored_level_supported(int level) {
 }
 
 int bored_level_detected(void) {
-    for (int level = BORED_NEON; level > BORED_SCALAR; level--)
-        if (bored_level_supported(level)) return level;
+    static const int levels[] = {BORED_NEON, BORED_AVX512, BORED_AVX512BW, BORED_AVX2};
+    for (size_t i = 0; i < sizeof levels / sizeof *levels; i++)
+        if (bored_level_supported(levels[i])) return levels[i];
     return BORED_SCALAR;
 }
 

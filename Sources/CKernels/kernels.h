@@ -47,6 +47,7 @@ void bored_read_group(
 extern const struct bored_kernels bored_scalar_kernels;
 extern const struct bored_kernels bored_avx2_kernels;
 extern const struct bored_kernels bored_avx512_kernels;
+extern const struct bored_kernels bored_avx512bw_kernels;
 extern const struct bored_kernels bored_neon_kernels;
 
 // Rounding rows to 8 bits: groups whose largest magnitude is below 2^-100 are zero.

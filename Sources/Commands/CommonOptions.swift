@@ -24,7 +24,7 @@ extension OptionSpecification {
         "threads to compute with; by default as many as this machine or container may use")
     static let kernel = OptionSpecification(
         "kernel", .value("LEVEL"),
-        "scalar, avx2, avx512 or neon; by default the best one of this processor")
+        "scalar, avx2, avx512bw, avx512 or neon; by default the best one of this processor")
 
     /// Several lists in one: a long `+` of literals takes the compiler seconds.
     static func joined(_ parts: [OptionSpecification]...) -> [OptionSpecification] {
@@ -168,7 +168,8 @@ extension Settings {
     func kernelLevel() throws -> KernelLevel {
         guard let name = string("kernel") else { return .detected }
         guard let level = KernelLevel(named: name) else {
-            throw UsageError("--kernel takes scalar, avx2, avx512 or neon, not '\(name)'.")
+            throw UsageError(
+                "--kernel takes scalar, avx2, avx512bw, avx512 or neon, not '\(name)'.")
         }
         guard level.isSupported else {
             throw UsageError("This processor has no \(name): leave --kernel out, or take scalar.")

@@ -17,7 +17,7 @@ enum DevicesCommand: Command {
         ])
 
     /// This very program, also after an upgrade has replaced its file.
-    fileprivate static let program = "/proc/self/exe"
+    fileprivate static let program = ChildProcess.ownPath
     fileprivate static let advice = "install your card's OpenCL driver, and ocl-icd-libopencl1"
 
     static func run(_ settings: Settings) throws -> Int32 {
@@ -85,9 +85,9 @@ extension OptionSpecification {
         .kernel,
         .init(
             "device", .value("NAME"),
-            "a graphics card for matrix products: none, auto, or a number or name of bored devices",
+            "a graphics card to compute with: none, auto, or a number or name of bored devices",
             standard: "none"),
-        .init("device-memory", .value("SIZE"), "its memory for weights; by default three quarters"),
+        .init("device-memory", .value("SIZE"), "its memory to use; by default three quarters"),
     ]
 }
 
@@ -98,13 +98,14 @@ extension Settings {
     /// What `--kernel` and `--device` say.
     func kernels() throws -> Kernels {
         let word = string("device")?.trimmingSpaces.lowercased() ?? "none"
-        guard word != "none" else { return Kernels(level: try kernelLevel()) }
         let device = try Self.chosen.withLock { chosen -> Device? in
+            guard word != "none" else { return nil }
             if let chosen { return chosen }
             let device = try choose(word)
             chosen = .some(device)
             return device
         }
+        guard string("kernel") != nil else { return .best(device: device) }
         return Kernels(level: try kernelLevel(), device: device)
     }
 
@@ -125,7 +126,7 @@ extension Settings {
         for description in meant.sorted(by: { $0.memoryByteCount > $1.memoryByteCount }) {
             do {
                 let device = try start(description, takesAll: word != "auto")
-                Console.note("(matrix products run on \(description.name))")
+                Console.note("(layers run on \(description.name))")
                 return device
             } catch let error as DeviceError {
                 Console.note("(\(description.name) is not used: it \(error))")

@@ -1,3 +1,4 @@
+import Devices
 import Discovery
 import Glibc
 import Identity
@@ -10,6 +11,7 @@ import Presence
 import Primitives
 import Runtime
 import Service
+import Tensors
 import Wire
 
 /// `bored node`: runs a node of the mesh on this computer.
@@ -146,6 +148,9 @@ enum NodeCommand: Command {
         presence.watts = try settings.watts()
         presence.threadCount = loop.threadCount
         presence.group = try settings.group()
+        if let device = loop.kernels.device as? Device, presence.policy.mode == .auto {
+            presence.card = CardWatch(device, presence: presence)
+        }
         loop.presence = presence
         loop.directory = directory
         // A machine that always works for others needs no low priority.
@@ -392,7 +397,15 @@ struct NodeLog {
             write("fetching", "\(count) pieces of \(model) from peers")
         case .ready(let model, let layers): write("ready", "\(model) layers \(layers)")
         case .loadFailed(let model, let layers):
-            write("failed", "\(model) layers \(layers) can't be loaded: remove and import it again")
+            write(
+                "failed",
+                "\(model) layers \(layers) can't be loaded: what is damaged is fetched again, "
+                    + "or import it again")
+        case .layersLost(let model):
+            write(
+                "failed",
+                "\(model) can't be read any more: its disk has failed or is gone, or a file was "
+                    + "cut short. Other nodes take over; check the disk")
         case .released(let model): write("released", model)
         case .stageOpened(let layers): write("stage", "layers \(layers)")
         case .stageClosed: write("closed", "a stage")

@@ -4,9 +4,15 @@ import Runtime
 import Synchronization
 public import Tensors
 
-/// An OpenCL device that computes matrix products. It has weights and nothing of any request, so
-/// when it crashes or hangs the processor computes the same product, and no text is lost.
-public final class Device: ProductDevice {
+/// What a device can do at most.
+public struct DeviceLimits: Hashable, Sendable {
+    public let bytesPerSecond: Double
+    public let multiplyAddsPerSecond: Double
+}
+
+/// An OpenCL device that computes layers. All that it has are copies, so when it crashes or hangs
+/// the processor does the same work, and no text is lost.
+public final class Device: ComputeDevice {
     private struct State {
         /// Nil after a failure, until `restartAt`.
         var process: DeviceProcess?
@@ -15,24 +21,36 @@ public final class Device: ProductDevice {
         var byteLimit = Int.max
         var restartAt = Instant.origin
         var pause = DeviceSettings.restartPauses.lowerBound
+    }
+
+    /// What other threads read and tell, without waiting for the work.
+    private struct Shared {
+        var workedAt = Instant.origin
+        var isPaused = false
+        var byteCount = 0
         var productCount = 0
+        var blockCount = 0
+        var wantedByteLimit: Int?
     }
 
     public let description: DeviceDescription
     private let state = Mutex(State())
+    private let shared = Mutex(Shared())
     /// Nil while it is tried.
     private let trial = Mutex<DeviceTrial?>(nil)
     private let takesAll: Bool
+    private let level: KernelLevel
     private let warn: @Sendable (String) -> Void
 
     /// Starts a device, and throws unless it proves to compute the processor's bits.
     ///
-    /// - Parameter takesAll: also the products at which the processor is quicker.
+    /// - Parameter takesAll: also the work at which the processor is quicker.
     public init(
         _ description: DeviceDescription, byteLimit: Int, takesAll: Bool, beside level: KernelLevel,
         pool: some ParallelFor, warn: @escaping @Sendable (String) -> Void
     ) throws(DeviceError) {
         (self.description, self.takesAll, self.warn) = (description, takesAll, warn)
+        self.level = level
         try state.withLock { state throws(DeviceError) in
             let process = try DeviceProcess(
                 program: description.program, number: description.number)
@@ -45,48 +63,136 @@ public final class Device: ProductDevice {
         let passed = try DeviceTrial(of: self, beside: level, pool: pool)
         trial.withLock { $0 = passed }
         sweep()
+        shared.withLock { ($0.productCount, $0.blockCount) = (0, 0) }
         state.withLock { state in
             state.process?.patience = DeviceSettings.workPatience
-            (state.byteLimit, state.productCount) = (byteLimit, 0)
+            state.byteLimit = byteLimit
             state.memory = DeviceMemory(byteLimit: byteLimit)
         }
     }
 
     public var speeds: [DeviceSpeed] { trial.withLock { $0?.speeds ?? [] } }
-    /// Products that it has computed, and bytes of weights that it has.
-    public var productCount: Int { state.withLock { $0.productCount } }
-    public var byteCount: Int { state.withLock { $0.memory.byteCount } }
+    /// Single products and whole blocks that it has computed.
+    public var productCount: Int { shared.withLock { $0.productCount } }
+    public var blockCount: Int { shared.withLock { $0.blockCount } }
+    /// Of the weights and caches that it has.
+    public var byteCount: Int { shared.withLock { $0.byteCount } }
     public var processID: Int32? { state.withLock { $0.process?.id } }
+    var workedAt: Instant { shared.withLock { $0.workedAt } }
 
-    public func wants(_ matrix: PanelMatrix, rowCount: Int) -> Bool {
-        takesAll || trial.withLock { $0?.isQuicker(at: matrix, rowCount: rowCount) ?? true }
+    /// Meanwhile it leaves all work to the processor.
+    var isPaused: Bool {
+        get { shared.withLock { $0.isPaused } }
+        set { shared.withLock { $0.isPaused = newValue } }
     }
 
-    public func multiply(_ product: DeviceProduct, isAbandoned: @Sendable () -> Bool) -> Bool {
-        // Nobody waits for another thread's product.
-        state.withLockIfAvailable { state in
-            do throws(DeviceError) {
-                guard let process = try ready(&state),
-                    let slot = try state.memory.slot(
-                        of: product.matrix, in: process, isAbandoned: isAbandoned)
-                else { return false }
-                try run(product, slot: slot, in: process, isAbandoned)
-                state.productCount += 1
-                return true
-            } catch {
-                rest(&state, after: error)
-                return false
-            }
-        } ?? false
+    /// Keeps no more than so many bytes, from now or from the end of its present work on.
+    func limitMemory(to byteLimit: Int) {
+        shared.withLock { $0.wantedByteLimit = byteLimit }
+        state.withLockIfAvailable { state in attempt(&state) { _, _ in } }
+    }
+
+    public func wants(_ matrix: PanelMatrix, rowCount: Int) -> Bool {
+        wants([matrix], rowCount: rowCount)
+    }
+
+    private func wants(_ matrices: [PanelMatrix], rowCount: Int) -> Bool {
+        takesAll || trial.withLock { $0?.isQuicker(at: matrices, rowCount: rowCount) ?? true }
+    }
+
+    public func multiply(_ product: DeviceProduct, pool: any ParallelFor) -> Bool {
+        work(pool) { state, work throws(DeviceError) in
+            guard try work.run(product, &state.memory) else { return 0 }
+            shared.withLock { $0.productCount += 1 }
+            return 1
+        } > 0
+    }
+
+    public func run(_ step: DeviceStep, pool: any ParallelFor, next: () -> [DeviceOperation]?)
+        -> Int
+    {
+        work(pool) { state, work throws(DeviceError) in
+            var blocks = DeviceBlocks(step, work, level: level)
+            while let block = next(), wants(block.flatMap(\.matrices), rowCount: step.rowCount),
+                try blocks.add(block, &state.memory)
+            {}
+            if blocks.count > 0 { try blocks.run(&state.memory) }
+            shared.withLock { [count = blocks.count] in $0.blockCount += count }
+            return blocks.count
+        }
     }
 
     public func sweep() {
         state.withLock { state in
-            guard let process = state.process, state.isPrepared else { return }
-            do throws(DeviceError) { try state.memory.sweep(in: process) } catch {
-                rest(&state, after: error)
+            attempt(&state) { state, process throws(DeviceError) in
+                try state.memory.sweep(in: process)
             }
         }
+    }
+
+    /// Measures what no kernel can surpass: some seconds on a processor, less on a card.
+    public func probe() throws(DeviceError) -> DeviceLimits {
+        let (byteCount, itemCount) = (description.isGraphicsCard ? 512 << 20 : 128 << 20, 1 << 18)
+        let roundCount = description.isGraphicsCard ? 1_024 : 32
+        let weights = PanelMatrix(
+            bytes: WeightBytes(byteCount: byteCount) { _ in }, byteOffset: 0,
+            outputCount: byteCount / 8_192, inputCount: 4_096)
+        var seconds = [Double.infinity, .infinity]
+        _ = work(SerialFor()) { state, work throws(DeviceError) in
+            guard let slot = try state.memory.slot(of: weights, work) else { return 0 }
+            try state.memory.reserveWork(byteCount: 64 * (1 + itemCount), in: work.process)
+            var commands = CommandList(work.process, pool: work.pool)
+            for turn in 0..<10 {
+                let start = SystemClock.now()
+                try commands.launch(
+                    turn % 2 == 0 ? bored_device_probe_reading : bored_device_probe_multiplying,
+                    slots: (slot, 0), [turn % 2 == 0 ? byteCount / 16 : roundCount],
+                    width: itemCount)
+                try commands.flush()
+                seconds[turn % 2] = min(seconds[turn % 2], SystemClock.now().since(start).seconds)
+            }
+            return 1
+        }
+        guard seconds.allSatisfy(\.isFinite) else { throw DeviceError("has failed in a probe") }
+        return DeviceLimits(
+            bytesPerSecond: Double(byteCount) / seconds[0],
+            multiplyAddsPerSecond: Double(64 * roundCount * itemCount) / seconds[1])
+    }
+
+    /// How much `body` has done; 0 where the device can't work now, or has failed at it.
+    private func work(
+        _ pool: any ParallelFor, _ body: (inout State, DeviceWork) throws(DeviceError) -> Int
+    ) -> Int {
+        guard !isPaused else { return 0 }
+        // Nobody waits for another thread's work.
+        return state.withLockIfAvailable { state in
+            var count = 0
+            attempt(&state, mayStart: true) { state, process throws(DeviceError) in
+                let work = DeviceWork(process: process, pool: pool, trial: trial.withLock { $0 })
+                shared.withLock { $0.workedAt = .never }
+                defer { shared.withLock { $0.workedAt = SystemClock.now() } }
+                count = try body(&state, work)
+            }
+            return count
+        } ?? 0
+    }
+
+    /// Calls `body` where the device is ready, and lets it rest where that fails.
+    private func attempt(
+        _ state: inout State, mayStart: Bool = false,
+        _ body: (inout State, DeviceProcess) throws(DeviceError) -> Void
+    ) {
+        do throws(DeviceError) {
+            guard mayStart || state.isPrepared, let process = try ready(&state) else { return }
+            if let limit = shared.withLock({ $0.wantedByteLimit.take() }) {
+                try state.memory.limit(to: min(limit, state.byteLimit), in: process)
+            }
+            try body(&state, process)
+        } catch {
+            if error != .abandoned { rest(&state, after: error) }
+        }
+        let byteCount = state.memory.byteCount
+        shared.withLock { $0.byteCount = byteCount }
     }
 
     /// Nil while the device rests or compiles its kernels; that is not waited for.
@@ -112,51 +218,10 @@ public final class Device: ProductDevice {
         state.restartAt = SystemClock.now() + state.pause
         state.pause = min(state.pause * 2, DeviceSettings.restartPauses.upperBound)
     }
+}
 
-    /// In commands that are short, and whose rows and results fit the shared memory.
-    private func run(
-        _ product: DeviceProduct, slot: Int, in process: DeviceProcess,
-        _ isAbandoned: @Sendable () -> Bool
-    ) throws(DeviceError) {
-        let (matrix, width) = (product.matrix, PanelMatrix.panelWidth)
-        let rowStep = min(
-            product.rowCount, Limits.rowsPerStep, DeviceProcess.areaByteCount / product.rowByteCount
-        )
-        let seconds = trial.withLock { $0?.seconds(\.device, matrix, rowCount: rowStep) } ?? 0
-        let commandCount = Int(seconds / DeviceSettings.commandSeconds) + 1
-        let panelStep = min(
-            (matrix.panelCount + commandCount - 1) / commandCount,
-            DeviceProcess.areaByteCount / (4 * width * rowStep))
-        for first in stride(from: 0, to: product.rowCount, by: rowStep) {
-            let rowCount = min(rowStep, product.rowCount - first)
-            for row in 0..<rowCount {
-                // The steps were chosen so that rows and results lie within their areas.
-                unsafe (process.given + row * product.rowByteCount).copyMemory(
-                    from: product.row(first + row), byteCount: product.rowByteCount)
-            }
-            for panel in stride(from: 0, to: matrix.panelCount, by: panelStep) where !isAbandoned()
-            {
-                let panelCount = min(panelStep, matrix.panelCount - panel)
-                var order = bored_device_order(
-                    bored_device_multiply, slot: slot, offset: panel * matrix.panelByteCount)
-                order.format = UInt32(matrix.format.rawValue - 1)
-                (order.input_count, order.panel_size) = (
-                    UInt32(matrix.inputCount), UInt32(matrix.panelByteCount)
-                )
-                order.panel_count = UInt32(panelCount)
-                (order.row_count, order.row_stride) = (
-                    UInt32(rowCount), UInt32(product.rowByteCount)
-                )
-                try process.run(order, isAbandoned: isAbandoned)
-                let count = min(panelCount * width, matrix.outputCount - panel * width)
-                for row in 0..<rowCount {
-                    unsafe UnsafeMutableRawPointer(
-                        product.results(ofRow: first + row) + panel * width
-                    )
-                    .copyMemory(
-                        from: process.made + 4 * row * panelCount * width, byteCount: 4 * count)
-                }
-            }
-        }
+extension DeviceOperation {
+    fileprivate var matrices: [PanelMatrix] {
+        if case .multiply(let matrices, _, _) = self { matrices } else { [] }
     }
 }

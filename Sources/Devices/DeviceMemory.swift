@@ -1,21 +1,26 @@
 import CDevice
 import Tensors
 
-/// The matrices that a device has. Each goes there at its first use, and stays as long as its
-/// weights live; those that find no room are left to the processor.
+/// The weights and caches that a device has. Each goes there at its first use, and stays as long as
+/// its owner lives; what finds no room is left to the processor.
 struct DeviceMemory {
     private struct Place: Hashable {
         let address: Int
+        /// Of weights; 0 for a cache, which grows.
         let byteCount: Int
     }
 
     private struct Resident {
         let slot: Int
-        weak var weights: WeightBytes?
+        let byteCount: Int
+        weak var owner: (any AnyObject & Sendable)?
     }
 
-    private var byteLimit: Int
+    private(set) var byteLimit: Int
     private(set) var byteCount = 0
+    private var weightByteCount = 0
+    /// Of slot 0. As the processor's buffers of a batch, it comes on top of the limit.
+    private var workByteCount = 0
     private var residents: [Place: Resident] = [:]
     private var freeSlots: [Int] = []
     /// Set when something found no room, until the next sweep: looking for more is not free.
@@ -24,71 +29,128 @@ struct DeviceMemory {
     init(byteLimit: Int) { self.byteLimit = byteLimit }
 
     /// Nil where there is no room.
+    mutating func slot(of matrix: PanelMatrix, _ work: DeviceWork) throws(DeviceError) -> Int? {
+        unsafe try slot(
+            at: matrix.base, byteCount: matrix.panelCount * matrix.panelByteCount, of: matrix.bytes,
+            work)
+    }
+
+    mutating func slot(of vector: FloatVector, _ work: DeviceWork) throws(DeviceError) -> Int? {
+        unsafe try slot(at: vector.base, byteCount: 4 * vector.count, of: vector.bytes, work)
+    }
+
+    /// The copy of a cache, with room for so many positions. One that has to grow begins empty.
     mutating func slot(
-        of matrix: PanelMatrix, in process: DeviceProcess, isAbandoned: @Sendable () -> Bool
-    ) throws(DeviceError) -> Int? {
-        let place = Place(
-            address: unsafe Int(bitPattern: matrix.base),
-            byteCount: matrix.panelCount * matrix.panelByteCount)
-        if let known = residents[place] {
-            // Other weights may have had this address before.
-            if known.weights === matrix.bytes { return known.slot }
-            try remove(place, in: process)
+        of cache: CacheLayer, positionCount: Int, _ work: DeviceWork
+    ) throws(DeviceError) -> (slot: Int, capacity: Int)? {
+        guard let mirror = cache.mirror else { return nil }
+        let place = Place(address: Int(bitPattern: ObjectIdentifier(mirror)), byteCount: 0)
+        let positionByteCount = 4 * cache.heads.count * cache.heads.keySize
+        if let known = residents[place], known.owner === mirror,
+            known.byteCount >= positionCount * positionByteCount
+        {
+            return (known.slot, known.byteCount / positionByteCount)
         }
-        if !hasRoom(for: place), !isCrowded { try sweep(in: process) }
-        guard hasRoom(for: place) else {
-            isCrowded = true
-            return nil
-        }
-        let slot = freeSlots.popLast() ?? residents.count
-        residents[place] = Resident(slot: slot, weights: matrix.bytes)
-        byteCount += place.byteCount
-        do throws(DeviceError) {
-            if try store(matrix, place, slot, in: process, isAbandoned) { return slot }
-        } catch {
-            guard error.status != nil else { throw error }
-            // Other programs have the rest of its memory.
-            byteLimit = byteCount - 1
-        }
-        try remove(place, in: process)
-        return nil
+        mirror.positionCount = 0
+        // Half as much again, in whole blocks of keys.
+        let width = PanelMatrix.panelWidth
+        let wanted = max(DeviceSettings.firstPositionCount, positionCount * 3 / 2)
+        let capacity = min(cache.capacity, (wanted + width - 1) / width * width)
+        return try add(place, byteCount: capacity * positionByteCount, of: mirror, work.process)
+            .map { ($0, capacity) }
+    }
+
+    mutating func reserveWork(byteCount: Int, in process: DeviceProcess) throws(DeviceError) {
+        guard byteCount > workByteCount else { return }
+        workByteCount = byteCount + byteCount / 4
+        try process.run(.init(bored_device_allocate, size: workByteCount))
     }
 
     mutating func sweep(in process: DeviceProcess) throws(DeviceError) {
         isCrowded = false
-        for (place, resident) in residents where resident.weights == nil {
+        for (place, resident) in residents where resident.owner == nil {
+            try remove(place, in: process)
+        }
+        guard residents.isEmpty, workByteCount > 0 else { return }
+        workByteCount = 0
+        try process.run(.init(bored_device_allocate))
+    }
+
+    /// Sets another limit. Where more is there, the latest go first: the first layers stay whole.
+    mutating func limit(to byteLimit: Int, in process: DeviceProcess) throws(DeviceError) {
+        (self.byteLimit, isCrowded) = (max(0, byteLimit), false)
+        for (place, _) in residents.sorted(by: { $0.value.slot > $1.value.slot })
+        where byteCount > self.byteLimit {
             try remove(place, in: process)
         }
     }
 
-    private func hasRoom(for place: Place) -> Bool {
-        byteCount + place.byteCount <= byteLimit && residents.count < bored_device_slot_count
+    private mutating func slot(
+        at base: UnsafeRawPointer, byteCount: Int, of owner: WeightBytes, _ work: DeviceWork
+    ) throws(DeviceError) -> Int? {
+        let place = Place(address: Int(bitPattern: base), byteCount: byteCount)
+        // Other weights may have had this address before.
+        if let known = residents[place], known.owner === owner { return known.slot }
+        guard let slot = try add(place, byteCount: byteCount, of: owner, work.process) else {
+            return nil
+        }
+        do throws(DeviceError) {
+            var commands = CommandList(work.process, pool: work.pool)
+            for offset in stride(from: 0, to: byteCount, by: DeviceSettings.copyByteCount) {
+                let size = min(DeviceSettings.copyByteCount, byteCount - offset)
+                unsafe try commands.write(byteCount: size, to: slot, at: offset) {
+                    // Inside the weights.
+                    unsafe $0.copyMemory(from: base + offset, byteCount: size)
+                }
+            }
+            try commands.flush()
+            return slot
+        } catch {
+            guard error.status != nil || error == .abandoned else { throw error }
+            try remove(place, in: work.process)
+            guard error != .abandoned else { throw error }
+            // Some drivers say only now that other programs have the rest of the memory.
+            byteLimit = self.byteCount
+            return nil
+        }
     }
 
-    /// False where the owner came back meanwhile.
-    private func store(
-        _ matrix: PanelMatrix, _ place: Place, _ slot: Int, in process: DeviceProcess,
-        _ isAbandoned: @Sendable () -> Bool
-    ) throws(DeviceError) -> Bool {
-        try process.run(
-            .init(bored_device_allocate, slot: slot, size: place.byteCount),
-            isAbandoned: isAbandoned)
-        for offset in stride(from: 0, to: place.byteCount, by: DeviceProcess.areaByteCount) {
-            guard !isAbandoned() else { return false }
-            let size = min(DeviceProcess.areaByteCount, place.byteCount - offset)
-            // Inside the matrix, and no more than the area holds.
-            unsafe process.given.copyMemory(from: matrix.base + offset, byteCount: size)
-            try process.run(
-                .init(bored_device_store, slot: slot, offset: offset, size: size),
-                isAbandoned: isAbandoned)
+    private mutating func add(
+        _ place: Place, byteCount size: Int, of owner: any AnyObject & Sendable,
+        _ process: DeviceProcess
+    ) throws(DeviceError) -> Int? {
+        try remove(place, in: process)
+        if !hasRoom(for: place, size), !isCrowded { try sweep(in: process) }
+        guard hasRoom(for: place, size) else {
+            isCrowded = true
+            return nil
         }
-        return true
+        let slot = freeSlots.popLast() ?? residents.count + 1
+        do throws(DeviceError) {
+            try process.run(.init(bored_device_allocate, slot: slot, size: size))
+        } catch {
+            guard error.status != nil else { throw error }
+            freeSlots.append(slot)
+            byteLimit = byteCount
+            return nil
+        }
+        residents[place] = Resident(slot: slot, byteCount: size, owner: owner)
+        byteCount += size
+        weightByteCount += place.byteCount
+        return slot
+    }
+
+    /// Weights leave an eighth to caches.
+    private func hasRoom(for place: Place, _ size: Int) -> Bool {
+        byteCount + size <= byteLimit && residents.count + 1 < bored_device_slot_count
+            && (place.byteCount == 0 || weightByteCount + size <= byteLimit - byteLimit / 8)
     }
 
     private mutating func remove(_ place: Place, in process: DeviceProcess) throws(DeviceError) {
         guard let resident = residents.removeValue(forKey: place) else { return }
         freeSlots.append(resident.slot)
-        byteCount -= place.byteCount
+        byteCount -= resident.byteCount
+        weightByteCount -= place.byteCount
         try process.run(.init(bored_device_allocate, slot: resident.slot))
     }
 }

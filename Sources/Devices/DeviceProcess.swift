@@ -9,6 +9,9 @@ public struct DeviceError: Error, Hashable, Sendable, CustomStringConvertible {
     /// OpenCL's, where the device has answered.
     var status: Int32?
 
+    /// The owner is back: no fault of the device.
+    static let abandoned = DeviceError("was told to stop")
+
     init(_ description: String, status: Int32? = nil) {
         self.description = description
         self.status = status
@@ -45,8 +48,9 @@ public struct DeviceDescription: Hashable, Sendable {
     public static func serve(number: Int) -> Int32 { bored_device_serve(Int32(number)) }
 }
 
-/// The process that speaks to one device. It ends with this object.
-@safe final class DeviceProcess {
+/// The process that speaks to one device. It ends with this object, which its owner keeps behind
+/// a lock.
+@safe final class DeviceProcess: @unchecked Sendable {
     static let areaByteCount = Int(bored_device_area_size)
 
     private var device: bored_device
@@ -64,13 +68,13 @@ public struct DeviceDescription: Hashable, Sendable {
     deinit { unsafe bored_device_end(&device) }
 
     var id: Int32 { unsafe device.process }
-    /// What goes to the device, and what has come back.
-    var given: UnsafeMutableRawPointer { unsafe UnsafeMutableRawPointer(device.memory) }
-    var made: UnsafeRawPointer { unsafe UnsafeRawPointer(given + Self.areaByteCount) }
+    /// What goes to the device and what has come back, and the commands for it.
+    var area: UnsafeMutableRawPointer { unsafe UnsafeMutableRawPointer(device.area) }
+    var commands: UnsafeMutablePointer<bored_device_command> { unsafe device.commands }
 
     /// The first line of what has come back.
     var text: String {
-        let bytes = unsafe Array(UnsafeRawBufferPointer(start: made, count: 256))
+        let bytes = unsafe Array(UnsafeRawBufferPointer(start: area, count: 256))
         return String(String(decoding: bytes.prefix { $0 >= 32 }, as: UTF8.self).trimmingSpaces)
     }
 
@@ -93,7 +97,7 @@ public struct DeviceDescription: Hashable, Sendable {
 
     @discardableResult
     func run(
-        _ order: bored_device_order, isAbandoned: @Sendable () -> Bool = { false }
+        _ order: bored_device_order, isAbandoned: () -> Bool = { false }
     ) throws(DeviceError) -> bored_device_reply {
         try send(order)
         let end = SystemClock.now() + patience
@@ -107,9 +111,7 @@ public struct DeviceDescription: Hashable, Sendable {
 }
 
 extension bored_device_order {
-    init(_ verb: Int, slot: Int = 0, offset: Int = 0, size: Int = 0) {
-        self.init()
-        (self.verb, self.slot) = (UInt32(verb), UInt32(slot))
-        (self.offset, self.size) = (UInt64(offset), UInt64(size))
+    init(_ verb: Int, slot: Int = 0, size: Int = 0) {
+        self.init(verb: UInt32(verb), slot: UInt32(slot), size: UInt64(size))
     }
 }

@@ -53,6 +53,7 @@ struct DeviceTrial: Sendable {
                     overheadSeconds, try compare(matrix, rowCount: rowCount, scale: scale)[0])
             }
         }
+        try DeviceProof(device: device, level: level, pool: pool).check()
         // A card is only busy with thousands of outputs.
         let outputCount = device.description.isGraphicsCard ? 8_192 : 512
         for format in [WeightFormat.float16, .q4K] {
@@ -75,9 +76,15 @@ struct DeviceTrial: Sendable {
             * max(1 / speed(speeds[first]), Double(rowCount) / speed(speeds[first + 1]))
     }
 
-    func isQuicker(at matrix: PanelMatrix, rowCount: Int) -> Bool {
-        overheadSeconds + seconds(\.device, matrix, rowCount: rowCount)
-            < seconds(\.processor, matrix, rowCount: rowCount)
+    /// Attention reads each half for one multiply-add, as a single row's product does.
+    func attentionSeconds(work: Int) -> Double { Double(work) / speeds[0].device }
+
+    func isQuicker(at matrices: [PanelMatrix], rowCount: Int) -> Bool {
+        let gain = matrices.reduce(0) { sum, matrix in
+            sum + seconds(\.processor, matrix, rowCount: rowCount)
+                - seconds(\.device, matrix, rowCount: rowCount)
+        }
+        return gain > overheadSeconds
     }
 }
 

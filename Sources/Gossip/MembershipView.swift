@@ -298,7 +298,8 @@ struct MembershipView: Sendable {
         if links.isEmpty { retryContacts(at: now, &context, into: &outgoing) }
         bridge(to: known, at: now, &context, into: &outgoing)
         var wanted = min(
-            gap < GossipSettings.calmPromoteInterval ? settings.promoteCount : 1, settings.activeLimit - links.count - requested.count)
+            gap < GossipSettings.calmPromoteInterval ? settings.promoteCount : 1,
+            settings.activeLimit - links.count - requested.count)
         guard wanted > 0 else { return }
         // Where nobody has a place left, a node with some links can wait for one.
         promoteGap =

@@ -303,7 +303,8 @@ struct StateTable: Sendable {
             return false
         }
         // A farewell is no news of a life, and may come after the end of its session.
-        let isOld = state.presence != .leaving && doubts[owner].map { heardAt <= $0.askedAt } == true
+        let isOld =
+            state.presence != .leaving && doubts[owner].map { heardAt <= $0.askedAt } == true
         guard !isOld, now.since(heardAt) < expiry(of: item.signed, context) else {
             context.counters.statesRefused += 1
             return false

@@ -81,7 +81,8 @@ extension Node {
         case .openChannel(let target): openChannel(from: peer, to: target, at: now)
         case .channelOpened(let end): use(end, of: peer, at: now, into: &outbox)
         case .keepAlive: break
-        case .askKnock(let seconds): reachability.knock(at: peer, when: now + .seconds(Int(seconds)))
+        case .askKnock(let seconds):
+            reachability.knock(at: peer, when: now + .seconds(Int(seconds)))
         }
     }
 

@@ -142,6 +142,36 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
+    /// Loaded layers can't be read any more: they are given back, and chosen anew.
+    public mutating func layersLost(model: Digest, at now: Instant, into outbox: inout Outbox) {
+        guard let entry = models[model] else { return }
+        note(.layersLost(model: entry.name))
+        giveBackOwnLayers(of: model)
+        if entry.isServed, presence == .idle {
+            placement.unwant(model)
+            placement.want(WantedModel(entry.manifest.manifest), at: now)
+            tellDisk(model)
+        }
+        stateChanged = true
+        settle(at: now, into: &outbox)
+    }
+
+    /// What the disk has, after layers could not be loaded: pieces that were taken for complete
+    /// and are not will be fetched again.
+    public mutating func piecesFound(
+        of model: Digest, _ pieces: [PieceStatus], at now: Instant, into outbox: inout Outbox
+    ) {
+        guard let entry = models[model], pieces.count == entry.pieces.count else { return }
+        for index in pieces.indices
+        where entry.pieces[index] == .complete && pieces[index] != .complete {
+            models.update(model) { $0.pieces[index] = pieces[index] }
+            pieceCore.withdraw(root: entry.manifest.manifest.pieces[index].root)
+        }
+        tellDisk(model)
+        stateChanged = true
+        settle(at: now, into: &outbox)
+    }
+
     /// How many bytes of pieces may still be fetched and given away; nil for any number.
     public mutating func setPieceBudget(
         byteCount: Int?, at now: Instant, into outbox: inout Outbox

@@ -104,6 +104,8 @@ public enum NodeNote: Hashable, Sendable {
     case ready(model: String, LayerRange)
     /// Pieces could not be read, or what is in them is no layer; it is tried again.
     case loadFailed(model: String, LayerRange)
+    /// The disk has failed under layers that were loaded; they are chosen and checked anew.
+    case layersLost(model: String)
     case released(model: String)
     /// Without the request: a log says nothing of who asked.
     case stageOpened(LayerRange)

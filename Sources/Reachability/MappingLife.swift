@@ -61,9 +61,10 @@ public struct MappingLife: Sendable {
 
     /// What was passed this time counts, until the next day.
     private mutating func finish(at now: Instant) {
-        proven = ReachabilitySettings.trialWaits.prefix(
-            passedCount / ReachabilitySettings.trialCount
-        ).last
+        proven =
+            ReachabilitySettings.trialWaits.prefix(
+                passedCount / ReachabilitySettings.trialCount
+            ).last
         passedCount = 0
         nextTrialAt = now + ReachabilitySettings.measuringInterval
     }

@@ -1,17 +1,22 @@
+import CLinux
 public import Checkpoints
 import Glibc
 import Primitives
 import Tensors
 
-/// A read-only memory mapping of a whole file. Shortening the file while it is mapped would end
-/// this process (SIGBUS).
+/// A read-only memory mapping of a whole file. Where the file is shortened meanwhile, or its disk
+/// fails, this process says so and ends, unless the mapping is guarded: then all of it turns into
+/// zeros, and whoever has computed with it must look at `isLost`.
 @safe
 public final class MappedFile: Sendable {
     private let address: UInt
     private let byteCount: Int
+    private let guardPlace: Int32
+
+    var isLost: Bool { bored_mapping_is_lost(guardPlace) != 0 }
 
     /// Nil where the file is empty. The mapping outlives the file's descriptor.
-    private init?(_ file: borrowing File) throws(SystemError) {
+    private init?(_ file: borrowing File, isGuarded: Bool = false) throws(SystemError) {
         byteCount = try file.byteCount
         guard byteCount > 0 else { return nil }
         let mapping = unsafe mmap(nil, byteCount, PROT_READ, MAP_SHARED, file.number, 0)
@@ -19,9 +24,12 @@ public final class MappedFile: Sendable {
             throw .last("mmap \(file.path)")
         }
         address = UInt(bitPattern: mapping)
+        bored_mapping_explain_faults()
+        guardPlace = isGuarded ? bored_mapping_guard(address, byteCount) : -1
     }
 
     deinit {
+        bored_mapping_release(guardPlace)
         // Mapped in `init`, unmapped here only; whoever has the bytes keeps this object alive.
         _ = unsafe munmap(UnsafeMutableRawPointer(bitPattern: address), byteCount)
     }
@@ -41,8 +49,10 @@ public final class MappedFile: Sendable {
 
     /// The weights of a piece, whose file is replaced and removed, but never written. The disk is
     /// asked for all of it at once; who reads a page that is not there yet waits for it.
-    static func weights(_ file: borrowing File) throws(SystemError) -> WeightBytes {
-        guard let mapping = try MappedFile(file), let base = unsafe mapping.bytes.baseAddress
+    static func weights(_ file: borrowing File, isGuarded: Bool) throws(SystemError) -> WeightBytes
+    {
+        guard let mapping = try MappedFile(file, isGuarded: isGuarded),
+            let base = unsafe mapping.bytes.baseAddress
         else { return WeightBytes(copying: []) }
         _ = unsafe madvise(
             UnsafeMutableRawPointer(mutating: base), mapping.byteCount, MADV_WILLNEED)

@@ -14,7 +14,11 @@ extension ModelStore {
     ///
     /// Throws where the piece is not complete, or where the disk gave other bytes than were stored;
     /// then the piece counts as incomplete, and only its bad chunks are fetched again.
-    public func readPiece(_ entry: PieceEntry) throws(DataError) -> WeightBytes {
+    ///
+    /// - Parameter isGuarded: for a `StageEngine`, which outlives a disk that fails later.
+    public func readPiece(_ entry: PieceEntry, isGuarded: Bool = false) throws(DataError)
+        -> WeightBytes
+    {
         guard let place = place(of: entry) else {
             throw DataError(
                 "A piece of the model is missing (\(entry.root.short)): it was removed, or never "
@@ -24,7 +28,7 @@ extension ModelStore {
         var badChunk: Int?
         let weights = try attempt { () throws(SystemError) in
             let file = try File(files.complete(entry.root), O_RDONLY)
-            let weights = try MappedFile.weights(file)
+            let weights = try MappedFile.weights(file, isGuarded: isGuarded)
             if try !files.isChecked(entry.root, file) {
                 badChunk = try place.firstBadChunk(of: entry, weights)
                 if badChunk == nil { files.noteChecked(entry.root, file) }
@@ -38,6 +42,11 @@ extension ModelStore {
         throw DataError(
             "The piece \(entry.root) is damaged on the disk (chunk \(badChunk)): a node with this "
                 + "model fetches it again, and so does importing it.")
+    }
+
+    /// The pieces of a model are checked again when they are next read.
+    func doubtPieces(of manifest: ModelManifest) {
+        for entry in manifest.pieces { place(of: entry)?.files.forgetCheck(entry.root) }
     }
 
     /// The first chunk whose hash is not the stored one. Where no hashes are stored they are kept

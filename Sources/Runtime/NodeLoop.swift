@@ -82,6 +82,7 @@ public struct NodeLoop: ~Copyable {
     /// Results of other threads.
     enum LoopAnswer: Sendable {
         case loaded(model: Digest, LayerRange, layerMicroseconds: Int?)
+        case lost(model: Digest)
         case stage(StageResult)
         case disk(DiskAnswer)
         case presence(PresenceChange)
@@ -109,7 +110,9 @@ public struct NodeLoop: ~Copyable {
             cacheByteLimit: settings.cacheByteLimit, keepTime: settings.cacheKeepTime)
         // Everything that can throw comes before the first property is set.
         let compute = try WorkerThread(name: "bored-compute", isBackground: isBackground) {
-            engine.runRound { answers.post(.stage($0)) }
+            let round = engine.runRound { answers.post(.stage($0)) }
+            for model in engine.takeLostModels() { answers.post(.lost(model: model)) }
+            return round
         }
         let disk = try WorkerThread(name: "bored-disk", isBackground: isBackground)
         let routerPort =
@@ -296,6 +299,7 @@ enum DiskAnswer: Sendable {
     case chunk(ReadToken, [UInt8]?)
     case chunkList(ReadToken, [Digest]?)
     case manifestStored(Digest, [PieceStatus])
+    case piecesFound(Digest, [PieceStatus])
     case pieceStored(Digest, Int, isWhole: Bool)
 }
 
@@ -432,11 +436,14 @@ extension NodeLoop {
             var microseconds: Int?
             if let manifest, let store, let shape = try? ModelShape(decoding: manifest.shape) {
                 let pieces = layers.range.map { layer in
-                    try? store.readPiece(manifest.piece(ofLayer: layer))
+                    try? store.readPiece(manifest.piece(ofLayer: layer), isGuarded: true)
                 }
                 if !pieces.contains(where: { $0 == nil }) {
                     microseconds = try? engine.load(
                         model, shape: shape, layers: layers, pieces: pieces.compactMap { $0 })
+                }
+                if microseconds == nil {
+                    answers.post(.disk(.piecesFound(model, store.statuses(of: manifest))))
                 }
             }
             answers.post(.loaded(model: model, layers, layerMicroseconds: microseconds))
@@ -497,6 +504,11 @@ extension NodeLoop {
             node.layersLoaded(
                 model: model, layers: layers, layerMicroseconds: microseconds, at: now,
                 into: &outbox)
+        case .lost(let model):
+            if let manifest = node.manifest(model)?.manifest {
+                compute.require { [store] in store?.doubtPieces(of: manifest) }
+            }
+            node.layersLost(model: model, at: now, into: &outbox)
         case .stage(let result): give(result, at: now)
         case .disk(let answer): give(answer, at: now)
         case .presence(.verdict(let verdict)):
@@ -527,6 +539,8 @@ extension NodeLoop {
             node.chunkListRead(token, digests: digests, at: now, into: &outbox)
         case .manifestStored(let model, let pieces):
             node.manifestStored(model, pieces: pieces, at: now, into: &outbox)
+        case .piecesFound(let model, let pieces):
+            node.piecesFound(of: model, pieces, at: now, into: &outbox)
         case .pieceStored(let model, let index, let isWhole):
             node.pieceStored(
                 model: model, pieceIndex: index, isWhole: isWhole, at: now, into: &outbox)

@@ -89,6 +89,8 @@ struct PieceFiles: Sendable {
         try? Files.write(Array(version.utf8), to: mark(root), isDurable: false)
     }
 
+    func forgetCheck(_ root: Digest) { try? Files.remove(mark(root)) }
+
     /// Records that a complete piece was checked as it was written.
     func noteChecked(_ root: Digest) {
         if let file = try? File(complete(root), O_RDONLY) { noteChecked(root, file) }

@@ -17,6 +17,11 @@ public struct PresenceSettings: Sendable {
     public var threadCount = 1
     /// Members of this group may pause the node and ask how it is, as its owner may.
     public var group: UserGroup?
+    /// Of a node that lends a graphics card.
+    public var card: (any CardSensor)?
+
+    /// The load of other programs up to which the node works.
+    public var loadPercentMaximum: Int? { policy.foreignLoadPercentMaximum }
 
     public init(
         policy: PresencePolicy = PresencePolicy(), meteredInterfaces: [String] = [],
@@ -38,6 +43,8 @@ public struct PresenceSensors: ~Copyable {
     private var signalFileStamp: Files.Stamp?
     private var nextSlowLook = Instant.origin
     private var slow = SlowReadings()
+    private var processorPercent: Int?
+    private var card: CardReading?
     public private(set) var signals = Signals()
     /// A vehicle's signals, from the file or the owner's socket.
     public internal(set) var vehicle = VehicleSignals()
@@ -70,13 +77,14 @@ public struct PresenceSensors: ~Copyable {
                 userIdle: machine.userIdle(wallSeconds: wall.seconds))
         }
         readSignalFile()
-        signals.foreignLoadPercent = load.read(at: now)
+        (processorPercent, card) = (load.read(at: now), settings.card?.read(at: now))
+        signals.foreignLoadPercent = greater(processorPercent, card?.usePercent)
         signals.userIdleSeconds = slow.userIdle?.value
         signals.batteryPercent = slow.power.percent?.value
         signals.isCharging = slow.power.isCharging?.value
         signals.isBatteryFull = slow.power.isFull?.value
         signals.batteryCelsius = slow.power.celsius?.value
-        signals.zoneCelsius = slow.zone?.value
+        signals.zoneCelsius = greater(slow.zone?.value, card?.celsius)
         signals.isMetered = slow.metered?.value
         signals.trafficByteCount = trafficByteCount
         signals.minuteOfDay = wall.minuteOfDay
@@ -120,9 +128,12 @@ public struct PresenceSensors: ~Copyable {
             case .secondsLeft(let seconds): "for \(durationText(seconds: seconds))"
             case nil: "no"
             }
+        let ofCard = [
+            reading("card's load", percent(card?.usePercent), card?.source),
+            reading("card's warmth", celsius(card?.celsius), card?.source),
+        ]
         return [
-            reading(
-                "foreign load", percent(signals.foreignLoadPercent), settings.root + "/proc/stat"),
+            reading("foreign load", percent(processorPercent), settings.root + "/proc/stat"),
             reading(
                 "user idle", signals.userIdleSeconds.map { durationText(seconds: $0) },
                 slow.userIdle?.source),
@@ -138,7 +149,7 @@ public struct PresenceSensors: ~Copyable {
             reading(
                 "battery warmth", celsius(signals.batteryCelsius),
                 vehicle.batteryCelsius == nil ? slow.power.celsius?.source : fromVehicle),
-            reading("hottest zone", celsius(signals.zoneCelsius), slow.zone?.source),
+            reading("hottest zone", celsius(slow.zone?.value), slow.zone?.source),
             reading("metered line", yes(signals.isMetered), slow.metered?.source),
             reading(
                 "traffic today", signals.trafficByteCount.map { "\($0) bytes" },
@@ -150,6 +161,6 @@ public struct PresenceSensors: ~Copyable {
                 "vehicle lines",
                 "\(vehicle.takenCount) taken, \(vehicle.unknownCount) unknown, "
                     + "\(vehicle.malformedCount) malformed", settings.signalFile ?? "socket"),
-        ]
+        ] + (settings.card == nil ? [] : ofCard)
     }
 }

@@ -67,12 +67,15 @@ public final class StageEngine: Sendable {
         var layers: LayerRange
         var weights: [LayerWeights]
         var forward: Forward
+        /// That the weights lie in.
+        var files: [MappedFile]
     }
 
     /// One request's KV cache and what is needed to run its steps.
     final class RequestCache {
         let model: Digest
         let weights: [LayerWeights]
+        let files: [MappedFile]
         let forward: Forward
         let workspace: Workspace
         let kvCache: RequestKVCache
@@ -95,6 +98,7 @@ public final class StageEngine: Sendable {
             kvCache: RequestKVCache, request: RequestID, number: UInt64, place: Place
         ) {
             self.place = place
+            files = loaded.files
             self.number = number
             prefix = RowPrefix(
                 request, model: model, layers: kvCache.layers,
@@ -139,6 +143,8 @@ public final class StageEngine: Sendable {
         var keptOrigins = OrderedTable<Digest, Instant>()
         /// Requests that gave way to new ones; the next round tells of them.
         var displaced: [RequestID] = []
+        /// Whose files could not be read any more.
+        var lostModels: [Digest] = []
         var scheduler = BatchScheduler()
         /// Until when the next batch is delayed.
         var heldUntil: Instant?
@@ -185,7 +191,9 @@ public final class StageEngine: Sendable {
         }
         let forward = Forward(
             shape: shape, kernels: kernels, positionCountMaximum: Limits.cachePositionCount)
-        let loaded = LoadedLayers(layers: layers, weights: weights, forward: forward)
+        let loaded = LoadedLayers(
+            layers: layers, weights: weights, forward: forward,
+            files: pieces.compactMap { $0.owner as? MappedFile })
         return state.withLock { state in
             // Cached pages belong to the layers that were loaded before.
             if state.models[model]?.layers != layers { state.pool.forgetKept() }
@@ -225,6 +233,9 @@ public final class StageEngine: Sendable {
         kernels.device?.sweep()
         bored_memory_return()
     }
+
+    /// Models whose layers were given up since the last call, because their disk has failed.
+    func takeLostModels() -> [Digest] { state.withLock { exchange(&$0.lostModels, with: []) } }
 
     /// The counters after the last round. Any thread may ask; never blocks for long.
     public var counters: EngineCounters { shownCounters.withLock { $0 } }
@@ -322,6 +333,7 @@ extension StageEngine {
             state.caches[id] = nil
             state.shareBatches()
         }
+        kernels.device?.sweep()
     }
 }
 
@@ -476,6 +488,7 @@ extension StageEngine {
         let isWhole = (forward ?? lead.forward).run(
             lead.weights, hidden: &workspace.hidden, batch: batch, scratch: &workspace.scratch,
             pool: pool)
+        if lead.files.contains(where: \.isLost) { return state.lose(lead.model) }
         guard isWhole else { return giveUp(&state) }
         var outputs: [[UInt8]] = []
         offset = 0
@@ -614,6 +627,15 @@ extension StageEngine.State {
         }
         cache.lateRows.removeLast(surplus)
         return true
+    }
+
+    /// Weights have turned into zeros: nothing that was computed with them leaves the engine.
+    mutating func lose(_ model: Digest) -> [StageResult] {
+        let ids = caches.keys.filter { caches[$0]?.model == model }
+        for id in ids { drop(id) }
+        models[model] = nil
+        lostModels.append(model)
+        return ids.map(StageResult.cacheDropped)
     }
 
     private mutating func drop(_ id: RequestID) {

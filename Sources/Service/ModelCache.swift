@@ -92,7 +92,8 @@ struct ModelCache {
         if let id {
             // Who comes later doesn't make the first wait longer.
             if entries[name]?.waiting.isEmpty == true {
-                entries[name]?.patienceEnd = now + settings.patience
+                let end = now + settings.patience
+                entries[name]?.patienceEnd = end
                 if case .searching(var search) = entries[name]?.state {
                     search.hurry(at: now)
                     entries[name]?.state = .searching(search)

@@ -14,7 +14,8 @@ public enum Activation: Sendable, CaseIterable {
     /// way, and one (gpt-oss).
     case clampedSilu
 
-    var code: CInt {
+    /// Its number among kernels.
+    public var code: CInt {
         switch self {
         case .silu: CInt(BORED_SILU)
         case .geluTanh: CInt(BORED_GELU_TANH)

@@ -3,6 +3,8 @@ import CKernels
 /// Which instructions do the arithmetic. Every level gives the same bits (`exact-1`).
 public enum KernelLevel: String, Sendable, CaseIterable {
     case scalar, avx2, avx512, neon
+    /// AVX-512 without VNNI, its instruction for products of bytes.
+    case avx512bw
 
     /// The fastest level of this machine.
     public static var detected: KernelLevel {
@@ -22,6 +24,21 @@ public enum KernelLevel: String, Sendable, CaseIterable {
         case .avx2: CInt(BORED_AVX2)
         case .avx512: CInt(BORED_AVX512)
         case .neon: CInt(BORED_NEON)
+        case .avx512bw: CInt(BORED_AVX512BW)
+        }
+    }
+}
+
+/// Products that differ in what holds them up: memory or arithmetic, of floats or of bytes.
+public enum ProductKind: Int, Sendable, CaseIterable {
+    case float16Row, float16Rows, quantizedRow, quantizedRows
+
+    public init(isQuantized: Bool, rowCount: Int) {
+        switch (isQuantized, rowCount > 1) {
+        case (false, false): self = .float16Row
+        case (false, true): self = .float16Rows
+        case (true, false): self = .quantizedRow
+        case (true, true): self = .quantizedRows
         }
     }
 }
@@ -31,21 +48,40 @@ public enum KernelLevel: String, Sendable, CaseIterable {
 /// A row's result never depends on the rows beside it, nor on how many threads there are.
 public struct Kernels: Sendable {
     public let level: KernelLevel
-    /// Takes the matrix products that it wants.
-    public let device: (any ProductDevice)?
+    /// By `ProductKind`; `level` where there are none.
+    private let productLevels: [KernelLevel]
+    /// Takes the work that it wants.
+    public let device: (any ComputeDevice)?
 
-    /// Traps where this machine can't run `level`.
-    public init(level: KernelLevel, device: (any ProductDevice)? = nil) {
-        precondition(level.isSupported, "this machine can't run the kernel level")
+    /// Traps where this machine can't run a level.
+    ///
+    /// - Parameter productLevel: for each kind of product, where one level is not best at all.
+    public init(
+        level: KernelLevel, device: (any ComputeDevice)? = nil,
+        productLevel: ((ProductKind) -> KernelLevel)? = nil
+    ) {
+        productLevels = productLevel.map { ProductKind.allCases.map($0) } ?? []
+        precondition(
+            level.isSupported && productLevels.allSatisfy(\.isSupported),
+            "this machine can't run the kernel level")
         self.level = level
         self.device = device
+    }
+
+    public func level(for kind: ProductKind) -> KernelLevel {
+        productLevels.isEmpty ? level : productLevels[kind.rawValue]
+    }
+
+    func level(rowCount: Int, format: CInt) -> KernelLevel {
+        level(for: .init(isQuantized: format != WeightFormat.float16.code, rowCount: rowCount))
     }
 
     var code: CInt { level.code }
 
     /// Panels that a kernel reads side by side for this count of rows.
     func panelsTogether(rowCount: Int, format: CInt) -> Int {
-        if level == .avx512 {
+        let level = level(rowCount: rowCount, format: format)
+        if level == .avx512 || level == .avx512bw {
             return rowCount == 1 || format == WeightFormat.float16.code && rowCount <= 3 ? 4 : 2
         }
         let mostRows = level == .avx2 && format == WeightFormat.float16.code ? 4 : 1
@@ -59,10 +95,10 @@ public struct Kernels: Sendable {
     func streamCount(rowCount: Int, format: CInt) -> Int {
         let isHalf = format == WeightFormat.float16.code
         let mostRows =
-            switch level {
+            switch level(rowCount: rowCount, format: format) {
             case .scalar, .neon: isHalf ? 1 : 0
             case .avx2: isHalf ? 4 : 6
-            case .avx512: isHalf ? 7 : 0
+            case .avx512, .avx512bw: isHalf ? 7 : 0
             }
         return rowCount <= mostRows ? panelsTogether(rowCount: rowCount, format: format) : 1
     }

@@ -12,6 +12,8 @@ public struct KeyValueCache: ~Copyable {
     private var runs: [(firstPage: Int, run: KeyValueRun)] = []
     /// Where each page's numbers begin, for the kernels.
     private let tableMemory: OwnedMemory
+    /// By layer; none until a device has asked.
+    private var mirrors: [CacheMirror] = []
 
     /// A table for `capacity` positions at least, with no page in it.
     public init(_ layout: KeyValueLayout, capacity: Int) {
@@ -64,7 +66,7 @@ public struct KeyValueCache: ~Copyable {
         let held = pages.map(\.run)
         runs = []
         pages = []
-        count = 0
+        truncate(to: 0)
         for run in held where run.isHeld { run.discardReleased() }
     }
 
@@ -93,32 +95,28 @@ public struct KeyValueCache: ~Copyable {
         values newValues: borrowing FloatBuffer, valueLayout: RowLayout, rowCount: Int,
         kernels: Kernels, pool: some ParallelFor = SerialFor()
     ) {
-        precondition(layer >= 0 && layer < layout.layerCount)
-        precondition(rowCount >= 0 && rowCount <= pagedCount - count)
-        let heads = layout.layers[layer]
-        let (keySize, valueSize) = (heads.keySize, heads.valueSize)
-        keyLayout.check(rowCount: rowCount, width: heads.count * keySize, within: newKeys.count)
+        let own = CacheLayer(layer, of: self, mirror: nil)
+        let heads = own.heads
+        keyLayout.check(
+            rowCount: rowCount, width: heads.count * heads.keySize, within: newKeys.count)
         valueLayout.check(
-            rowCount: rowCount, width: heads.count * valueSize, within: newValues.count)
-        // Sources checked above; the pages are there, and hold such a layer and its heads. Parts
-        // write other rows.
+            rowCount: rowCount, width: heads.count * heads.valueSize, within: newValues.count)
+        // Sources checked above. Parts write other rows.
         nonisolated(unsafe) let keys = unsafe newKeys.base + keyLayout.offset
         nonisolated(unsafe) let values = unsafe newValues.base + valueLayout.offset
-        nonisolated(unsafe) let pages = unsafe UnsafePointer(table)
-        let (pageSize, runSize, count) = (layout.pagePositionCount, layout.runPositionCount, count)
-        let (start, stride) = (layout.start(ofLayer: layer), layout.stride(of: heads))
-        pool.share(rowCount: rowCount, rowWork: heads.count * keySize) { rows in
+        pool.share(rowCount: rowCount, rowWork: heads.count * heads.keySize) { rows in
             for row in rows {
-                let (page, position) = (count + row).quotientAndRemainder(dividingBy: pageSize)
-                for head in 0..<heads.count {
-                    unsafe bored_cache_append(
-                        kernels.code, keys + row * keyLayout.stride + head * keySize, keySize,
-                        values + row * valueLayout.stride + head * valueSize, valueSize,
-                        pages[page].position + position, runSize,
-                        UnsafeMutablePointer(mutating: pages[page].run + start + head * stride))
-                }
+                unsafe own.write(
+                    row: row, keys: keys + row * keyLayout.stride,
+                    values: values + row * valueLayout.stride, level: kernels.level)
             }
         }
+    }
+
+    /// One layer for a device, until the cache changes.
+    public mutating func mirroredLayer(_ layer: Int) -> CacheLayer {
+        if mirrors.isEmpty { mirrors = layout.layers.map { _ in CacheMirror() } }
+        return CacheLayer(layer, of: self, mirror: mirrors[layer])
     }
 
     /// Holds `rowCount` positions more, which every layer has written.
@@ -131,6 +129,70 @@ public struct KeyValueCache: ~Copyable {
     public mutating func truncate(to newCount: Int) {
         precondition(newCount >= 0 && newCount <= count)
         count = newCount
+        for mirror in mirrors { mirror.positionCount = min(mirror.positionCount, newCount) }
+    }
+}
+
+/// A view of one layer's keys and values, which holds until its cache changes.
+@safe public struct CacheLayer: Sendable {
+    public let heads: CachedHeads
+    /// Positions held, and those that the cache's table has room for.
+    public let count: Int
+    public let capacity: Int
+    public let mirror: CacheMirror?
+    nonisolated(unsafe) private let pages: UnsafePointer<bored_page>
+    private let pagedCount: Int
+    private let pageSize: Int
+    private let runSize: Int
+    /// In a run: where the layer begins, and from one head to the next.
+    private let start: Int
+    private let stride: Int
+
+    fileprivate init(_ layer: Int, of cache: borrowing KeyValueCache, mirror: CacheMirror?) {
+        let layout = cache.layout
+        heads = layout.layers[layer]
+        (count, capacity, pagedCount) = (cache.count, cache.capacity, cache.pagedCount)
+        self.mirror = mirror
+        unsafe pages = UnsafePointer(cache.table)
+        (pageSize, runSize) = (layout.pagePositionCount, layout.runPositionCount)
+        (start, stride) = (layout.start(ofLayer: layer), layout.stride(of: heads))
+    }
+
+    /// The run's memory from this layer on, and a position's place in it. Traps without a page.
+    private func place(of position: Int) -> (run: UnsafePointer<UInt16>, position: Int) {
+        precondition(position >= 0 && position < pagedCount)
+        let page = unsafe pages[position / pageSize]
+        return unsafe (page.run + start, page.position + position % pageSize)
+    }
+
+    /// Writes all heads of the position `row` behind those held.
+    public func write(
+        row: Int, keys: UnsafePointer<Float>, values: UnsafePointer<Float>, level: KernelLevel
+    ) {
+        let (run, position) = unsafe place(of: count + row)
+        for head in 0..<heads.count {
+            unsafe bored_cache_append(
+                level.code, keys + head * heads.keySize, heads.keySize,
+                values + head * heads.valueSize, heads.valueSize, position, runSize,
+                UnsafeMutablePointer(mutating: run + head * stride))
+        }
+    }
+
+    /// Every number of one position: the keys of all heads, then the values.
+    public func visit(_ position: Int, _ body: (UnsafeMutablePointer<UInt16>) -> Void) {
+        let width = PanelMatrix.panelWidth
+        let (first, place) = unsafe place(of: position)
+        let run = unsafe UnsafeMutablePointer(mutating: first)
+        for head in 0..<heads.count {
+            let keys = unsafe run + head * stride + place / width * width * heads.keySize
+            for index in 0..<heads.keySize { unsafe body(keys + index * width + place % width) }
+        }
+        for head in 0..<heads.count {
+            let values = unsafe run + head * stride + heads.keySize * runSize + place * width
+            for index in 0..<heads.valueSize {
+                unsafe body(values + index / width * width * runSize + index % width)
+            }
+        }
     }
 }
 
@@ -181,26 +243,8 @@ extension KeyValueCache {
 
     /// Every number of one position, in the order of its bytes.
     private func visit(_ position: Int, _ body: (UnsafeMutablePointer<UInt16>) -> Void) {
-        let width = PanelMatrix.panelWidth
-        let (page, inside) = position.quotientAndRemainder(dividingBy: layout.pagePositionCount)
-        // The page is there: the position is below `pagedCount`.
-        let run = unsafe pages[page].run.base
-        let place = pages[page].firstPosition + inside
-        for (layer, heads) in layout.layers.enumerated() {
-            let (first, stride) = (layout.start(ofLayer: layer), layout.stride(of: heads))
-            for head in 0..<heads.count {
-                let keys =
-                    unsafe run + first + head * stride + place / width * width * heads.keySize
-                for index in 0..<heads.keySize { unsafe body(keys + index * width + place % width) }
-            }
-            for head in 0..<heads.count {
-                let start = first + head * stride + heads.keySize * layout.runPositionCount
-                let values = unsafe run + start + place * width
-                for index in 0..<heads.valueSize {
-                    let panel = index / width * width * layout.runPositionCount
-                    unsafe body(values + panel + index % width)
-                }
-            }
+        for layer in layout.layers.indices {
+            unsafe CacheLayer(layer, of: self, mirror: nil).visit(position, body)
         }
     }
 }

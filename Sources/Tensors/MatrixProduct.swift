@@ -65,12 +65,12 @@ extension Kernels {
     /// Threads share the work by rows where there are many, otherwise by panels.
     func multiply(_ product: bored_product, of matrix: PanelMatrix, pool: some ParallelFor) {
         if let device, unsafe device.wants(matrix, rowCount: product.row_count),
-            unsafe device.multiply(
-                DeviceProduct(matrix, product), isAbandoned: { pool.isAbandoned })
+            unsafe device.multiply(DeviceProduct(matrix, product), pool: pool)
         {
             return
         }
         nonisolated(unsafe) let product = unsafe product
+        let code = unsafe level(rowCount: product.row_count, format: product.format).code
         let parts = unsafe ProductParts(
             product, panelCount: matrix.panelCount, threadCount: pool.threadCount,
             least: panelsTogether(rowCount: product.row_count, format: product.format),
@@ -311,6 +311,7 @@ extension Kernels {
     /// One part of a product: the same number of panels in each stream, then what is left.
     private func multiply(_ cut: ProductList.Cut, part: Int) {
         var product = unsafe cut.product
+        let code = unsafe level(rowCount: product.row_count, format: product.format).code
         let first = (part - cut.parts.lowerBound) * cut.partSize
         let end = unsafe min(product.panel_end, first + cut.partSize)
         let wholeEnd = unsafe min(end, product.output_count / PanelMatrix.panelWidth)

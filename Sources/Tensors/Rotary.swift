@@ -46,6 +46,11 @@ public struct RotaryTable: Sendable {
         self.entries = entries
     }
 
+    /// (position, pair, [cosine, sine]) of some positions.
+    public func angles(at positions: Range<Int>) -> ArraySlice<Float> {
+        entries[2 * pairCount * positions.lowerBound..<2 * pairCount * positions.upperBound]
+    }
+
     /// `base^(-2i / headSize)` for i in `0..<headSize / 2`.
     public static func frequencies(headSize: Int, base: Double) -> [Double] {
         precondition(headSize > 0 && headSize % 2 == 0 && base >= 1)

@@ -7,7 +7,7 @@ import CKernels
     nonisolated(unsafe) let base: UnsafeRawPointer
     public let byteCount: Int
     /// Keeps foreign memory alive; nil where the memory is its own.
-    private let owner: (any AnyObject & Sendable)?
+    public let owner: (any AnyObject & Sendable)?
 
     /// Zeroed memory that `fill` writes; what it throws is thrown on.
     public init<Failure: Error>(
@@ -148,7 +148,7 @@ extension MutableRawSpan {
 /// Float32 weights (of a norm) inside weights memory.
 @safe public struct FloatVector: Sendable {
     public let count: Int
-    let bytes: WeightBytes
+    public let bytes: WeightBytes
     let byteOffset: Int
 
     /// Traps unless the offset is a multiple of 4 and `count` floats lie inside `bytes`.
@@ -162,7 +162,7 @@ extension MutableRawSpan {
     }
 
     // Inside `bytes`, which this value keeps alive; checked by `init`.
-    var base: UnsafePointer<Float> {
+    public var base: UnsafePointer<Float> {
         unsafe UnsafePointer((bytes.base + byteOffset).assumingMemoryBound(to: Float.self))
     }
 

@@ -71,13 +71,7 @@ public struct Forward: Sendable {
         precondition(rowCount <= scratch.rowCountMaximum)
         for segment in batch { restore(segment.cache, layers, &scratch, pool) }
         if shape.rowSize > shape.hiddenSize { takeApart(&hidden, rowCount, &scratch) }
-        for (index, weights) in layers.enumerated() {
-            if pool.isAbandoned { break }
-            let isLast = index == layers.count - 1
-            run(
-                weights, layer: index, isLast: isLast, hidden: &hidden, batch: batch,
-                rowCount: rowCount, scratch: &scratch, pool: pool)
-        }
+        runBlocks(of: layers, &hidden, batch, rowCount, &scratch, pool)
         guard !pool.isAbandoned else {
             for segment in batch { segment.cache.giveUp() }
             return false
@@ -114,27 +108,59 @@ public struct Forward: Sendable {
         }
     }
 
-    /// One block: attention, or what stands in its place, then feed-forward, each added to the
-    /// residual stream. In the last block, rows without an output are dropped once the request's
-    /// KV cache has them.
-    private func run(
-        _ weights: LayerWeights, layer: Int, isLast: Bool, hidden: inout FloatBuffer,
-        batch: [Segment], rowCount: Int, scratch: inout ForwardScratch, pool: some ParallelFor
+    /// Each layer is two blocks, attention or what stands in its place, then feed-forward; each is
+    /// added to the residual stream. A device runs as many in a row as it can. In the last layer,
+    /// rows without an output are dropped once the request's KV cache has them.
+    private func runBlocks(
+        of layers: [LayerWeights], _ hidden: inout FloatBuffer, _ batch: [Segment],
+        _ allCount: Int, _ scratch: inout ForwardScratch, _ pool: some ParallelFor
     ) {
-        let normsSums = shape.normsSums
-        if let attentionNorm = weights.attentionNorm, !normsSums {
+        let lastMixing = 2 * layers.count - 2
+        let isNarrow = shape.rowSize == shape.hiddenSize && batch.contains { $0.skippedCount > 0 }
+        var (block, rowCount) = (0, allCount)
+        while block < 2 * layers.count, rowCount > 0, !pool.isAbandoned {
+            let end = runOnDevice(layers, from: block, &hidden, batch, rowCount, pool)
+            if end > block {
+                if isNarrow, (block..<end).contains(lastMixing) {
+                    rowCount = keepOutputRows(of: batch, &hidden, &scratch)
+                }
+                block = end
+                continue
+            }
+            let layer = block / 2
+            if block % 2 == 0 {
+                addMixed(
+                    layers[layer], layer, isNarrow: isNarrow && block == lastMixing, to: &hidden,
+                    batch, &rowCount, &scratch, pool)
+            } else {
+                addFed(layers[layer], layer, to: &hidden, batch, rowCount, &scratch, pool)
+            }
+            block += 1
+        }
+    }
+
+    private func addMixed(
+        _ weights: LayerWeights, _ layer: Int, isNarrow: Bool, to hidden: inout FloatBuffer,
+        _ batch: [Segment], _ rowCount: inout Int, _ scratch: inout ForwardScratch,
+        _ pool: some ParallelFor
+    ) {
+        if let attentionNorm = weights.attentionNorm, !shape.normsSums {
             norm(hidden, attentionNorm, rowCount, into: &scratch.normed, pool)
         } else {
             scratch.normed.copy(hidden, count: rowCount * shape.hiddenSize)
         }
-        let isNarrow =
-            isLast && shape.rowSize == shape.hiddenSize && batch.contains { $0.skippedCount > 0 }
         mix(weights, layer, batch, rowCount, isNarrow: isNarrow, &scratch, pool)
-        let rowCount = isNarrow ? keepOutputRows(of: batch, &hidden, &scratch) : rowCount
+        if isNarrow { rowCount = keepOutputRows(of: batch, &hidden, &scratch) }
         if rowCount == 0 { return }
-        let count = rowCount * shape.hiddenSize
         projectOut(weights.output, bias: weights.outputBias, rowCount, &scratch, pool)
         add(&scratch, weights.postAttentionNorm, rowCount, to: &hidden, pool)
+    }
+
+    private func addFed(
+        _ weights: LayerWeights, _ layer: Int, to hidden: inout FloatBuffer, _ batch: [Segment],
+        _ rowCount: Int, _ scratch: inout ForwardScratch, _ pool: some ParallelFor
+    ) {
+        let (normsSums, count) = (shape.normsSums, rowCount * shape.hiddenSize)
         if normsSums, let attentionNorm = weights.attentionNorm {
             norm(hidden, attentionNorm, rowCount, into: &scratch.normed, pool)
             hidden.copy(scratch.normed, count: count)

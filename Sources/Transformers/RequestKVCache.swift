@@ -165,7 +165,10 @@ public final class RequestKVCache {
     }
 
     /// A step ended before all layers had run.
-    func giveUp() { states?.giveUp() }
+    func giveUp() {
+        keyValues.truncate(to: positionCount)
+        states?.giveUp()
+    }
 
     // MARK: sharing
 

@@ -26,6 +26,12 @@ enum KernelBench {
                 }
             }
         }
+        let levels = KernelLevel.allCases.filter { $0.isSupported && $0 != .scalar }
+        for (kind, level) in zip(
+            ProductKind.allCases, Kernels.quickestLevels(of: levels + [.scalar]))
+        {
+            report("quickest at \(kind)", level.rawValue)
+        }
         compareThreads()
     }
 

@@ -1,3 +1,4 @@
+import Devices
 import Glibc
 import Primitives
 
@@ -12,6 +13,10 @@ case nil:
 case "kernels": KernelBench.run()
 case "threads": KernelBench.compareThreads()
 case "sessions": SessionBench.run()
+case "devices" where words.count == 3:
+    // As `bored devices --serve NUMBER`: a device's process.
+    exit(DeviceDescription.serve(number: Int(words[2]) ?? 0))
+case "devices": try DeviceBench.run()
 case "trust": TrustBench.run()
 case "serving": try ServingBench.run()
 case "abandon": try AbandonBench.run()
@@ -34,6 +39,6 @@ case "worlds":
 default:
     print(
         "bored-bench [kernels | threads | sessions | allocations | serving | abandon | fuzz | "
-            + "trust | worlds]")
+            + "trust | devices | worlds]")
     exit(64)
 }

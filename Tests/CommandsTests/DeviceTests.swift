@@ -13,16 +13,16 @@ private let firstDevice: DeviceDescription? = {
     return found
 }()
 
-/// Products on an OpenCL device have the processor's bits, whatever happens to the device.
+/// Work on an OpenCL device has the processor's bits, whatever happens to the device.
 @Suite(.serialized, .enabled(if: firstDevice != nil, "needs an OpenCL device")) struct DeviceTests {
-    private func start(byteLimit: Int = 1 << 30) throws -> Device {
+    func start(byteLimit: Int = 1 << 30) throws -> Device {
         try Device(
             try #require(firstDevice), byteLimit: byteLimit, takesAll: true, beside: .detected,
             pool: SerialFor()
         ) { _ in }
     }
 
-    private func product(
+    func product(
         _ matrix: PanelMatrix, rowCount: Int = 2, on device: Device?
     ) -> [UInt32] {
         var random = SeededRandom(seed: UInt64(rowCount))
@@ -57,7 +57,7 @@ private let firstDevice: DeviceDescription? = {
     func `weights beyond its memory stay with the processor, and those that are gone make room`()
         throws
     {
-        let device = try start(byteLimit: 100_000)
+        let device = try start(byteLimit: 120_000)
         var matrices = (0..<3).map {
             PanelMatrix.random(.float16, outputCount: 94 + $0, inputCount: 256)
         }
@@ -110,7 +110,7 @@ private let firstDevice: DeviceDescription? = {
             1, peer: try mesh.address(0),
             ["--layers", "3", "--device", "0", "--device-memory", "600K"])
         try mesh.waitForLayers(1)
-        #expect(mesh.log(1).contains("matrix products run on"))
+        #expect(mesh.log(1).contains("layers run on"))
         let answer = try mesh.prompt(
             "What is a mesh?", through: try mesh.address(0), ["--seed", "7"])
         #expect(answer.code == 0, "\(answer.output)")
@@ -134,7 +134,7 @@ private let firstDevice: DeviceDescription? = {
             ]
             let (plain, beside) = (try mesh.run(words), try mesh.run(words + ["--device", "0"]))
             let lines = beside.output.split(separator: "\n").filter {
-                !$0.hasPrefix("(matrix products run on")
+                !$0.hasPrefix("(layers run on")
             }
             let isSame = lines == plain.output.split(separator: "\n")
             #expect(

@@ -50,6 +50,22 @@ import Wire
         #expect(answer.code == 0, "\(answer.output)")
     }
 
+    @Test func `a node holds no more weights than its owner has lent`() throws {
+        let mesh = try ProcessMesh(named: "memory")
+        // Layers of 3 MiB.
+        let path = try TinyModelFile(layerCount: 16, innerSize: 8_192).write(in: mesh)
+        let peaks = try ["4M", "20M"].enumerated().map { index, memory in
+            _ = try mesh.run([
+                "model", "import", path, "--name", "wide", "--data", mesh.data(index),
+            ])
+            try mesh.start(index, ["--model", "wide", "--memory", memory])
+            try mesh.waitForLayers(index)
+            return try peakKibibytes(of: mesh.processID(index))
+        }
+        show("16 MiB more for weights: \((peaks[1] - peaks[0]) >> 10) MiB more memory")
+        #expect((12 << 10..<18 << 10).contains(peaks[1] - peaks[0]))
+    }
+
     @Test(.enabled(if: Machines.canHaveRouters, "needs root, iproute2, nftables and Python"))
     func `a node sends no more in a day than its owner allows, whatever it is asked`() throws {
         let machines = try Machines(

@@ -25,7 +25,7 @@ import Wire
     }
 
     /// Changes weights under a running node, which has them mapped.
-    private func spoilWeights(of index: Int, in mesh: ProcessMesh) throws {
+    private func spoilWeights(of index: Int, in mesh: ProcessMesh, byCutting: Bool = false) throws {
         let model = try #require(ModelStore(in: try DataDirectory(mesh.data(index))).models().first)
         let piece = model.manifest.piece(ofLayer: 2)
         let path = "\(mesh.data(index))/models/pieces/\(piece.root)"
@@ -33,7 +33,29 @@ import Wire
         let file = try FileHandle(forUpdating: URL(filePath: path))
         try file.seek(toOffset: piece.byteCount / 2)
         try file.write(contentsOf: Data(count: 4_096))
+        if byCutting { try file.truncate(atOffset: 0) }
         try file.close()
+    }
+
+    @Test func `a node whose disk loses its weights says so, is replaced, and fetches them again`()
+        throws
+    {
+        let mesh = try ProcessMesh(named: "disk")
+        let peer = try start(2, in: mesh)
+        try spoilWeights(of: 1, in: mesh, byCutting: true)
+        // A check has both of them compute.
+        let answer = try mesh.run(
+            ["prompt", Self.question, "--json", "--max-tokens", "40", "--check", "twice"]
+                + ["--data", mesh.data(0), "--swarm", mesh.swarm] + Self.seed)
+        #expect(
+            try text(answer, "ids")
+                == text(mesh.prompt(Self.question, through: peer, Self.seed), "ids"))
+        #expect(mesh.log(1).contains("boredling can't be read any more"))
+        let end = SystemClock.now() + .seconds(60)
+        while mesh.log(1).ranges(of: " ready ").count < 2, SystemClock.now() < end {
+            usleep(50_000)
+        }
+        #expect(mesh.log(1).ranges(of: " ready ").count == 2, "\(mesh.log(1))")
     }
 
     @Test func `a node with wrong weights is outvoted, and anybody can see the evidence`() throws {

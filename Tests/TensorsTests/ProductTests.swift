@@ -122,6 +122,26 @@ import Testing
         }
     }
 
+    @Test func `products have the same bits where each kind has a level of its own`() {
+        var random = SeededRandom(seed: 9)
+        let weights = matrix(scalar.halfBits(random.numbers(300 * 64)), outputs: 300, inputs: 64)
+        let levels = fastLevels + [.scalar]
+        let mixed = Kernels(level: .scalar) { levels[$0.rawValue % levels.count] }
+        #expect(mixed.level(for: .float16Row) == levels[0])
+        for rowCount in [1, 2, 30] {
+            let x = buffer(random.numbers(rowCount * 64))
+            let results = [mixed, scalar].map { kernels in
+                var y = FloatBuffer(count: rowCount * 300)
+                var scratch = ProductScratch(rowCount: rowCount, inputCount: 64)
+                kernels.multiply(
+                    weights, by: x, rowCount: rowCount, into: &y, scratch: &scratch,
+                    pool: SerialFor())
+                return y.array().map(\.bitPattern)
+            }
+            #expect(results[0] == results[1])
+        }
+    }
+
     @Test func `levels are forced by name`() {
         #expect(KernelLevel(named: "AVX2") == .avx2)
         #expect(KernelLevel(named: "scalar") == .scalar)

@@ -1,4 +1,4 @@
-// Matrix products on an OpenCL device, in a process of their own: drivers crash and hang.
+// Work on an OpenCL device, in a process of its own: drivers crash and hang.
 //
 // The two processes share some memory, and take turns over a socket: an order, then a reply.
 #ifndef BORED_CDEVICE_H
@@ -7,9 +7,10 @@
 #include <stdint.h>
 
 enum {
-    // The shared memory is two areas of this size: what goes to the device, and what comes back.
-    bored_device_area_size = 8 << 20,
-    // Matrices on one device.
+    // The shared memory is an area for what goes to the device and comes back, then the commands.
+    bored_device_area_size = 16 << 20,
+    bored_device_command_count = 2048,
+    // Buffers on one device. Slot 0 has the rows that kernels work on.
     bored_device_slot_count = 1 << 16,
 };
 
@@ -20,29 +21,56 @@ enum {
     bored_device_prepare,
     // Gives `slot` `size` bytes in place of what it had; none frees it.
     bored_device_allocate,
-    // Copies `size` bytes of the first area to `offset` in `slot`.
-    bored_device_store,
-    // Rows in the first area, `row_stride` bytes apart, times `panel_count` panels from `offset` in
-    // `slot` on. The second area gets 32 results of each panel for each row.
-    bored_device_multiply,
+    // Runs `size` commands one after the other.
+    bored_device_run,
+    // Replies with what NVIDIA's library says of this machine's cards; refused without it.
+    bored_device_sense,
 };
 
 typedef struct {
     uint32_t verb, slot;
-    uint64_t offset, size;
-    uint32_t format, input_count, panel_size, panel_count, row_count, row_stride;
+    uint64_t size;
 } bored_device_order;
 
+// What a command does: a copy between the area and a slot, or one of the kernels. Products come
+// last, two for each format of weights: of one row, and of several.
+enum {
+    bored_device_write,
+    bored_device_read,
+    bored_device_quantize,
+    bored_device_norm,
+    bored_device_add,
+    bored_device_scale,
+    bored_device_activate,
+    bored_device_turn,
+    bored_device_remember,
+    bored_device_attend,
+    bored_device_probe_reading,
+    bored_device_probe_multiplying,
+    bored_device_multiply,
+};
+
 typedef struct {
-    // 0, or OpenCL's error. A description, or the compiler's complaint, is in the second area.
+    uint32_t verb, slots[2];
+    // Of a copy: `size` bytes at `place` in the area, and at `offset` in the first slot.
+    uint64_t place, offset, size;
+    // Of a kernel: its numbers, and its items: `width` by `height`, in groups of `together`.
+    uint32_t numbers[16], width, height, together;
+} bored_device_command;
+
+typedef struct {
+    // 0, or OpenCL's error. A description, or the compiler's complaint, is in the area.
     int32_t status;
     uint32_t is_graphics_card;
-    uint64_t memory_size;
+    // Of sensors: of the largest card; then the most of any card, or -1.
+    uint64_t memory_size, free_size;
+    int32_t busy_percent, video_percent, celsius;
 } bored_device_reply;
 
 typedef struct {
     int process, socket;
-    uint8_t *memory;
+    uint8_t *area;
+    bored_device_command *commands;
 } bored_device;
 
 // Starts `program devices --serve number`; 0, or -1 with errno set.

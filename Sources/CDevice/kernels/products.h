@@ -1,11 +1,10 @@
-// OpenCL C 1.2: the matrix products of exact-1 (Protocol.md), over weights as they lie in panels.
+// Matrix products, over weights as they lie in panels.
 //
 // A work-item has the one chain of sums of an output, for one row or for eight. The 32 items of a
 // group are a panel's lanes, and so read neighbouring words.
-#pragma OPENCL FP_CONTRACT OFF
 
 enum { FLOAT16, Q8_0, Q4_0, Q4_K, Q5_K, Q6_K, MXFP4 };
-enum { LANES = 32, GROUP = 32, QUADS = 8, MOST_ROWS = 8 };
+enum { LANES = 32, MOST_ROWS = 8 };
 enum { HALVES = 2 * LANES, WORDS = 4 * LANES, NIBBLES = 4 * WORDS };
 
 // By format: the groups of a panel's block, the bytes before them, and those of each.
@@ -15,16 +14,6 @@ __constant int head_sizes[] = {
 __constant int group_sizes[] = {
     0, 8 * WORDS, NIBBLES, NIBBLES, NIBBLES + WORDS, NIBBLES + 2 * WORDS, NIBBLES};
 __constant char mxfp4_values[] = {0, 1, 2, 3, 4, 6, 8, 12, 0, -1, -2, -3, -4, -6, -8, -12};
-
-// As `bored_input_group`: the processor has rounded the rows, since that takes divisions.
-typedef struct {
-    char4 quants[QUADS];
-    float scale, weighted;
-    int unused[2];
-} input_group;
-
-typedef __global const uchar *bytes;
-#define INLINE static inline __attribute__((always_inline))
 
 INLINE uint word(bytes place, int index, int lane) {
     return ((__global const uint *)place)[index * LANES + lane];
@@ -83,7 +72,7 @@ INLINE float chain_group(
 // `format` and `together` are constants in each kernel, so that sums stay in registers.
 INLINE void multiply(
     int format, int together, bytes panel, int input_count, bytes rows, int row_count,
-    int row_stride, __global float *results) {
+    int row_stride, __global float *results, uint output_count, uint result_stride) {
     int lane = get_local_id(0), first = get_global_id(1) * together;
     float sums[MOST_ROWS];
     bytes x[MOST_ROWS];
@@ -93,6 +82,8 @@ INLINE void multiply(
         x[r] = rows + min(first + r, row_count - 1) * row_stride;
     }
     if (format == FLOAT16) {
+        // Loads don't wait for the chain: a single row needs many of them under way.
+#pragma unroll 8
         for (int i = 0; i < input_count; i++) {
             float weight = half_at(panel, i, lane);
             for (int r = 0; r < together; r++)
@@ -113,16 +104,17 @@ INLINE void multiply(
         }
     }
     for (int r = 0; r < together; r++)
-        if (first + r < row_count)
-            results[(first + r) * get_global_size(0) + get_global_id(0)] = sums[r];
+        if (first + r < row_count && get_global_id(0) < output_count)
+            results[(first + r) * result_stride + get_global_id(0)] = sums[r];
 }
 
-#define KERNEL(format, together)                                                                  \
-    __kernel void multiply_##format##_##together(                                                 \
-        bytes panels, bytes rows, __global float *results, ulong offset, ulong panel_size,        \
-        ulong input_count, ulong row_count, ulong row_stride) {                                   \
-        bytes panel = panels + offset + get_group_id(0) * panel_size;                             \
-        multiply(format, together, panel, input_count, rows, row_count, row_stride, results);     \
+// the first panel in `a`, bytes of a panel, inputs, rows, their number, their stride, results,
+// outputs from the first panel on, the results' stride.
+#define PRODUCT(format, together)                                                                 \
+    KERNEL(multiply_##format##_##together) {                                                      \
+        multiply(                                                                                 \
+            format, together, a + (n.s0 + get_group_id(0)) * n.s1, n.s2, (bytes)(work + n.s3),    \
+            n.s4, 4 * n.s5, work + n.s6, n.s7, n.s8);                                             \
     }
-#define KERNELS(format) KERNEL(format, 1) KERNEL(format, 8)
+#define KERNELS(format) PRODUCT(format, 1) PRODUCT(format, 8)
 KERNELS(0) KERNELS(1) KERNELS(2) KERNELS(3) KERNELS(4) KERNELS(5) KERNELS(6)

@@ -9,6 +9,7 @@ enum {
     BORED_AVX2 = 1,
     BORED_AVX512 = 2,
     BORED_NEON = 3,
+    BORED_AVX512BW = 4,
     /// Outputs in one panel of weights, and positions in one block of cached keys.
     BORED_PANEL_WIDTH = 32,
     /// Inputs that share a scale in rows rounded to 8 bits.

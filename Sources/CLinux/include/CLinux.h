@@ -3,6 +3,7 @@
 #ifndef BORED_CLINUX_H
 #define BORED_CLINUX_H
 
+#include <stddef.h>
 #include <stdint.h>
 
 // An IP address as 128 bits in host order; IPv4 in its mapped form (RFC 4291 section 2.5.5.2).
@@ -103,6 +104,13 @@ int bored_file_bypass_cache(int fd, int bypasses);
 void bored_thread_background(void);
 // Gives freed memory back to the system that the allocator would keep.
 void bored_memory_return(void);
+// From now on a mapped file that can't be read ends the process with a sentence, and exit code 1.
+void bored_mapping_explain_faults(void);
+// But this one reads as zeros then, and is marked as lost. Returns its place for the next two
+// functions; -1 where too many are guarded.
+int bored_mapping_guard(uintptr_t start, size_t size);
+int bored_mapping_is_lost(int place);
+void bored_mapping_release(int place);
 
 // Names the calling thread; at most 15 bytes, longer names change nothing.
 void bored_thread_name(const char *name);

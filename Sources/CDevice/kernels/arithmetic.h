@@ -1,0 +1,106 @@
+// OpenCL C 1.2: what all kernels share, and the elementary functions of exact-1 (Protocol.md).
+//
+// Cards may be a few units off in division and square root, so both are done in whole numbers.
+#pragma OPENCL FP_CONTRACT OFF
+
+typedef __global const uchar *bytes;
+#define INLINE static inline __attribute__((always_inline))
+// Every kernel gets two buffers of weights or of a cache, the rows, and sixteen numbers; places in
+// `work` are counted in floats. Their order stands at each kernel, and in `CommandList`'s callers.
+#define KERNEL(name) __kernel void name(bytes a, __global uchar *b, __global float *work, uint16 n)
+
+enum { SIGN = 31, MAGNITUDE = 0x7FFFFFFF, INFINITE = 0x7F800000, NO_NUMBER = 0x7FC00000 };
+
+// A finite magnitude above zero as 24 bits, the first of them set, times 2^*exponent.
+INLINE uint mantissa(uint bits, int *exponent) {
+    uint m = bits < 0x800000 ? bits : (bits & 0x7FFFFF) | 0x800000, shift = clz(m) - 8;
+    *exponent = (int)max(bits >> 23, 1u) - 150 - (int)shift;
+    return m << shift;
+}
+
+// The bits of the Float32 nearest to m * 2^exponent. m has 26 to 29 bits, and the lowest one says
+// whether anything was cut off.
+INLINE uint nearest(uint m, int exponent) {
+    int count = 32 - (int)clz(m), biased = exponent + count + 126;
+    int cut = count - 24 + max(0, 1 - biased);
+    if (cut > count) return 0;
+    if (biased > 254) return INFINITE;
+    uint kept = m >> cut, rest = m & ((1u << cut) - 1), middle = 1u << (cut - 1);
+    if (rest > middle || (rest == middle && kept & 1)) kept++;
+    return ((uint)(max(biased, 1) - 1) << 23) + kept;
+}
+
+static float divide(float x, float y) {
+    uint p = as_uint(x) & MAGNITUDE, q = as_uint(y) & MAGNITUDE;
+    uint sign = (as_uint(x) ^ as_uint(y)) >> SIGN << SIGN;
+    if (p > INFINITE || q > INFINITE || (p == q && (p == 0 || p == INFINITE)))
+        return as_float(NO_NUMBER);
+    if (p == INFINITE || q == 0) return as_float(sign | INFINITE);
+    if (p == 0 || q == INFINITE) return as_float(sign);
+    int above, below;
+    ulong dividend = (ulong)mantissa(p, &above) << 26, divisor = mantissa(q, &below);
+    ulong quotient = dividend / divisor;
+    uint m = (uint)quotient << 1 | (quotient * divisor != dividend);
+    return as_float(sign | nearest(m, above - below - 27));
+}
+
+static float square_root(float x) {
+    uint bits = as_uint(x);
+    if ((bits & MAGNITUDE) == 0 || bits == INFINITE) return x;
+    if (bits > INFINITE) return as_float(NO_NUMBER);
+    int exponent;
+    ulong square = mantissa(bits, &exponent);
+    int shift = 28 + (exponent & 1);
+    square <<= shift;
+    ulong root = (ulong)sqrt((float)square);
+    while (root * root > square) root--;
+    while ((root + 1) * (root + 1) <= square) root++;
+    return as_float(nearest((uint)root << 1 | (root * root != square), (exponent - shift) / 2 - 1));
+}
+
+INLINE float exponential(float x) {
+    x = 0x1.64p6f < x ? 0x1.64p6f : x;
+    x = -0x1.ap6f > x ? -0x1.ap6f : x;
+    float shifted = fma(x, 0x1.715476p0f, 0x1.8p23f), whole = shifted - 0x1.8p23f;
+    float r = fma(-whole, 0x1.7f7d1cp-20f, fma(-whole, 0x1.62e4p-1f, x));
+    float p = fma(fma(0x1.6a4f48p-10f, r, 0x1.12397cp-7f), r, 0x1.5558aep-5f);
+    p = fma(fma(p, r, 0x1.555492p-3f), r, 0x1.fffffcp-2f);
+    p = fma(fma(p, r, 1.0f), r, 1.0f);
+    int exponent = as_int(as_uint(shifted) - 0x4B400000u), first = exponent >> 1;
+    return p * as_float((uint)(first + 127) << 23) * as_float((uint)(exponent - first + 127) << 23);
+}
+
+INLINE float soft_cap(float x, float cap) {
+    float share = divide(x, cap), e = exponential(-2.0f * fabs(share));
+    return copysign(divide(1.0f - e, 1.0f + e), share) * cap;
+}
+
+INLINE float gelu_by_erf(float x) {
+    float z = fabs(x) * 0x1.6a09e6p-1f, t = divide(1.0f, fma(z, 0x1.333334p-2f, 1.0f));
+    float p = fma(fma(-0x1.09433cp-3f, t, 0x1.f1374ep-2f), t, -0x1.064926p-1f);
+    p = fma(fma(fma(p, t, 0x1.186e96p-1f), t, -0x1.83af92p-4f), t, 0x1.b82af6p-3f);
+    p = fma(fma(fma(p, t, 0x1.2fcc82p-3f), t, 0x1.5d9ffp-3f), t, 0x1.5a7f3ep-3f);
+    float below = (0.5f * (p * t)) * exponential(-(z * z));
+    return x * (x < 0.0f ? below : 1.0f - below);
+}
+
+enum { SILU, GELU_TANH, GELU_ERF, SIGMOID, CLAMPED_SILU };
+
+INLINE float activation(uint function, float x) {
+    if (function == GELU_ERF) return gelu_by_erf(x);
+    if (function == CLAMPED_SILU) x = 7.0f < x ? 7.0f : x;
+    float power = function == GELU_TANH ? x * fma(x * x, -0x1.2444f2p-4f, -0x1.988454p0f)
+        : function == CLAMPED_SILU      ? x * -0x1.b3b646p0f
+                                        : -x;
+    return divide(function == SIGMOID ? 1.0f : x, 1.0f + exponential(power));
+}
+
+// Sums of many numbers: lane j has those whose index is j modulo 16, and a tree adds the lanes.
+enum { SUM_LANES = 16 };
+
+INLINE float sum_of_lanes(__local const float *lanes) {
+    float8 eight = vload8(0, lanes) + vload8(1, lanes);
+    float4 four = eight.lo + eight.hi;
+    float2 two = four.lo + four.hi;
+    return two.x + two.y;
+}

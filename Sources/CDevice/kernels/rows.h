@@ -1,0 +1,102 @@
+// What happens to rows between their products. The second dimension of each kernel is the row.
+
+// As `bored_input_group`, as far as products read it.
+enum { GROUP = 32, QUADS = 8 };
+typedef struct {
+    char4 quants[QUADS];
+    float scale, weighted;
+    int unused[2];
+} input_group;
+
+// from, its stride, groups of a row, to. An item rounds one group to 8 bits.
+KERNEL(quantize) {
+    uint g = get_global_id(0), row = get_global_id(1);
+    if (g >= n.s2) return;
+    __global const float *x = work + n.s0 + row * n.s1 + g * GROUP;
+    __global input_group *to = (__global input_group *)(work + n.s3) + row * n.s2 + g;
+    uint largest = 0;
+    for (int i = 0; i < GROUP; i++) largest = max(largest, as_uint(x[i]) & MAGNITUDE);
+    bool is_usual = largest >= 0x0D800000u && largest < INFINITE;
+    float factor = divide(127.0f, as_float(largest));
+    int sum = 0;
+    for (int t = 0; t < QUADS; t++) {
+        int4 whole = 0;
+        if (is_usual) whole = as_int4(vload4(t, x) * factor + 0x1.8p23f) - 0x4B400000;
+        to->quants[t] = convert_char4(whole);
+        sum += whole.x + whole.y + whole.z + whole.w;
+    }
+    float scale = is_usual ? divide(as_float(largest), 127.0f)
+        : largest < INFINITE ? 0.0f
+                             : as_float(NO_NUMBER);
+    to->scale = scale;
+    to->weighted = (float)sum * scale;
+}
+
+// from, its stride, to, its stride, numbers of a head, epsilon, whether `b` is a bias; `a` has the
+// weights. A group of items norms one head, in place too.
+KERNEL(norm) {
+    __local float sums[SUM_LANES], squares[SUM_LANES];
+    uint item = get_local_id(0), width = n.s4, head = get_group_id(0) * width;
+    __global const float *x = work + n.s0 + get_global_id(1) * n.s1 + head;
+    __global float *y = work + n.s2 + get_global_id(1) * n.s3 + head;
+    if (item < SUM_LANES) {
+        float sum = 0;
+        for (uint i = item; n.s6 && i < width; i += SUM_LANES) sum = sum + x[i];
+        sums[item] = sum;
+    }
+    barrier(CLK_LOCAL_MEM_FENCE);
+    float mean = n.s6 ? divide(sum_of_lanes(sums), (float)width) : 0.0f;
+    if (item < SUM_LANES) {
+        float sum = 0;
+        for (uint i = item; i < width; i += SUM_LANES) sum = fma(x[i] - mean, x[i] - mean, sum);
+        squares[item] = sum;
+    }
+    barrier(CLK_LOCAL_MEM_FENCE | CLK_GLOBAL_MEM_FENCE);
+    float variance = divide(sum_of_lanes(squares), (float)width);
+    float scale = divide(1.0f, square_root(variance + as_float(n.s5)));
+    for (uint i = item; i < width; i += get_local_size(0)) {
+        float normed = (x[i] - mean) * scale, weight = ((__global const float *)a)[i];
+        y[i] = n.s6 ? fma(normed, weight, ((__global const float *)b)[i]) : normed * weight;
+    }
+}
+
+// from, its stride, to, its stride, width. What is added lies in `a`, which may be the rows.
+KERNEL(add) {
+    uint i = get_global_id(0), row = get_global_id(1);
+    if (i < n.s4) work[n.s2 + row * n.s3 + i] += ((__global const float *)a)[n.s0 + row * n.s1 + i];
+}
+
+// place, stride, width, factor.
+KERNEL(scale) {
+    uint i = get_global_id(0);
+    if (i < n.s2) work[n.s0 + get_global_id(1) * n.s1 + i] *= as_float(n.s3);
+}
+
+// from, its stride, to, its stride, width, function, factors, their stride or 0 without any.
+KERNEL(activate) {
+    uint i = get_global_id(0), row = get_global_id(1);
+    if (i >= n.s4) return;
+    float value = activation(n.s5, work[n.s0 + row * n.s1 + i]);
+    if (n.s7) {
+        float factor = work[n.s6 + row * n.s7 + i];
+        if (n.s5 == CLAMPED_SILU) {
+            factor = 7.0f < factor ? 7.0f : factor;
+            factor = (-7.0f > factor ? -7.0f : factor) + 1.0f;
+        }
+        value = value * factor;
+    }
+    work[n.s2 + row * n.s3 + i] = value;
+}
+
+// place, stride, heads, numbers of a head, pairs that turn, whether they are a head's halves, where
+// each row's cosines and sines are. An item turns one pair.
+KERNEL(turn) {
+    uint head = get_global_id(0) / n.s4, pair = get_global_id(0) % n.s4, row = get_global_id(1);
+    if (head >= n.s2) return;
+    __global float *first = work + n.s0 + row * n.s1 + head * n.s3 + (n.s5 ? pair : 2 * pair);
+    __global float *second = first + (n.s5 ? n.s4 : 1);
+    float2 angle = vload2(row * n.s4 + pair, work + n.s6);
+    float u = *first, v = *second;
+    *first = u * angle.x - v * angle.y;
+    *second = u * angle.y + v * angle.x;
+}

@@ -1,0 +1,77 @@
+import CDevice
+import Primitives
+import Tensors
+
+/// One call's work on a device: what it needs, and how a matrix product is cut into commands.
+struct DeviceWork {
+    let process: DeviceProcess
+    let pool: any ParallelFor
+    /// Nil while the device is tried.
+    let trial: DeviceTrial?
+
+    /// Rows in the device's working memory, counted in floats.
+    struct Rows {
+        var place: Int
+        var stride: Int
+    }
+
+    /// Of a row that is rounded to 8 bits: 48 bytes for each 32 numbers.
+    static func roundedWidth(of width: Int) -> Int { width / 32 * 12 }
+
+    /// Rows that are on the device, as floats or rounded, times a matrix.
+    func multiply(
+        _ matrix: PanelMatrix, in slot: Int, by rows: Rows, rowCount: Int, to results: Rows,
+        _ commands: inout CommandList
+    ) throws(DeviceError) {
+        let width = PanelMatrix.panelWidth
+        let seconds = trial?.seconds(\.device, matrix, rowCount: rowCount) ?? 0
+        let commandCount = Int(seconds / DeviceSettings.commandSeconds) + 1
+        let step = (matrix.panelCount + commandCount - 1) / commandCount
+        let kernel = bored_device_multiply + 2 * Int(matrix.format.rawValue - 1)
+        for panel in stride(from: 0, to: matrix.panelCount, by: step) {
+            let count = min(step, matrix.panelCount - panel)
+            try commands.launch(
+                rowCount > 1 ? kernel + 1 : kernel, slots: (slot, 0),
+                [
+                    panel, matrix.panelByteCount, matrix.inputCount, rows.place, rowCount,
+                    rows.stride, results.place + panel * width, matrix.outputCount - panel * width,
+                    results.stride,
+                ], width: count * width, height: (rowCount + 7) / 8, together: width,
+                seconds: seconds * Double(count) / Double(matrix.panelCount))
+        }
+    }
+
+    /// A product whose rows come from the processor, and whose results go back. False where the
+    /// device has no room for it.
+    func run(_ product: DeviceProduct, _ memory: inout DeviceMemory) throws(DeviceError) -> Bool {
+        let (matrix, size) = (product.matrix, product.rowByteCount)
+        let resultSize = 4 * matrix.outputCount
+        let step = min(
+            product.rowCount, Limits.rowsPerStep,
+            DeviceProcess.areaByteCount / max(size, resultSize))
+        guard step > 0, let slot = try memory.slot(of: matrix, self) else { return false }
+        try memory.reserveWork(byteCount: step * (size + resultSize), in: process)
+        var commands = CommandList(process, pool: pool)
+        for first in stride(from: 0, to: product.rowCount, by: step) {
+            let count = min(step, product.rowCount - first)
+            // As many bytes as were asked for, here and below.
+            unsafe try commands.write(byteCount: count * size, at: 0) { area in
+                for row in 0..<count {
+                    unsafe (area + row * size).copyMemory(
+                        from: product.row(first + row), byteCount: size)
+                }
+            }
+            try multiply(
+                matrix, in: slot, by: Rows(place: 0, stride: size / 4), rowCount: count,
+                to: Rows(place: step * size / 4, stride: matrix.outputCount), &commands)
+            unsafe try commands.read(byteCount: count * resultSize, at: step * size) { area in
+                for row in 0..<count {
+                    unsafe UnsafeMutableRawPointer(product.results(ofRow: first + row)).copyMemory(
+                        from: area + row * resultSize, byteCount: resultSize)
+                }
+            }
+        }
+        try commands.flush()
+        return true
+    }
+}

@@ -1,0 +1,67 @@
+import Devices
+import Primitives
+import Runtime
+import Tensors
+import Transformers
+
+/// Layers on each OpenCL device, beside the processor and beside the device's own limits.
+enum DeviceBench {
+    private static let promptRowCount = 96
+
+    static func run() throws {
+        let found = DeviceDescription.all(program: ChildProcess.ownPath)
+        if found.isEmpty { report("devices", "none") }
+        let pool = try ThreadPool(threadCount: MachineProcessors.count)
+        for description in found {
+            let device = try Device(
+                description, byteLimit: description.memoryByteCount / 4 * 3, takesAll: true,
+                beside: .detected, pool: pool
+            ) { print($0) }
+            let limits = try device.probe()
+            report(
+                description.name,
+                "reads \(rounded(limits.bytesPerSecond / 1e9)) GB/s, multiplies "
+                    + "\(rounded(2 * limits.multiplyAddsPerSecond / 1e9)) GFLOP/s")
+            for format in [WeightFormat.float16, .q4K] {
+                try compare(device, limits, format, pool)
+            }
+        }
+    }
+
+    /// Layers of a model of 8B. A card gets more of them than its caches hold.
+    private static func compare(
+        _ device: Device, _ limits: DeviceLimits, _ format: WeightFormat, _ pool: ThreadPool
+    ) throws {
+        let isCard = device.description.isGraphicsCard
+        let (width, innerWidth) = isCard ? (4_096, 14_336) : (1_024, 3_584)
+        let shape = try ModelShape(
+            .init(
+                architecture: .llama, layerCount: 4, hiddenSize: width, vocabularySize: 32,
+                contextLength: 256, norms: .init(epsilon: 1e-5),
+                attention: .init(
+                    headCount: width / 128, keyValueHeadCount: width / 512, headSize: 128),
+                rotation: .init(base: 10_000), feedForward: .init(size: innerWidth)))
+        let model = RandomModel.make(shape: shape, seed: 1, formats: WeightFormats(all: format))
+        let weightCount = shape.layerCount * width * (5 * width / 2 + 3 * innerWidth)
+        let byteCount = Double(format.rowByteCount(inputCount: weightCount))
+        for rowCount in [1, promptRowCount] {
+            let times = [Kernels.best(device: device), .best()].map { kernels in
+                var run = LocalRun(
+                    model, kernels: kernels, positionCount: rowCount, rowCountMaximum: rowCount)
+                let ids = ArraySlice((0..<rowCount).map { $0 % 32 })
+                return (0..<(rowCount == 1 ? 20 : 3)).reduce(Double.infinity) { best, _ in
+                    run.truncate(to: 0)
+                    return min(best, seconds { run.append(ids, pool: pool) })
+                }
+            }
+            let least =
+                rowCount == 1
+                ? byteCount / limits.bytesPerSecond
+                : Double(rowCount * weightCount) / limits.multiplyAddsPerSecond
+            report(
+                "  \(format.name), \(rowCount == 1 ? "single tokens" : "prompts")",
+                "\(rounded(times[1] / times[0])) times the processor, \(rounded(least / times[0])) "
+                    + "of its \(rowCount == 1 ? "reading" : "multiplying")")
+        }
+    }
+}
