@@ -22,6 +22,9 @@ extension KademliaCore {
         lookups.values.contains { $0.target == target }
     }
 
+    /// Whether a person waits for a lookup.
+    public var hasUrgentLookup: Bool { lookups.values.contains(where: \.isUrgent) }
+
     /// What lookups of nodes saw that ended since the last call.
     public mutating func takeSights() -> [LookupSight] {
         defer { sights = [] }

@@ -93,15 +93,14 @@ extension KademliaCore {
         sendAd(ad, topic: topic, to: nodes, publication: publication, at: now, into: &outgoing)
     }
 
-    /// Each ad costs a parked car a handshake, and a node behind a router a channel as well: of
-    /// these a few are enough. They are drawn, since the nearest could be anybody's choice.
+    /// Each ad for a node behind a router costs a channel, so a few of these are enough. They are
+    /// drawn, since the nearest could be anybody's choice.
     private mutating func keepers(among nodes: [NodeRecord]) -> [NodeRecord] {
-        var keepers = nodes.filter { !$0.isMetered && !$0.isHidden }
-        var hidden = nodes.filter { !$0.isMetered && $0.isHidden }
+        var (keepers, hidden) = (nodes.filter { !$0.isHidden }, nodes.filter(\.isHidden))
         for _ in 0..<min(hidden.count, settings.hiddenKeeperCount) {
             keepers.append(hidden.remove(at: random.below(hidden.count)))
         }
-        return keepers.count < settings.hiddenKeeperCount ? nodes : keepers
+        return keepers
     }
 
     private mutating func sendAd(

@@ -1,5 +1,6 @@
 internal import Gossip
 internal import Identity
+internal import Kademlia
 public import Primitives
 internal import Reachability
 internal import Sessions
@@ -20,7 +21,7 @@ extension Node {
         guard record.isHidden || record.addresses.contains(where: { !$0.isPrivate }) else { return }
         let isRepeated = reachability.isWanted(record.id, at: now)
         let isUrgent =
-            isTransient || stageCount > 0 || !requests.isEmpty
+            isTransient || stageCount > 0 || !requests.isEmpty || kademlia.hasUrgentLookup
             || gossip.activePeers.contains(record.id)
         let askedCount = isUrgent || isRepeated ? Int.max : 1
         let helpers = helpers(to: record).prefix(askedCount)
