@@ -43,7 +43,8 @@ int bored_device_sense_nvidia(bored_device_reply *reply) {
         unsigned long long sizes[3];
         if (nvml.card(index, &card) != 0) continue;
         if (nvml.load(card, numbers) == 0) raise_to(&reply->busy_percent, numbers[0]);
-        if (nvml.video(card, numbers, numbers + 1) == 0) raise_to(&reply->video_percent, numbers[0]);
+        if (nvml.video(card, numbers, numbers + 1) == 0)
+            raise_to(&reply->video_percent, numbers[0]);
         if (nvml.celsius(card, 0, numbers) == 0) raise_to(&reply->celsius, numbers[0]);
         if (nvml.memory(card, sizes) == 0 && sizes[0] > reply->memory_size) {
             reply->memory_size = sizes[0];

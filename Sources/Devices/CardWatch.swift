@@ -18,7 +18,7 @@ public final class CardWatch: CardSensor {
         var lookedAt: Instant?
         var readAt = Instant.origin
         var reading: CardReading?
-        /// Since when the device has left memory to the owner.
+        /// When the device's memory was last fitted to what the owner needs.
         var yieldedAt: Instant?
     }
 
@@ -45,6 +45,7 @@ public final class CardWatch: CardSensor {
             askNVIDIA(&state)
             var reading = CardReading(root: root)
             if let nvidia = state.nvidia { reading = reading.map { $0.merging(nvidia) } ?? nvidia }
+            if reading?.loadPercent == nil { (device.isPaused, state.ownerPercent) = (false, nil) }
             state.reading = reading.map { judge($0, &state, at: now) }
             return state.reading
         }
@@ -91,7 +92,7 @@ public final class CardWatch: CardSensor {
             state.yieldedAt = now
             device.limitMemory(to: device.byteCount - (whole / 8 - free))
         } else if state.yieldedAt != nil, free > whole / 4, waited >= DeviceSettings.yieldTime {
-            state.yieldedAt = nil
+            state.yieldedAt = now
             device.limitMemory(to: device.byteCount + (free - whole / 8))
         }
     }

@@ -29,8 +29,10 @@ extension DeviceTests {
         try tell(["gpu_busy_percent": 90, "hwmon/hwmon3/temp1_input": 71_000], below: place.path)
         #expect(isWorking())
         let worked = SystemClock.now()
-        var reading = watch.read(at: worked)
+        var reading = watch.read(at: worked - .seconds(22))
         #expect(reading?.celsius == 71 && reading?.loadPercent == nil && isWorking())
+        reading = watch.read(at: worked - .seconds(1))
+        #expect(reading?.loadPercent == nil && !isWorking(), "it was busy for too long")
         // A game goes on when the device has stopped.
         reading = watch.read(at: worked + .seconds(100))
         #expect(reading?.loadPercent == 90 && !isWorking())
