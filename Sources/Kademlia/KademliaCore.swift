@@ -71,8 +71,8 @@ public struct KademliaCore: ~Copyable, MessageCore {
     }
 
     /// Looks for the nodes nearest to `target`; ends in `foundNodes`. Where somebody waits, the
-    /// answer comes when the target or the three nearest have answered, else when the nearest
-    /// `closestCount` have.
+    /// answer comes when the target or half of the nearest `closestCount` have answered, else
+    /// when all of these have.
     public mutating func findNodes(
         near target: NodeID, urgent: Bool, at now: Instant, into outgoing: inout MessageQueue
     ) -> LookupID {

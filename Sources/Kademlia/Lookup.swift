@@ -134,7 +134,9 @@ struct Lookup: Sendable {
     func isSettled(closestCount: Int) -> Bool {
         if case .ads(let wanted) = purpose, ads.count >= wanted { return true }
         switch purpose {
-        case .nodes where isUrgent, .refresh(isQuick: true): if isAnswerKnown { return true }
+        // Nodes behind routers are missing from some tables, even from their neighbours'.
+        case .nodes where isUrgent: if isAnswerKnown(by: closestCount / 2) { return true }
+        case .refresh(isQuick: true): if isAnswerKnown(by: 3) { return true }
         case .nodes, .refresh, .ads, .publish, .ownNeighbours: break
         }
         let isSpent = requestCount >= Limits.lookupRequestCount
@@ -150,15 +152,15 @@ struct Lookup: Sendable {
         return true
     }
 
-    /// Whether somebody who waits can have the answer: the target itself answered, or the three
-    /// nearest did (go-libp2p's beta).
-    private var isAnswerKnown: Bool {
+    /// Whether somebody who waits can have the answer: the target itself answered, or so many of
+    /// the nearest did (go-libp2p's beta).
+    private func isAnswerKnown(by count: Int) -> Bool {
         var seen = 0
         for candidate in candidates.values where candidate.progress != .failed {
             guard candidate.progress == .answered else { return false }
             if candidate.record.id == target { return true }
             seen += 1
-            if seen == 3 { return true }
+            if seen == count { return true }
         }
         return true
     }
