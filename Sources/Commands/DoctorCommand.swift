@@ -39,7 +39,7 @@ enum DoctorCommand: Command {
         let running = here.node.flatMap { $0.askPresence() }
         let report = try running ?? measured(settings, here)
         if let report { findings += Diagnosis.presence(report, isRunning: mesh.place != .none) }
-        mesh.isHeld = running.map { $0.presence != Presence.idle.word } ?? false
+        if let running { mesh.isHeld = running.presence != Presence.idle.word }
         findings += Diagnosis.mesh(mesh)
         findings.append(Diagnosis.gateway(gateway, isInstalled: MeantFolder.isServiceHere))
         if let store = here.store { findings.append(Diagnosis.store(store.models())) }
@@ -55,14 +55,18 @@ enum DoctorCommand: Command {
         /// The folder of the node that runs.
         var node: OwnersNode?
         var running: RunningNode?
+        /// Of that node, or of a service that this user may not ask: everybody reads its models.
+        private let modelsPath: String
 
         init(_ settings: Settings) {
             directory = try? settings.dataDirectory()
             if let directory, let own = directory.runningNode() {
                 (node, running) = (OwnersNode(path: directory.path), own)
+                modelsPath = directory.path + "/models"
                 return
             }
             let other = settings.string("data").map { OwnersNode(path: $0) } ?? .service
+            modelsPath = other.path + "/models"
             running = other.runningNode()
             node = running == nil ? nil : other
         }
@@ -70,9 +74,7 @@ enum DoctorCommand: Command {
         /// The models of the node, or of this user where there is none or they can't be read.
         var store: ModelStore? {
             // C string for the length of the call.
-            if let path = node?.path, unsafe access(path + "/models", R_OK | X_OK) == 0 {
-                return ModelStore(path: path + "/models")
-            }
+            if unsafe access(modelsPath, R_OK | X_OK) == 0 { return ModelStore(path: modelsPath) }
             return directory.map { ModelStore(in: $0) }
         }
     }
@@ -161,6 +163,9 @@ enum DoctorCommand: Command {
             known
             ?? states.first { $0.record.addresses.contains(where: usual.contains) }?.state.id
         let others = report.nodes.filter { $0.state.id != own }
+        // For those who may not ask the node itself.
+        let asked = report.nodes.filter { own == nil || $0.state.id == own }
+        mesh.isHeld = asked.allSatisfy { $0.state.presence != .idle }
         mesh.otherCount = others.count
         mesh.reachedCount = others.count { $0.roundTrip != nil }
         mesh.modelCount = report.models.count

@@ -243,7 +243,7 @@ extension HealthReport {
         if !model.missing.isEmpty {
             let missing = Terminal.styled("MISSING", .fault)
             return [
-                "\(title) \(missing) layers \(list(model.missing)), so no prompt can be answered"
+                "\(title) \(missing) layers \(list(model.missing)), so the mesh can't answer"
             ]
         }
         guard !model.atRisk.isEmpty else {

@@ -34,6 +34,16 @@ import Testing
         #expect(try look().output.contains("1 of 1 answer this computer"))
     }
 
+    @Test func `a node that waits for its owner is no fault, also to somebody who can't ask it`()
+        throws
+    {
+        try mesh.start(1, ["--run", "never"])
+        let address = try mesh.address(1)
+        _ = try mesh.health(of: address) { $0.output.contains("boredling") }
+        let run = try look("--peer", address.description, "--swarm", mesh.swarm)
+        #expect(run.code == 0 && run.output.contains("lack layers"), "\(run.output)")
+    }
+
     @Test func `a computer that only asks has nothing in its way, and learns how to lend itself`()
         throws
     {
