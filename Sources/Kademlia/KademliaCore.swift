@@ -160,6 +160,7 @@ public struct KademliaCore: ~Copyable, MessageCore {
         _ id: NodeID, at now: Instant, into outgoing: inout MessageQueue
     ) {
         peers.remove(id)
+        askAgain(id, at: now, into: &outgoing)
     }
 
     /// A message's recipient could not be connected to.

@@ -44,7 +44,8 @@ extension KademliaCore {
             soft = max(
                 settings.softTimeoutMinimum, roundTrip.smoothed + roundTrip.variation * 4)
         }
-        let needsChannel = known == nil && record(of: peer)?.isHidden == true
+        // Also with a session: its way through the router may be closed by now.
+        let needsChannel = record(of: peer)?.isHidden == true
         requests[number] = KademliaRequest(
             peer: peer, purpose: purpose, sentAt: now, hadSession: known != nil,
             softDeadline: now + min(soft, settings.hardTimeout),
@@ -89,6 +90,20 @@ extension KademliaCore {
                 lookup.mark(request.peer, .slow)
                 advance(id, lookup, at: now, into: &outgoing)
             }
+        }
+    }
+
+    /// Behind routers one end can lose a session without a word to the other, which notices only
+    /// when it asks something. Lookups ask such a peer once more, in a new session.
+    mutating func askAgain(_ peer: NodeID, at now: Instant, into outgoing: inout MessageQueue) {
+        guard record(of: peer)?.isHidden == true else { return }
+        for number in requests.keys {
+            guard let request = requests[number], request.peer == peer, request.hadSession,
+                let id = request.lookup, var lookup = lookups.remove(id)
+            else { continue }
+            requests.remove(number)
+            lookup.mark(peer, .fresh)
+            advance(id, lookup, at: now, into: &outgoing)
         }
     }
 
