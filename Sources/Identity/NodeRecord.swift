@@ -9,6 +9,8 @@ public struct RecordFlags: OptionSet, Hashable, Sendable {
     public static let metered = RecordFlags(rawValue: 1 << 0)
     /// Here for the length of a prompt or a question: not for anybody's tables, holds nothing.
     public static let transient = RecordFlags(rawValue: 1 << 1)
+    /// Supports the extensions for slow links (Protocol.md, "Versions and growth").
+    public static let linkAware = RecordFlags(rawValue: 1 << 6)
     /// Takes quiet neighbours for alive, and asks before it believes otherwise ("Probes").
     public static let patient = RecordFlags(rawValue: 1 << 7)
 }
@@ -48,6 +50,7 @@ public struct NodeRecord: Hashable, Sendable {
     /// Each byte costs its owner.
     public var isMetered: Bool { flags.contains(.metered) }
     public var isPatient: Bool { flags.contains(.patient) }
+    public var isLinkAware: Bool { flags.contains(.linkAware) }
 
     /// Signs a record of this node.
     public init(

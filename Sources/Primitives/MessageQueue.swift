@@ -1,15 +1,11 @@
-/// Which message goes first where several wait for one peer.
-public enum Priority: UInt8, Sendable, CaseIterable, Comparable {
+/// A message's traffic class. Sessions send control messages first, then activations, then bulk.
+public enum Priority: UInt8, Sendable, CaseIterable {
     /// Steps of running requests.
     case activation = 0
     /// Everything small that keeps the mesh together.
     case control = 1
     /// Pieces of models.
     case bulk = 2
-
-    public static func < (left: Priority, right: Priority) -> Bool {
-        left.rawValue < right.rawValue
-    }
 }
 
 /// One message for one peer. Its first byte is its `MessageKind`.
@@ -17,8 +13,11 @@ public struct OutgoingMessage: Sendable {
     public var recipient: NodeID
     public var priority: Priority
     public var bytes: [UInt8]
+    /// The next token waits for this message, so a retransmission would be noticed.
+    public var isUrgent: Bool
 
-    public init(to recipient: NodeID, priority: Priority, bytes: [UInt8]) {
+    public init(to recipient: NodeID, priority: Priority, bytes: [UInt8], isUrgent: Bool = false) {
+        self.isUrgent = isUrgent
         self.recipient = recipient
         self.priority = priority
         self.bytes = bytes
@@ -40,11 +39,12 @@ public struct MessageQueue: ~Copyable {
 
     /// Adds a message; traps when full, because `Limits` derives the size from the largest fan-out.
     public mutating func send(
-        _ bytes: [UInt8], to recipient: NodeID, priority: Priority = .control
+        _ bytes: [UInt8], to recipient: NodeID, priority: Priority = .control,
+        isUrgent: Bool = false
     ) {
         sentByteCount += bytes.count
         let added = messages.append(
-            OutgoingMessage(to: recipient, priority: priority, bytes: bytes))
+            OutgoingMessage(to: recipient, priority: priority, bytes: bytes, isUrgent: isUrgent))
         precondition(added, "messages overflow: the composite must drain between inputs")
     }
 

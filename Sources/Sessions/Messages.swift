@@ -6,6 +6,8 @@ struct QueuedMessage {
     var bytes: [UInt8]
     /// What it decompresses to; 0 where it is not compressed.
     var uncompressedByteCount: Int
+    /// Somebody waits for this very message, so a lossy path protects it with parity.
+    var isUrgent = false
     /// Bytes that were sent at least once.
     var sentByteCount = 0
     var acknowledgedByteCount = 0
@@ -17,6 +19,18 @@ struct FragmentPlan {
     var fragment: SentFragment
     var totalByteCount: Int
     var uncompressedByteCount: Int
+
+    /// Writes the fragment frame up to its bytes.
+    func writeHeader(into writer: inout PacketWriter) {
+        let isCompressed = uncompressedByteCount > 0
+        writer.put(FrameKind.fragment)
+        writer.put(fragment.priority.rawValue | (isCompressed ? 4 : 0))
+        writer.put(varint: fragment.id)
+        writer.put(varint: UInt64(totalByteCount))
+        if isCompressed { writer.put(varint: UInt64(uncompressedByteCount)) }
+        writer.put(varint: UInt64(fragment.offset))
+        writer.put(varint: UInt64(fragment.byteCount))
+    }
 }
 
 /// The messages of one priority towards one peer, in the order they were given.
@@ -40,10 +54,11 @@ struct OutgoingQueue {
         !lost.isEmpty || (cursor < next && cursor < base + ProtocolConstants.messageWindow)
     }
 
-    mutating func append(_ bytes: [UInt8], uncompressedByteCount: Int) {
+    mutating func append(_ bytes: [UInt8], uncompressedByteCount: Int, isUrgent: Bool) {
         byteCount += bytes.count
         messages.append(
-            QueuedMessage(bytes: bytes, uncompressedByteCount: uncompressedByteCount))
+            QueuedMessage(
+                bytes: bytes, uncompressedByteCount: uncompressedByteCount, isUrgent: isUrgent))
     }
 
     /// The next fragment, of at most `room` bytes; nil where nothing waits.
@@ -76,7 +91,9 @@ struct OutgoingQueue {
     }
 
     /// Writes the planned bytes into the packet; they no longer wait.
-    mutating func take(_ fragment: SentFragment, into writer: inout PacketWriter) {
+    ///
+    /// - Returns: whether they are the end of an urgent message, sent for the first time.
+    mutating func take(_ fragment: SentFragment, into writer: inout PacketWriter) -> Bool {
         let position = messages.position(of: Int(fragment.id - base))
         writer.put(
             messages.slots[position].bytes, from: Int(fragment.offset),
@@ -89,11 +106,21 @@ struct OutgoingQueue {
                 lost.slots[first].offset += fragment.byteCount
                 lost.slots[first].byteCount -= fragment.byteCount
             }
-            return
+            return false
         }
         messages.slots[position].sentByteCount += Int(fragment.byteCount)
-        if messages.slots[position].sentByteCount == messages.slots[position].bytes.count {
-            cursor += 1
+        guard messages.slots[position].sentByteCount == messages.slots[position].bytes.count else {
+            return false
+        }
+        cursor += 1
+        return messages.slots[position].isUrgent
+    }
+
+    /// Parity for a message that was just sent in fragments of at most `width` bytes.
+    func parity(of id: UInt64, width: Int) -> [ParityFrame] {
+        let bytes = messages[Int(id - base)].bytes
+        return ParityRange.covering(byteCount: bytes.count, width: width).map {
+            ParityFrame($0, of: bytes, id: id)
         }
     }
 
@@ -169,6 +196,19 @@ private struct PartialMessage {
         }
         let index = island(at: range.lowerBound)
         return index < islands.count && islands[index].lowerBound <= range.upperBound
+    }
+
+    /// What is missing of `range`; nil if that is nothing, or more than one stretch.
+    func onlyGap(in range: Range<Int>) -> Range<Int>? {
+        var (lower, found): (Int, Range<Int>?) = (front, nil)
+        for island in islands + [bytes.count..<bytes.count] {
+            let gap = (lower..<island.lowerBound).clamped(to: range)
+            lower = island.upperBound
+            guard !gap.isEmpty else { continue }
+            guard found == nil else { return nil }
+            found = gap
+        }
+        return found
     }
 
     /// False where every byte of `range` was here before.
@@ -267,11 +307,35 @@ struct Inbox {
         copyBytes(
             buffer, from: fragment.start, count: fragment.byteCount, into: &partial[index].bytes,
             at: fragment.offset)
-        guard partial[index].front == fragment.totalByteCount else { return .kept }
-        let bytes = partial[index].bytes
-        byteCount -= bytes.count
-        partial.remove(at: index)
-        finish(fragment.id)
-        return .whole(bytes)
+        return deliverIfWhole(index)
+    }
+
+    /// Rebuilds a lost fragment from parity. `known` if the frame does not help.
+    mutating func accept(_ parity: ParityFrame) -> FragmentVerdict {
+        guard parity.id < floor + ProtocolConstants.messageWindow else { return .forbidden }
+        if isFinished(parity.id) { return .known }
+        guard let index = partial.firstIndex(where: { $0.id == parity.id }) else {
+            // The parity of a message of one fragment is a copy of it.
+            guard parity.bytes.count == parity.totalByteCount else { return .known }
+            finish(parity.id)
+            return .whole(parity.bytes)
+        }
+        guard partial[index].bytes.count == parity.totalByteCount,
+            partial[index].uncompressedByteCount == 0
+        else { return .forbidden }
+        guard let gap = partial[index].onlyGap(in: parity.protected.range),
+            gap.count <= parity.protected.width, partial[index].hasRoom(for: gap)
+        else { return .known }
+        parity.protected.repair(gap, of: &partial[index].bytes, parity: parity.bytes)
+        _ = partial[index].cover(gap)
+        return deliverIfWhole(index)
+    }
+
+    private mutating func deliverIfWhole(_ index: Int) -> FragmentVerdict {
+        guard partial[index].front == partial[index].bytes.count else { return .kept }
+        let message = partial.remove(at: index)
+        byteCount -= message.bytes.count
+        finish(message.id)
+        return .whole(message.bytes)
     }
 }

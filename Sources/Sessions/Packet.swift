@@ -35,6 +35,12 @@ enum ProtocolConstants {
     /// Ids that may be under way above the oldest unfinished one of their priority.
     static let messageWindow: UInt64 = 1_024
     static let ackRangeCount = 32
+    /// Ack frames that report a range, at least, before it is left out.
+    static let ackRepeatCount = 16
+    /// How many times a parity frame's width its range may be.
+    static let parityFoldCount = 32
+    /// Kind, flags and five varints of a fragment frame, at their longest.
+    static let fragmentHeaderByteCount = 28
 
     static func prologue(swarm: Digest, responder: NodeID) -> [UInt8] {
         Array(name.utf8) + [version] + swarm.bytes + responder.bytes
@@ -72,6 +78,9 @@ enum FrameKind {
     static let record: UInt8 = 6
     static let addressSeen: UInt8 = 7
     static let close: UInt8 = 8
+    /// These two go only to peers whose record has the flag `linkAware`.
+    static let timedAck: UInt8 = 9
+    static let parity: UInt8 = 10
 }
 
 extension ByteWriter {

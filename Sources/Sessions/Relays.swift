@@ -121,6 +121,9 @@ struct RelayedChannels {
     private var allowance = TokenBucket(
         burst: SessionSettings.relayPaceOfAll.burst, each: SessionSettings.relayPaceOfAll.interval,
         at: .origin)
+    private var yieldingAllowance = TokenBucket(
+        burst: SessionSettings.yieldingRelayPace.burst,
+        each: SessionSettings.yieldingRelayPace.interval, at: .origin)
 
     /// Opens a channel, or finds the one that there is; the numbers by which its two ends know it.
     mutating func open(
@@ -173,13 +176,16 @@ struct RelayedChannels {
     subscript(number: UInt32) -> Channel? { channels[number] }
 
     /// Whether one more packet may pass.
-    mutating func take(_ number: UInt32, at now: Instant) -> Bool {
+    ///
+    /// - Parameter isYielding: this node needs its uplink for its own activations.
+    mutating func take(_ number: UInt32, isYielding: Bool, at now: Instant) -> Bool {
         var isAllowed = false
         channels.update(number) { channel in
             channel.usedAt = now
             isAllowed = channel.allowance.take(at: now)
         }
         return isAllowed && allowance.take(at: now)
+            && (!isYielding || yieldingAllowance.take(at: now))
     }
 }
 
@@ -272,7 +278,8 @@ extension SessionCore {
             context.counters.droppedUnknownIndex += 1
             return
         }
-        guard relayedChannels.take(number, at: now) else {
+        let isYielding = context.uplink.isBacklogged(at: now)
+        guard relayedChannels.take(number, isYielding: isYielding, at: now) else {
             context.counters.droppedRateLimited += 1
             return
         }

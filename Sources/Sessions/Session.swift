@@ -145,14 +145,17 @@ struct Session {
     }
 
     /// Appends a message; false where too much waits.
-    mutating func queue(_ bytes: [UInt8], uncompressedByteCount: Int, priority: Priority)
+    mutating func queue(
+        _ bytes: [UInt8], uncompressedByteCount: Int, priority: Priority, isUrgent: Bool
+    )
         -> Bool
     {
         let index = Int(priority.rawValue)
         guard transport.queuedByteCount + bytes.count <= Limits.queuedByteCount,
             transport.queues[index].count < Limits.queuedMessageCount
         else { return false }
-        transport.queues[index].append(bytes, uncompressedByteCount: uncompressedByteCount)
+        transport.queues[index].append(
+            bytes, uncompressedByteCount: uncompressedByteCount, isUrgent: isUrgent)
         return true
     }
 
@@ -182,7 +185,12 @@ struct Session {
             return false
         }
         while true {
-            let carriesData = maySendData(at: now)
+            if !transport.parity.isEmpty {
+                guard !outbox.isFull else { return true }
+                sendParity(at: now, context: &context, into: &outbox)
+                continue
+            }
+            let carriesData = maySendData(uplink: context.uplink, at: now)
             let isAckDue = transport.isAckDue || transport.ackAt <= now
             guard
                 carriesData || isAckDue || transport.wantsPing || transport.wantsAddress
@@ -192,16 +200,36 @@ struct Session {
         }
     }
 
-    private mutating func maySendData(at now: Instant) -> Bool {
+    /// Whether the peer reads timed acks and parity frames.
+    private var isLinkAware: Bool { record?.isLinkAware ?? false }
+
+    private mutating func maySendData(uplink: Uplink, at now: Instant) -> Bool {
         transport.paceAt = .never
-        guard transport.hasFragment else { return false }
+        guard let priority = transport.nextPriority else { return false }
         if transport.probeAllowance > 0 { return true }
-        guard transport.congestion.allowsPacket else { return false }
-        let paceTime = transport.congestion.paceTime(
-            at: now, smoothed: transport.roundTrips.smoothed)
-        if paceTime <= now { return true }
-        transport.paceAt = paceTime
-        return false
+        var sendTime = transport.congestion.sendTime(
+            isControl: priority == .control, smoothedRoundTrip: transport.roundTrips.smoothed,
+            at: now)
+        // While activations use the uplink, a download gets one packet per round trip.
+        if priority == .bulk, transport.congestion.model.isWide, transport.congestion.inFlight > 0 {
+            sendTime = max(sendTime, uplink.activationsUntil)
+        }
+        if sendTime > now { transport.paceAt = sendTime }
+        return sendTime <= now
+    }
+
+    /// Parity follows its message at once, outside the window: late, it would be worthless.
+    private mutating func sendParity(
+        at now: Instant, context: inout SessionContext, into outbox: inout Outbox
+    ) {
+        guard let frame = transport.parity.popLast(), let remoteIndex = current?.remoteIndex
+        else { return }
+        var packet = SentPacket()
+        (packet.sentAt, packet.isWaiting, packet.needsRetransmission) = (now, true, false)
+        beginPacket(remoteIndex, context: &context)
+        frame.write(into: &context.writer)
+        context.counters.parityPacketsSent += 1
+        seal(packet, to: address, context: &context, into: &outbox)
     }
 
     private mutating func sendPacket(
@@ -211,7 +239,8 @@ struct Session {
         var packet = SentPacket()
         packet.sentAt = now
         beginPacket(remoteIndex, context: &context)
-        transport.writeAck(&context.writer, at: now)
+        let width = context.writer.room - ProtocolConstants.fragmentHeaderByteCount
+        transport.writeAck(&context.writer, mayBeTimed: isLinkAware, at: now)
         if transport.wantsPing {
             transport.wantsPing = false
             context.writer.put(FrameKind.ping)
@@ -232,7 +261,7 @@ struct Session {
             packet.isWaiting = true
             packet.carriesRecord = true
         }
-        if carriesData { writeFragments(into: &context.writer, packet: &packet) }
+        if carriesData { writeFragments(width: width, packet: &packet, context: &context) }
         seal(packet, to: address, context: &context, into: &outbox)
     }
 
@@ -250,25 +279,30 @@ struct Session {
     }
 
     /// Fills the packet, most urgent messages first.
+    ///
+    /// - Parameter width: the longest fragment that a packet on this path holds.
     private mutating func writeFragments(
-        into writer: inout PacketWriter, packet: inout SentPacket
+        width: Int, packet: inout SentPacket, context: inout SessionContext
     ) {
         while packet.fragmentCount < SentPacket.fragmentLimit {
-            // Kind, flags and five varints at their longest for the values that can occur.
-            let room = writer.room - 28
+            let room = context.writer.room - ProtocolConstants.fragmentHeaderByteCount
             guard room > 0, packet.fragmentCount == 0 || room >= 64,
                 let plan = nextPlan(room: room)
             else { break }
             let fragment = plan.fragment
-            let isCompressed = plan.uncompressedByteCount > 0
-            writer.put(FrameKind.fragment)
-            writer.put(fragment.priority.rawValue | (isCompressed ? 4 : 0))
-            writer.put(varint: fragment.id)
-            writer.put(varint: UInt64(plan.totalByteCount))
-            if isCompressed { writer.put(varint: UInt64(plan.uncompressedByteCount)) }
-            writer.put(varint: UInt64(fragment.offset))
-            writer.put(varint: UInt64(fragment.byteCount))
-            transport.queues[Int(fragment.priority.rawValue)].take(fragment, into: &writer)
+            let queue = Int(fragment.priority.rawValue)
+            plan.writeHeader(into: &context.writer)
+            let endsUrgentMessage = transport.queues[queue].take(fragment, into: &context.writer)
+            let model = transport.congestion.model
+            if fragment.priority == .activation {
+                transport.activationSentAt = packet.sentAt
+                if model.isWide { context.uplink.sentActivations(at: packet.sentAt) }
+            }
+            if endsUrgentMessage, isLinkAware, model.isWide,
+                model.loss.isLossy || context.uplink.loss.isLossy
+            {
+                transport.parity += transport.queues[queue].parity(of: fragment.id, width: width)
+            }
             packet.fragments[packet.fragmentCount] = fragment
             packet.fragmentCount += 1
             packet.isWaiting = true
@@ -276,8 +310,9 @@ struct Session {
     }
 
     private mutating func nextPlan(room: Int) -> FragmentPlan? {
-        for index in transport.queues.indices {
-            if let plan = transport.queues[index].plan(room: room) { return plan }
+        while let priority = transport.nextPriority {
+            // A queue that had only retransmissions of finished messages is empty afterwards.
+            if let plan = transport.queues[Int(priority.rawValue)].plan(room: room) { return plan }
         }
         return nil
     }
@@ -305,7 +340,7 @@ struct Session {
                 transport.progressAt = packet.sentAt
             }
             if packet.fragmentCount > 0 { lastActivity = packet.sentAt }
-            transport.congestion.sent(total)
+            transport.congestion.sent(total, at: packet.sentAt)
             if transport.probeAllowance > 0 { transport.probeAllowance -= 1 }
         }
         var packet = packet
@@ -389,7 +424,7 @@ struct Session {
     /// What acknowledging a packet depends on, gathered from its frames.
     private struct Arrival {
         var asksForAck = false
-        var carriesActivation = false
+        var endsActivation = false
         /// A fragment found no room: the packet counts as lost.
         var wasRefused = false
     }
@@ -419,7 +454,7 @@ struct Session {
         }
         transport.noteArrival(
             counter, asksForAck: arrival.asksForAck,
-            carriesActivation: arrival.carriesActivation, at: now)
+            endsActivation: arrival.endsActivation, at: now)
         return .fine
     }
 
@@ -428,9 +463,11 @@ struct Session {
         context: inout SessionContext
     ) throws(WireError) {
         switch kind {
-        case FrameKind.ack:
+        case FrameKind.ack, FrameKind.timedAck:
             let lossCount = transport.lossCount
-            try transport.readAck(&context.reader, at: now)
+            try transport.readAck(
+                &context.reader, isTimed: kind == FrameKind.timedAck, uplink: &context.uplink,
+                at: now)
             context.counters.packetsLost += transport.lossCount - lossCount
             return
         case FrameKind.pathChallenge:
@@ -443,6 +480,7 @@ struct Session {
         case FrameKind.ping: break
         case FrameKind.fragment:
             try receiveFragment(at: now, arrival: &arrival, context: &context)
+        case FrameKind.parity: try receiveParity(arrival: &arrival, context: &context)
         case FrameKind.record: try receiveRecord(context: &context)
         case FrameKind.addressSeen:
             var field = ByteReader(try context.reader.readBytes(19))
@@ -471,7 +509,8 @@ struct Session {
             id: id, priority: priority, totalByteCount: total, uncompressedByteCount: uncompressed,
             offset: offset, byteCount: byteCount, start: try context.reader.skip(byteCount))
         lastActivity = now
-        if priority == .activation { arrival.carriesActivation = true }
+        if priority != .control { transport.wantsTimestamp = true }
+        if priority == .bulk { transport.bulkReceivedAt = now }
         switch accept(fragment, context: &context) {
         case .kept: break
         case .known: context.counters.spuriousFragments += 1
@@ -480,9 +519,32 @@ struct Session {
         case .whole(let bytes):
             let message =
                 isCompressed ? try Compression.decompress(bytes, byteCount: uncompressed) : bytes
-            context.counters.messagesReceived += 1
-            context.events.append(.message(from: self.id, bytes: message))
+            if priority == .activation { arrival.endsActivation = true }
+            deliver(message, context: &context)
         }
+    }
+
+    private mutating func receiveParity(arrival: inout Arrival, context: inout SessionContext)
+        throws(WireError)
+    {
+        let frame = try ParityFrame(from: &context.reader)
+        let index = Int(Priority.activation.rawValue)
+        let before = transport.inboxes[index].byteCount
+        let verdict = transport.inboxes[index].accept(frame)
+        context.reassemblyByteCount += transport.inboxes[index].byteCount - before
+        (arrival.endsActivation, transport.wantsTimestamp) = (true, true)
+        switch verdict {
+        case .known, .refused: return
+        case .forbidden: throw .invalid
+        case .kept: break
+        case .whole(let bytes): deliver(bytes, context: &context)
+        }
+        context.counters.packetsRecovered += 1
+    }
+
+    private func deliver(_ message: [UInt8], context: inout SessionContext) {
+        context.counters.messagesReceived += 1
+        context.events.append(.message(from: id, bytes: message))
     }
 
     private mutating func accept(

@@ -72,6 +72,36 @@ public struct SessionCore: ~Copyable, Core {
         return sessions.entries[slot].transport.roundTrips
     }
 
+    /// What was measured about the path to a peer; nil without an established session.
+    public func path(to peer: NodeID) -> PathStatus? {
+        guard let slot = sessions.slot(of: peer), sessions.entries[slot].phase == .established
+        else { return nil }
+        let roundTrips = sessions.entries[slot].transport.roundTrips
+        let model = sessions.entries[slot].transport.congestion.model
+        var status = PathStatus(
+            heardAt: sessions.entries[slot].heardAt, probeTimeout: roundTrips.probeTimeout,
+            roundTrip: roundTrips.smoothed)
+        status.bulkReceivedAt = sessions.entries[slot].transport.bulkReceivedAt
+        status.bytesPerSecond = model.capacity.bytesPerSecond
+        status.lossPerMillion = model.loss.perMillion
+        return status
+    }
+
+    /// The rate of this node's uplink in bytes per second; nil until a wide-area session has sent
+    /// enough to measure it.
+    public var uplinkRate: Int? { context.uplink.capacity.bytesPerSecond }
+
+    /// The share of lost packets over all wide-area sessions; nil until enough were sent.
+    public var uplinkLossPerMillion: Int? {
+        context.uplink.loss.isSignificant ? context.uplink.loss.perMillion : nil
+    }
+
+    /// The computer is in another network, so earlier measurements of its uplink are void.
+    public mutating func forgetUplink() { context.uplink.forgetMeasurements() }
+
+    /// When the last authentic packet of any peer arrived.
+    public private(set) var lastHeardAt = Instant.origin
+
     /// Where a peer is; of a relayed one where its relay sees it.
     public func address(of peer: NodeID) -> PeerAddress? {
         sessions.slot(of: peer).map { context.outerAddress(sessions.entries[$0].address) }
@@ -123,9 +153,11 @@ public struct SessionCore: ~Copyable, Core {
     }
 
     /// Queues a message and sends what may go at once. While a handshake is under way it waits.
+    ///
+    /// - Parameter isUrgent: protects an activation message with parity if the path is lossy.
     public mutating func send(
-        _ bytes: [UInt8], to peer: NodeID, priority: Priority, at now: Instant,
-        into outbox: inout Outbox
+        _ bytes: [UInt8], to peer: NodeID, priority: Priority, isUrgent: Bool = false,
+        at now: Instant, into outbox: inout Outbox
     ) -> SendVerdict {
         guard !bytes.isEmpty, bytes.count <= Limits.messageByteCount else { return .tooLong }
         guard let slot = sessions.slot(of: peer) else { return .noSession }
@@ -137,7 +169,8 @@ public struct SessionCore: ~Copyable, Core {
         }
         guard makeRoom(toSend: wireBytes.count, in: slot, at: now, into: &outbox),
             sessions.entries[slot].queue(
-                wireBytes, uncompressedByteCount: uncompressedByteCount, priority: priority)
+                wireBytes, uncompressedByteCount: uncompressedByteCount, priority: priority,
+                isUrgent: isUrgent && priority == .activation)
         else { return .full }
         sessions.entries[slot].isWanted = true
         context.counters.messagesSent += 1
@@ -334,6 +367,7 @@ public struct SessionCore: ~Copyable, Core {
         case .confirmation: confirm(slot, at: now)
         case .opened: break
         }
+        lastHeardAt = now
         sessions.entries[slot].noteSilence(endedBy: address, at: now)
         var (outcome, isNewest) = sessions.entries[slot].take(
             index: index, counter: counter, byteCount: bytes.count, from: address, at: now,
@@ -391,6 +425,14 @@ public struct SessionCore: ~Copyable, Core {
     }
 
     public mutating func fire(at now: Instant, into outbox: inout Outbox) {
+        fire(at: now, into: &outbox) { _ in false }
+    }
+
+    /// - Parameter isNeeded: whether a request depends on the session with a silent peer. Such a
+    ///   session lasts through an outage, with everything that it has queued.
+    public mutating func fire(
+        at now: Instant, into outbox: inout Outbox, isNeeded: (NodeID) -> Bool
+    ) {
         fireInquiries(at: now, into: &outbox)
         guard sessions.earliestDeadline <= now else { return }
         let slotCount = sessions.slots.count
@@ -401,9 +443,22 @@ public struct SessionCore: ~Copyable, Core {
                 nextDueSlot = slot
                 break
             }
+            keepThroughOutage(slot, at: now, if: isNeeded)
             fire(slot, at: now, into: &outbox)
         }
         sessions.updateEarliestDeadline()
+    }
+
+    private mutating func keepThroughOutage(
+        _ slot: Int, at now: Instant, if isNeeded: (NodeID) -> Bool
+    ) {
+        let progressAt = sessions.entries[slot].transport.progressAt
+        guard sessions.entries[slot].transport.lostPeerAt(context.settings.lossTimeout) <= now,
+            now.since(progressAt) < SessionSettings.outageTimeout,
+            isNeeded(sessions.entries[slot].id)
+        else { return }
+        // Asked again every second: the request may end, or go on without this peer.
+        sessions.entries[slot].transport.keptUntil = now + .seconds(1)
     }
 
     private mutating func fire(_ slot: Int, at now: Instant, into outbox: inout Outbox) {
@@ -438,7 +493,7 @@ public struct SessionCore: ~Copyable, Core {
         }
         if sessions.entries[slot].transport.lossAt <= now {
             let lossCount = sessions.entries[slot].transport.lossCount
-            sessions.entries[slot].transport.detectLosses(at: now)
+            sessions.entries[slot].transport.detectLosses(uplink: &context.uplink, at: now)
             context.counters.packetsLost += sessions.entries[slot].transport.lossCount - lossCount
         } else if sessions.entries[slot].transport.probeAt <= now {
             sessions.entries[slot].transport.probe()
@@ -472,6 +527,7 @@ struct SessionContext {
     var entropy: EntropyStream
     var paths = RelayedPaths()
     var calls = CallGuard()
+    var uplink = Uplink()
     var door: FleetDoor?
     var calledHosts = CalledHosts()
     /// Bytes of unfinished messages over all sessions.

@@ -77,6 +77,9 @@ public struct SessionCounters: NamedCounters, Hashable {
     public var cookiesSent: UInt64 = 0
     public var cookiesReceived: UInt64 = 0
     public var packetsLost: UInt64 = 0
+    public var parityPacketsSent: UInt64 = 0
+    /// Lost packets of peers that were rebuilt from parity.
+    public var packetsRecovered: UInt64 = 0
     public var probes: UInt64 = 0
     public var spuriousFragments: UInt64 = 0
     public var introductionsSent: UInt64 = 0
@@ -120,6 +123,8 @@ public struct SessionCounters: NamedCounters, Hashable {
             "cookiesSent": cookiesSent,
             "cookiesReceived": cookiesReceived,
             "packetsLost": packetsLost,
+            "parityPacketsSent": parityPacketsSent,
+            "packetsRecovered": packetsRecovered,
             "probes": probes,
             "spuriousFragments": spuriousFragments,
             "introductionsSent": introductionsSent,

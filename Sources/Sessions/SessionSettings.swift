@@ -29,6 +29,8 @@ public struct SessionSettings: Sendable {
 
     /// Routers forget a way that nothing used for so long: 30 s at the worst.
     public static let mappingLifetime = Interval.seconds(29)
+    /// How long a session that a request needs outlasts its peer's silence.
+    static let outageTimeout = Interval.seconds(60)
     /// Keys that were replaced still open packets for so long.
     static let oldKeyLifetime = Interval.seconds(30)
     /// After so long without an acknowledgement a peer may be at another address.
@@ -42,6 +44,8 @@ public struct SessionSettings: Sendable {
     static let relayPace = (burst: 1_024, interval: Interval.milliseconds(2))
     /// The same for all channels together: some 2.4 MB a second.
     static let relayPaceOfAll = (burst: 4_096, interval: Interval.microseconds(500))
+    /// The same while this node's own activations keep its uplink busy: some 30 kB a second.
+    static let yieldingRelayPace = (burst: 32, interval: Interval.milliseconds(40))
     /// The same of a node that doesn't volunteer: enough for two peers to meet.
     static let briefRelayPace = (burst: 64, interval: Interval.milliseconds(250))
 

@@ -135,13 +135,16 @@ struct Liar {
             writer.write(isOne(in: 2) ? address : victim.addresses[0])
         case 32 where isOne(in: 20): writer.write([8, UInt8(random.below(9))])
         case 33 where isOne(in: 20): writer.write(UInt8(random.below(256)))
+        case 34..<38: parity(&writer)
         default: fragment(&writer)
         }
         return writer.bytes
     }
 
     private mutating func ack(_ writer: inout ByteWriter) {
-        writer.write(UInt8(2))
+        let isTimed = isOne(in: 2)
+        writer.write(UInt8(isTimed ? 9 : 2))
+        if isTimed { writer.writeVarint(isOne(in: 900) ? extreme() : random.next() >> 14) }
         let largest =
             isOne(in: 600)
             ? extreme() : largestSeen - min(largestSeen, UInt64(random.below(20)))
@@ -157,6 +160,18 @@ struct Liar {
         guard hasSecond else { return }
         writer.writeVarint(gap)
         writer.writeVarint(min(left - gap - 2, isOne(in: 3) ? .max : 2))
+    }
+
+    /// Parity for one of the messages that `fragment` sends.
+    private mutating func parity(_ writer: inout ByteWriter) {
+        let id = random.below(40)
+        let total = [1, 3, 9, 40, 700, 3_000, 60_000, 400_000][id * 5 % 8]
+        let offset = isOne(in: 2) ? 0 : random.below(total)
+        let length = min(total - offset, 1 + random.below(900))
+        let width = isOne(in: 900) ? 0 : min(length, 30 + random.below(30))
+        writer.write(UInt8(10))
+        for field in [id, total, offset, length, width] { writer.writeVarint(field) }
+        writer.write([UInt8](repeating: UInt8(id), count: width))
     }
 
     /// A part of one of a few messages, whose lengths mostly agree with what it said before.

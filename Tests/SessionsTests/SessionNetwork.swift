@@ -58,6 +58,8 @@ final class Node: NetworkNode<PeerAddress> {
 final class SessionNetwork: VirtualNetwork<PeerAddress, Node> {
     let swarm = SwarmKey(name: "test")
     var outbox = Outbox()
+    /// Whether sessions are kept through outages, as those of a running request are.
+    var areSessionsNeeded = false
 
     init(seed: UInt64) { super.init(seed: seed) }
 
@@ -70,10 +72,11 @@ final class SessionNetwork: VirtualNetwork<PeerAddress, Node> {
     @discardableResult
     func add(
         _ seed: UInt64, keys keySeed: UInt64? = nil, sequence: UInt64 = 1,
-        settings: SessionSettings? = nil, entropy: UInt64 = 0
+        settings: SessionSettings? = nil, entropy: UInt64 = 0, flags: RecordFlags = [.linkAware]
     ) -> Node {
         let identity = SeededIdentity(
-            keySeed ?? seed, at: .numbered(Int(seed)), sequence: sequence, suite: .sodium)
+            keySeed ?? seed, at: .numbered(Int(seed)), sequence: sequence, flags: flags,
+            suite: .sodium)
         var chance = SeededRandom(seed: seed &* 1_000 &+ entropy)
         let node = Node(
             identity: identity,
@@ -98,7 +101,9 @@ final class SessionNetwork: VirtualNetwork<PeerAddress, Node> {
         with(node) { $0.receive(packet.bytes.span, from: packet.from, at: now, into: &$1) }
     }
 
-    override func fire(_ node: Node) { with(node) { $0.fire(at: now, into: &$1) } }
+    override func fire(_ node: Node) {
+        with(node) { $0.fire(at: now, into: &$1) { _ in areSessionsNeeded } }
+    }
 
     func connect(_ node: Node, to other: Node) {
         with(node) { $0.connect(to: other.record, address: nil, at: now, into: &$1) }

@@ -9,6 +9,9 @@ open class NetworkNode<Address: Hashable> {
     public var isUp = true
     /// Nodes on different sides of a partition can't reach each other.
     public var side = 0
+    /// Its access link; without one, nothing limits its rate.
+    public var uplink: SimulatedBottleneck?
+    public var downlink: SimulatedBottleneck?
     /// When its timer is scheduled.
     fileprivate var timer = Instant.never
     /// What waits for it while it is paused.
@@ -61,14 +64,28 @@ open class VirtualNetwork<Address: Hashable, Node: NetworkNode<Address>>: EventS
         guard filter(&packet) else { return }
         sentCount += 1
         sentByteCount += packet.bytes.count
+        guard let sentAt = pass(packet, over: \.uplink, of: from) else { return }
         for _ in 0..<link.copyCount(of: &packet.bytes, random: &random) {
-            schedule(after: link.delay(random: &random)) { [unowned self, packet] in
-                guard let node = node(at: packet.to), isReachable(node, from: packet.from) else {
-                    return
-                }
-                perform(at: node) { [unowned self] in receive(packet, at: node) }
+            schedule(at: sentAt + link.delay(random: &random)) { [unowned self, packet] in
+                guard let arrivesAt = pass(packet, over: \.downlink, of: packet.to) else { return }
+                guard arrivesAt > now else { return deliver(packet) }
+                schedule(at: arrivesAt) { [unowned self] in deliver(packet) }
             }
         }
+    }
+
+    /// When a packet has crossed one direction of a node's access link; nil if it is dropped.
+    private func pass(
+        _ packet: Packet, over path: ReferenceWritableKeyPath<Node, SimulatedBottleneck?>,
+        of address: Address
+    ) -> Instant? {
+        guard let node = node(at: address), node[keyPath: path] != nil else { return now }
+        return node[keyPath: path]?.pass(packet.bytes.count, at: now, random: &random)
+    }
+
+    private func deliver(_ packet: Packet) {
+        guard let node = node(at: packet.to), isReachable(node, from: packet.from) else { return }
+        perform(at: node) { [unowned self] in receive(packet, at: node) }
     }
 
     public func isReachable(_ node: Node, from address: Address) -> Bool {

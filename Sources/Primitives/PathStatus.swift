@@ -1,0 +1,40 @@
+/// What a session has measured about the path to a peer.
+public struct PathStatus: Hashable, Sendable {
+    /// When the last packet of the peer arrived, be it only an acknowledgement.
+    public var heardAt: Instant
+    /// When the last fragment of a model download arrived.
+    public var bulkReceivedAt = Instant.origin
+    /// How long an acknowledgement may take before the session sends a probe.
+    public var probeTimeout: Interval
+    public var roundTrip: Interval
+    /// Towards the peer; nil until enough was sent to measure it.
+    public var bytesPerSecond: Int?
+    public var lossPerMillion = 0
+
+    public init(heardAt: Instant, probeTimeout: Interval, roundTrip: Interval) {
+        self.heardAt = heardAt
+        self.probeTimeout = probeTimeout
+        self.roundTrip = roundTrip
+    }
+}
+
+/// How a protocol core asks about a path. Nil if there is no established session with the peer.
+public typealias PathLookup = (NodeID) -> PathStatus?
+
+/// Conversions between times, byte counts and rates in bytes per second. They saturate.
+extension Interval {
+    /// A path with a shorter round trip is taken to stay inside the local network.
+    public static let wideAreaRoundTrip = Interval.milliseconds(4)
+
+    public static func sending(_ byteCount: Int, at bytesPerSecond: Int) -> Interval {
+        .nanoseconds(byteCount.scaled(by: 1_000_000_000, over: max(1, bytesPerSecond)))
+    }
+
+    public func byteCount(at bytesPerSecond: Int) -> Int {
+        Int(clamping: nanoseconds).scaled(by: bytesPerSecond, over: 1_000_000_000)
+    }
+
+    public func rate(of byteCount: Int) -> Int {
+        byteCount.scaled(by: 1_000_000_000, over: max(1_000, Int(clamping: nanoseconds)))
+    }
+}

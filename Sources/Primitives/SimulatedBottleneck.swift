@@ -1,0 +1,50 @@
+/// One direction of a simulated access link: a rate, a drop-tail queue, jitter, bursty loss and
+/// outages. Packets keep their order.
+public struct SimulatedBottleneck: Sendable {
+    public var bytesPerSecond: Int
+    /// A packet that would wait longer than this is dropped.
+    public var queue: Interval
+    /// The most extra delay, as from the retries and scheduling of a radio.
+    public var jitter: Interval
+    /// The long-run share of lost packets, and the mean length of a run of losses (Gilbert's model).
+    public var lossPerMillion: Int
+    public var lossBurstLength: Int
+    /// Nothing passes before this moment.
+    public var downUntil = Instant.origin
+
+    private var freeAt = Instant.origin
+    private var lastArrival = Instant.origin
+    private var isLosing = false
+
+    /// The headers of IPv4 and UDP.
+    private static let headerByteCount = 28
+
+    public init(
+        kilobitsPerSecond: Int, queue: Interval = .milliseconds(250), jitter: Interval = .zero,
+        lossPerMillion: Int = 0, lossBurstLength: Int = 1
+    ) {
+        precondition(kilobitsPerSecond > 0 && lossBurstLength > 0)
+        bytesPerSecond = kilobitsPerSecond * 125
+        self.queue = queue
+        self.jitter = jitter
+        self.lossPerMillion = lossPerMillion
+        self.lossBurstLength = lossBurstLength
+    }
+
+    /// How long a packet that came now would wait behind others.
+    public func queueDelay(at now: Instant) -> Interval { freeAt.since(now) }
+
+    /// When a datagram has crossed the link; nil if it is dropped.
+    public mutating func pass(_ byteCount: Int, at now: Instant, random: inout SeededRandom)
+        -> Instant?
+    {
+        guard now >= downUntil, queueDelay(at: now) <= queue else { return nil }
+        freeAt = max(freeAt, now) + .sending(byteCount + Self.headerByteCount, at: bytesPerSecond)
+        let isRunContinued = isLosing && random.below(lossBurstLength) > 0
+        isLosing = isRunContinued || random.chance(perMillion: lossPerMillion / lossBurstLength)
+        guard !isLosing else { return nil }
+        // A radio delivers in batches: a packet that is ready before the last one left joins it.
+        if freeAt > lastArrival { lastArrival = freeAt + random.interval(.zero, jitter) }
+        return lastArrival
+    }
+}

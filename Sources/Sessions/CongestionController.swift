@@ -1,0 +1,98 @@
+internal import Primitives
+
+/// Decides how many bytes a path may have in flight, and how fast they are sent.
+///
+/// Loss recovery reports acknowledgements and losses; `Congestion` enforces the result.
+protocol CongestionController {
+    init()
+
+    /// Bytes that may be in flight. Below one packet, only the pacer limits the rate.
+    var window: Int { get }
+    /// In bytes per second.
+    func pacingRate(smoothedRoundTrip: Interval) -> Int
+    /// Bytes that may be sent back to back after a pause.
+    func burstByteCount(pacingRate: Int) -> Int
+
+    /// A round trip has ended.
+    mutating func roundEnded(_ round: Round, share: UplinkShare, at now: Instant)
+    mutating func acknowledged(packetCount: Int)
+    mutating func lost(sentAt: Instant, at now: Instant)
+}
+
+/// What one ack frame tells about the path.
+struct AckSample {
+    /// Newly acknowledged.
+    var byteCount = 0
+    var packetCount = 0
+    /// Timing of the highest acknowledged packet; nil if it did not ask for an acknowledgement.
+    var timing: Timing?
+
+    struct Timing {
+        var sentAt: Instant
+        /// Without the time that the peer held the acknowledgement back.
+        var roundTrip: Interval
+        /// On the peer's clock; nil if the peer sends no timestamps.
+        var receivedAt: Instant?
+    }
+}
+
+/// The sending side of a path: bytes in flight, the path model, the controller and the pacer.
+struct Congestion<Controller: CongestionController> {
+    private static var packetByteCount: Int { Limits.datagramByteCount }
+    /// Control messages may exceed the window and the pacer by this much, so that a saturated or
+    /// starved path still answers probes.
+    private static var controlByteCount: Int { 8 * packetByteCount }
+
+    private(set) var inFlight = 0
+    private(set) var model = PathModel()
+    private var controller = Controller()
+    /// The pacer's token bucket, in bytes. A packet may leave unless it is negative.
+    private var budget = 0
+    private var budgetAt: Instant?
+
+    /// When the next packet may leave: `now`, later, or `never` while the window is full.
+    mutating func sendTime(isControl: Bool, smoothedRoundTrip: Interval, at now: Instant) -> Instant
+    {
+        let allowance = isControl ? Self.controlByteCount : 0
+        guard inFlight == 0 || inFlight + Self.packetByteCount <= controller.window + allowance
+        else { return .never }
+        let rate = controller.pacingRate(smoothedRoundTrip: smoothedRoundTrip)
+        let burst = controller.burstByteCount(pacingRate: rate) - Self.packetByteCount
+        let earned = budgetAt.map { now.since($0).byteCount(at: rate) } ?? burst
+        if earned > 0 || budgetAt == nil {
+            budget = min(burst, budget + min(earned, 1 << 30))
+            budgetAt = now
+        }
+        let debt = -(budget + allowance)
+        return debt <= 0 ? now : now + .sending(debt, at: rate) + .microseconds(1)
+    }
+
+    mutating func sent(_ byteCount: Int, at now: Instant) {
+        inFlight += byteCount
+        // Probes leave regardless of the pacer, and must not run up a debt during an outage.
+        budget = max(budget - byteCount, -Self.controlByteCount - Self.packetByteCount)
+        model.sent(at: now)
+    }
+
+    /// - Returns: the round trip that this acknowledgement ended, if any.
+    mutating func acknowledged(_ sample: AckSample, share: UplinkShare, at now: Instant) -> Round? {
+        inFlight -= sample.byteCount
+        let round = model.add(sample, at: now)
+        if let round { controller.roundEnded(round, share: share, at: now) }
+        controller.acknowledged(packetCount: sample.packetCount)
+        return round
+    }
+
+    mutating func lost(_ byteCount: Int, sentAt: Instant, at now: Instant) {
+        inFlight -= byteCount
+        model.lost(sentAt: sentAt)
+        controller.lost(sentAt: sentAt, at: now)
+    }
+
+    /// The session has moved to another path. Packets in flight still count.
+    mutating func restart() {
+        let kept = inFlight
+        self = Congestion()
+        inFlight = kept
+    }
+}

@@ -1,0 +1,164 @@
+internal import Primitives
+
+/// A delay-based congestion controller after Copa (Arun and Balakrishnan, NSDI 2018).
+///
+/// Once per round trip it moves the window towards the size that keeps a small standing queue at
+/// the bottleneck. Random loss therefore costs no throughput, and loss-based TCP, which builds a
+/// longer queue, takes the link. It differs from the paper in three ways (decision 29):
+///
+/// - The queue target is a time plus a few packets, so scheduling noise does not starve a fast
+///   link. Background traffic has a lower target, and so yields to activations.
+/// - It has no TCP-competitive mode.
+/// - Heavy loss sets a ceiling, as in BBRv2, for policers and buffers shorter than the target.
+struct Copa: CongestionController {
+    private static let packet = Limits.datagramByteCount
+
+    private var steadyWindow = CongestionSettings.initialPacketCount * packet
+    /// The window under which most packets of the current round were sent.
+    private var previousWindow = CongestionSettings.initialPacketCount * packet
+    private var isInSlowStart = true
+    /// The highest delivery rate so far. It tells slow start where to stop.
+    private var peakRate: Int?
+    private var targetDelay = CongestionSettings.interactiveDelay
+    /// Rounds in a row without a queue. Growth speeds up with it: Copa's velocity.
+    private var emptyRoundCount = 0
+
+    /// The queue is drained once per period, so that the base delay can be measured again.
+    private var drain = Drain.notDue
+    private var drainPeriod: UInt64?
+
+    /// Lost packets beyond the tolerated share, in units of that share.
+    private var lossExcess = 0
+    private var lossReactedAt = Instant.origin
+    private var ceiling = Limits.congestionWindowByteCount
+    private var ceilingRoundCount = 0
+    /// Delivery rate times round-trip time, of the latest round that had a rate.
+    private var bandwidthDelayProduct = 0
+
+    private enum Drain {
+        case notDue
+        case draining(window: Int)
+        /// The next round shows the drained queue, which is no reason to grow.
+        case refilling
+    }
+
+    var window: Int {
+        if case .draining(let window) = drain { min(window, steadyWindow) } else { steadyWindow }
+    }
+
+    func pacingRate(smoothedRoundTrip: Interval) -> Int {
+        let rate = smoothedRoundTrip.rate(of: window)
+        guard isInSlowStart else { return max(1, rate + rate / 8) }
+        return max(1, min(2 * rate, peakRate.map { max(rate, $0 + $0 / 4) } ?? .max))
+    }
+
+    func burstByteCount(pacingRate: Int) -> Int {
+        // The first flight leaves unpaced: how far it spreads shows the bottleneck's rate.
+        let least = isInSlowStart && peakRate == nil ? CongestionSettings.initialPacketCount : 2
+        return max(least * Self.packet, CongestionSettings.burstTime.byteCount(at: pacingRate))
+    }
+
+    mutating func acknowledged(packetCount: Int) {
+        lossExcess = max(0, lossExcess - packetCount)
+    }
+
+    mutating func lost(sentAt: Instant, at now: Instant) {
+        guard sentAt > lossReactedAt else { return }
+        lossExcess += CongestionSettings.packetsPerToleratedLoss
+        guard lossExcess >= CongestionSettings.lossExcessLimit else { return }
+        (lossExcess, lossReactedAt, isInSlowStart) = (0, now, false)
+        // What was delivered shows what the link carries: a burst of loss costs little more than
+        // the queue.
+        let proven = min(max(bandwidthDelayProduct, steadyWindow / 2), steadyWindow * 7 / 8)
+        ceiling = max(proven, 2 * Self.packet)
+        (ceilingRoundCount, bandwidthDelayProduct) = (0, 0)
+        steadyWindow = min(steadyWindow, ceiling)
+        previousWindow = steadyWindow
+    }
+
+    mutating func roundEnded(_ round: Round, share: UplinkShare, at now: Instant) {
+        targetDelay = share.targetDelay
+        if let rate = round.deliveryRate {
+            peakRate = max(peakRate ?? 0, rate)
+            bandwidthDelayProduct = round.roundTrip.byteCount(at: rate)
+        }
+        guard !advanceDrain(round, isShared: share.isShared, at: now) else { return }
+        let proposed = isInSlowStart ? slowStartWindow(round) : nextWindow(round, share)
+        previousWindow = steadyWindow
+        raiseCeiling()
+        steadyWindow = min(max(min(proposed, usableWindow(round)), share.minimumWindow), ceiling)
+    }
+
+    /// A window grows only as far as the sender has shown that it can use it.
+    private func usableWindow(_ round: Round) -> Int {
+        let paced = round.deliveryRate.map { (round.roundTrip + targetDelay).byteCount(at: $0) }
+        return max(steadyWindow, 2 * round.byteCount + Self.packet, (paced ?? 0) * 9 / 8)
+    }
+
+    /// Doubles the window until it covers the rate at which its bursts arrive. Waiting for the
+    /// queue to say so would overshoot by a whole round trip.
+    private mutating func slowStartWindow(_ round: Round) -> Int {
+        guard round.queueDelay < targetDelay * 2 else {
+            isInSlowStart = !isBusy(round)
+            return steadyWindow
+        }
+        guard let peakRate else { return 2 * steadyWindow }
+        let full = (round.roundTrip - round.queueDelay).byteCount(at: peakRate)
+        // The rate of a window shows one round after the window.
+        if full < previousWindow + previousWindow / 8 { isInSlowStart = false }
+        return min(2 * steadyWindow, max(steadyWindow, full))
+    }
+
+    /// A few small messages neither cause a queue nor measure it well.
+    private func isBusy(_ round: Round) -> Bool {
+        round.deliveryRate != nil || 4 * round.byteCount >= steadyWindow
+    }
+
+    private mutating func nextWindow(_ round: Round, _ share: UplinkShare) -> Int {
+        guard isBusy(round) else { return steadyWindow }
+        let roundTrip = max(1, Int(round.roundTrip.microseconds))
+        let wanted = Int((round.roundTrip - round.queueDelay + targetDelay).microseconds)
+        let own = min(share.queuedByteCount, max(steadyWindow / 4, Self.packet))
+        let balanced = previousWindow.scaled(by: wanted, over: roundTrip) + own
+        emptyRoundCount = round.queueDelay * 4 < targetDelay ? emptyRoundCount + 1 : 0
+        // Small corrections are damped, because they show only two rounds later.
+        guard balanced > steadyWindow * 7 / 8 else { return max(balanced, steadyWindow / 2) }
+        let smoothed = min((steadyWindow + balanced) / 2, 2 * steadyWindow)
+        guard emptyRoundCount >= 2 else { return smoothed }
+        // An overshoot adds no more queue than this step, which stays short until the link has
+        // been empty for long.
+        let step = CongestionSettings.growthDelay * (1 << min((emptyRoundCount - 2) / 3, 4))
+        let growth = steadyWindow.scaled(by: Int(step.microseconds), over: roundTrip)
+        return max(smoothed, steadyWindow + min(growth, steadyWindow / 4))
+    }
+
+    /// Probes above a loss ceiling: by one packet at first, then ever faster.
+    private mutating func raiseCeiling() {
+        guard ceiling < Limits.congestionWindowByteCount, steadyWindow >= ceiling else { return }
+        ceiling += (Self.packet / 2) << min(ceilingRoundCount / 2, 12)
+        ceiling = min(ceiling, Limits.congestionWindowByteCount)
+        ceilingRoundCount += 1
+    }
+
+    /// All sessions of a computer share a clock, and so drain a shared queue together.
+    ///
+    /// - Returns: whether the window stays as it is for this round.
+    private mutating func advanceDrain(_ round: Round, isShared: Bool, at now: Instant) -> Bool {
+        let period = now.nanoseconds / CongestionSettings.drainPeriod.nanoseconds
+        defer { drainPeriod = period }
+        switch drain {
+        case .draining: drain = .refilling
+        case .refilling: drain = .notDue
+        case .notDue:
+            // A latecomer takes the others' queue for the base delay, and sees none of its own.
+            guard period != drainPeriod ?? period, round.isSaturated || isShared else {
+                return false
+            }
+            let withoutQueue = steadyWindow.scaled(
+                by: Int((round.roundTrip - round.queueDelay).microseconds),
+                over: max(1, Int(round.roundTrip.microseconds)))
+            drain = .draining(window: max(withoutQueue * (isShared ? 4 : 7) / 8, steadyWindow / 4))
+        }
+        return true
+    }
+}

@@ -1,0 +1,156 @@
+internal import Primitives
+
+/// What one round trip showed about a path. A round ends when a packet that was sent after its
+/// start is acknowledged.
+struct Round {
+    /// Bytes acknowledged during the round.
+    var byteCount = 0
+    /// The lowest round-trip time and queueing delay of the round. Minima ignore jitter and ack
+    /// aggregation: what remains is the standing queue.
+    var roundTrip = Interval.hours(1)
+    var queueDelay = Interval.hours(1)
+    /// The rate at which the round's packets arrived, in bytes per second; nil if there were too
+    /// few to tell. A burst arrives at the bottleneck's rate even if the path is mostly idle.
+    var deliveryRate: Int?
+
+    /// Whether the bottleneck, and not the sender, limited the delivery rate.
+    var isSaturated: Bool { queueDelay >= CongestionSettings.saturationDelay }
+}
+
+/// Measures a path from acknowledgements: queueing delay, delivery rate and loss.
+struct PathModel {
+    private(set) var capacity = RateEstimate()
+    private(set) var loss = LossEstimate()
+    private var baseRoundTrip = WindowedMinimum()
+    /// Includes the offset between the two clocks, which cancels out of the queueing delay.
+    private var baseOneWayDelay = WindowedMinimum()
+    /// When the first packet went out on this path; earlier ones took another.
+    private var startedAt = Instant.never
+    private var round = Round()
+    private var roundStartedAt = Instant.origin
+    private var train = Train()
+
+    /// The packets of a round that arrived after its first acknowledged one.
+    private struct Train {
+        var first: Instant?
+        var last = Instant.origin
+        var byteCount = 0
+        var usesPeerClock = false
+
+        var rate: Int? {
+            guard let first, byteCount >= CongestionSettings.rateSampleByteCount,
+                last.since(first) >= CongestionSettings.rateSampleTime
+            else { return nil }
+            return last.since(first).rate(of: byteCount)
+        }
+    }
+
+    /// Whether the path leaves the local network, and so crosses this node's uplink.
+    var isWide: Bool {
+        baseRoundTrip.value.map { $0 >= Interval.wideAreaRoundTrip.microseconds } ?? false
+    }
+
+    mutating func sent(at now: Instant) {
+        if startedAt == .never { (startedAt, roundStartedAt) = (now, now) }
+    }
+
+    mutating func lost(sentAt: Instant) {
+        if sentAt >= startedAt { loss.add(lostCount: 1) }
+    }
+
+    /// - Returns: the round that the sample ended, if any.
+    mutating func add(_ sample: AckSample, at now: Instant) -> Round? {
+        loss.add(deliveredCount: sample.packetCount)
+        round.byteCount += sample.byteCount
+        guard let timing = sample.timing, timing.sentAt >= startedAt else { return nil }
+        let delay = queueDelay(of: timing, at: now)
+        round.roundTrip = min(round.roundTrip, timing.roundTrip)
+        round.queueDelay = min(round.queueDelay, delay)
+        let arrivedAt = timing.receivedAt ?? timing.sentAt + timing.roundTrip
+        let usesPeerClock = timing.receivedAt != nil
+        guard timing.sentAt >= roundStartedAt else {
+            if train.usesPeerClock == usesPeerClock {
+                train.last = arrivedAt
+                train.byteCount += sample.byteCount
+            } else {
+                train = Train(first: arrivedAt, usesPeerClock: usesPeerClock)
+            }
+            return nil
+        }
+        var ended = exchange(&round, with: Round())
+        ended.deliveryRate = train.rate
+        if let rate = ended.deliveryRate { capacity.add(rate, isSaturated: ended.isSaturated) }
+        roundStartedAt = now
+        train = Train(first: arrivedAt, usesPeerClock: usesPeerClock)
+        return ended
+    }
+
+    /// The round-trip time also rises with queues on the way back, and the one-way delay with
+    /// clock drift. The smaller rise is the better estimate of the queue that this sender fills.
+    private mutating func queueDelay(of timing: AckSample.Timing, at now: Instant) -> Interval {
+        var excess = baseRoundTrip.add(Int(timing.roundTrip.microseconds), at: now)
+        if let receivedAt = timing.receivedAt {
+            let sent = Int(timing.sentAt.since(.origin).microseconds)
+            let oneWay = Int(receivedAt.since(.origin).microseconds) - sent
+            excess = min(excess, baseOneWayDelay.add(oneWay, at: now))
+        }
+        return .microseconds(excess)
+    }
+}
+
+/// The lowest sample of the current and the previous period, so that it follows a route change.
+struct WindowedMinimum {
+    private var current = Int.max
+    private var previous = Int.max
+    private var period: UInt64 = 0
+
+    var value: Int? { current == .max ? nil : min(current, previous) }
+
+    /// - Returns: how far the sample lies above the minimum.
+    mutating func add(_ sample: Int, at now: Instant) -> Int {
+        let present = now.nanoseconds / CongestionSettings.baseDelayPeriod.nanoseconds
+        if present != period {
+            (previous, current) = (present == period + 1 ? current : .max, .max)
+            period = present
+        }
+        current = min(current, sample)
+        return sample - min(current, previous)
+    }
+}
+
+/// A bottleneck's rate, from delivery rates. Samples of an unsaturated link are lower bounds.
+struct RateEstimate {
+    /// Nil before the first sample.
+    private(set) var bytesPerSecond: Int?
+    /// Whether the link was ever saturated.
+    private(set) var isConfirmed = false
+
+    mutating func add(_ sample: Int, isSaturated: Bool) {
+        let known = bytesPerSecond ?? 0
+        if !isConfirmed {
+            bytesPerSecond = isSaturated ? sample : max(known, sample)
+            isConfirmed = isSaturated
+        } else if isSaturated || sample > known {
+            bytesPerSecond = known + (sample - known) / 8
+        }
+    }
+}
+
+/// The share of the last few thousand packets that was lost.
+struct LossEstimate {
+    private var lostCount = 0
+    private var totalCount = 0
+
+    var perMillion: Int { lostCount * 1_000_000 / max(1, totalCount) }
+    var isLossy: Bool { lostCount > 0 }
+    /// Whether enough packets were seen to tell others.
+    var isSignificant: Bool { totalCount >= CongestionSettings.lossMemoryCount / 4 }
+
+    mutating func add(deliveredCount: Int = 0, lostCount added: Int = 0) {
+        lostCount += added
+        totalCount += deliveredCount + added
+        if totalCount >= CongestionSettings.lossMemoryCount {
+            (lostCount, totalCount) = (lostCount / 2, totalCount / 2)
+        }
+    }
+}

@@ -1,0 +1,82 @@
+internal import Primitives
+
+/// One session's part of the uplink's queue.
+struct UplinkShare {
+    /// The standing queue to aim for: this delay, which all sessions see alike, plus these bytes
+    /// of its own, which make equal sessions converge to equal rates.
+    var targetDelay: Interval
+    var queuedByteCount: Int
+    /// What the session keeps however long the queue is.
+    var minimumWindow: Int
+    /// Whether other sessions are sending too.
+    var isShared = false
+}
+
+/// The access link that all wide-area sessions of a node share: who is sending on it, who has to
+/// yield, and how fast it is.
+struct Uplink {
+    private(set) var capacity = RateEstimate()
+    private(set) var loss = LossEstimate()
+    /// Sessions that sent in the current sharing period, and in the one before.
+    private var senderCounts = (current: 0, previous: 0)
+    private var period: UInt64 = 0
+    /// The latest stretch in which activations were sent without a pause.
+    private var activationsSince = Instant.origin
+    private(set) var activationsUntil = Instant.origin
+
+    private var senderCount: Int { max(1, senderCounts.current, senderCounts.previous) }
+
+    func share(isInteractive: Bool, isWide: Bool) -> UplinkShare {
+        let (packet, count) = (Limits.datagramByteCount, isWide ? senderCount : 1)
+        var share =
+            isInteractive
+            ? UplinkShare(
+                targetDelay: CongestionSettings.interactiveDelay, queuedByteCount: packet,
+                minimumWindow: 8 * packet)
+            : UplinkShare(
+                targetDelay: CongestionSettings.backgroundDelay, queuedByteCount: packet / 2,
+                minimumWindow: 2 * packet)
+        guard count > 1 else { return share }
+        share.isShared = true
+        // Half of the queue is handed out in equal parts: that is what evens out the rates.
+        share.targetDelay = share.targetDelay / 2
+        share.queuedByteCount += share.targetDelay.byteCount(at: capacity.bytesPerSecond ?? 0)
+        share.queuedByteCount /= count
+        share.minimumWindow = max(share.minimumWindow / count, packet / 8)
+        return share
+    }
+
+    /// A wide-area session has ended a round.
+    ///
+    /// - Parameter countedPeriod: the session's own note of when it was last counted.
+    mutating func add(_ round: Round, countedPeriod: inout UInt64, at now: Instant) {
+        let present = now.nanoseconds / CongestionSettings.sharingPeriod.nanoseconds
+        if present != period {
+            senderCounts = (0, present == period + 1 ? senderCounts.current : 0)
+            period = present
+        }
+        // Acknowledgements and small control messages take no share.
+        guard round.byteCount >= Limits.datagramByteCount - 100 else { return }
+        if exchange(&countedPeriod, with: present) != present { senderCounts.current += 1 }
+        if let rate = round.deliveryRate, senderCount == 1 {
+            capacity.add(rate, isSaturated: round.isSaturated)
+        }
+    }
+
+    mutating func add(deliveredCount: Int, lostCount: Int) {
+        loss.add(deliveredCount: deliveredCount, lostCount: lostCount)
+    }
+
+    mutating func sentActivations(at now: Instant) {
+        if activationsUntil < now { activationsSince = now }
+        activationsUntil = now + CongestionSettings.activationHoldTime
+    }
+
+    /// Whether this node's own activations have kept the uplink busy for a while.
+    func isBacklogged(at now: Instant) -> Bool {
+        now < activationsUntil && now.since(activationsSince) >= CongestionSettings.relayYieldTime
+    }
+
+    /// The computer is in another network.
+    mutating func forgetMeasurements() { (capacity, loss) = (RateEstimate(), LossEstimate()) }
+}

@@ -1,0 +1,148 @@
+import Identity
+import Primitives
+import Sessions
+import TestFigures
+import TestNetwork
+import Testing
+
+/// Uploads over home and mobile links, in virtual time.
+struct CongestionTests {
+    private let network = SessionNetwork(seed: 1)
+
+    /// Percent of the link that some uploads use in the next seconds, and the 90th percentile of
+    /// the queue meanwhile.
+    private func measure(_ uploads: [Upload], at sender: Node, _ link: AccessLink, seconds: Int)
+        -> (percents: [Int], queue: Interval)
+    {
+        let before = uploads.map(\.deliveredByteCount)
+        let delays = network.queueDelays(at: sender, for: .seconds(seconds))
+        let percents = zip(uploads, before).map {
+            ($0.deliveredByteCount - $1) * 100 / seconds / link.goodput
+        }
+        return (percents, delays[delays.count * 9 / 10])
+    }
+
+    @Test(
+        arguments: [AccessLink.cable, .dsl, .mobile, .lossy, .cellEdge, .satellite],
+        [Priority.activation, .bulk])
+    func `an upload fills the link and keeps the queue short`(link: AccessLink, priority: Priority)
+    {
+        let (sender, receivers) = network.home(behind: link)
+        let upload = Upload(from: sender, to: receivers[0], priority, in: network)
+        let start = measure([upload], at: sender, link, seconds: link.roundTrip > ms(200) ? 8 : 2)
+        // Longer than the base delay is remembered.
+        let (percents, queue) = measure([upload], at: sender, link, seconds: 14)
+        show("\(link), \(priority): \(percents[0]) %, queue \(queue.milliseconds) ms")
+        #expect(percents[0] >= 88)
+        #expect(start.queue < ms(30) && queue < ms(25))
+        let estimate = (sender.core.uplinkRate ?? 0) * 100 / (link.upKilobits * 125)
+        #expect((75...115).contains(estimate))
+    }
+
+    @Test func `a peer without the extensions gets the whole link too`() {
+        let (sender, receivers) = network.home(behind: .mobile, flags: [])
+        let upload = Upload(from: receivers[0], to: sender, .activation, in: network)
+        swap(&sender.uplink, &receivers[0].uplink)
+        network.run(for: .seconds(2))
+        let (percents, queue) = measure([upload], at: receivers[0], .mobile, seconds: 8)
+        #expect(percents[0] >= 90 && queue < ms(20))
+    }
+
+    @Test func `a full queue on the way back does not slow the upload`() {
+        let (sender, receivers) = network.home(behind: .dsl)
+        let upload = Upload(from: sender, to: receivers[0], .activation, in: network)
+        network.run(for: .seconds(1))
+        receivers[0].uplink = SimulatedBottleneck(kilobitsPerSecond: 3_000, queue: ms(100))
+        _ = CubicUpload(at: receivers[0], in: network)
+        network.run(for: .seconds(3))
+        #expect(measure([upload], at: sender, .dsl, seconds: 6).percents[0] >= 80)
+    }
+
+    @Test func `a buffer shorter than the target queue causes little loss`() {
+        var link = AccessLink.cable
+        link.queue = ms(2)
+        let (sender, receivers) = network.home(behind: link)
+        let upload = Upload(from: sender, to: receivers[0], .activation, in: network)
+        #expect(measure([upload], at: sender, link, seconds: 8).percents[0] >= 80)
+        #expect(sender.core.counters.packetsLost * 15 < sender.core.counters.packetsSent)
+    }
+
+    @Test(arguments: [AccessLink.cable, .wifi, .dsl], [Priority.activation, .bulk])
+    func `the owner's TCP upload keeps its speed`(link: AccessLink, priority: Priority) {
+        // The same packets are lost with and without the node, so that only the queue differs.
+        let byteCounts = [false, true].map { isShared in
+            let network = SessionNetwork(seed: 1)
+            let (sender, receivers) = network.home(behind: link)
+            sender.uplink?.lossPerMillion = 0
+            if isShared { _ = Upload(from: sender, to: receivers[0], priority, in: network) }
+            network.run(for: .seconds(2))
+            let tcp = CubicUpload(at: sender, lossPerMillion: link.lossPerMillion, in: network)
+            network.run(for: .seconds(20))
+            return tcp.deliveredByteCount
+        }
+        show("\(link), \(priority): CUBIC keeps \(byteCounts[1] * 100 / byteCounts[0]) %")
+        #expect(byteCounts[1] * 100 >= byteCounts[0] * 80)
+    }
+
+    @Test(arguments: [Priority.activation, .bulk])
+    func `twelve sessions share one uplink and one short queue`(priority: Priority) {
+        let (sender, receivers) = network.home(behind: .cable, receiverCount: 12)
+        let uploads = receivers.map { receiver in
+            network.run(for: ms(200))
+            return Upload(from: sender, to: receiver, priority, in: network)
+        }
+        network.run(for: .seconds(6))
+        let (percents, queue) = measure(uploads, at: sender, .cable, seconds: 8)
+        show("\(priority): \(percents) %")
+        #expect(percents.reduce(0, +) >= 88 && percents.allSatisfy { $0 >= 2 })
+        #expect(queue < ms(15))
+    }
+
+    @Test func `a download yields to activations for another peer, and then resumes`() {
+        let (sender, receivers) = network.home(behind: .wifi, receiverCount: 2)
+        let download = Upload(from: sender, to: receivers[0], .bulk, in: network)
+        network.run(for: .seconds(2))
+        let prompt = Upload(from: sender, to: receivers[1], .activation, in: network)
+        network.run(for: .seconds(1))
+        let shared = measure([download, prompt], at: sender, .wifi, seconds: 4).percents
+        #expect(shared[0] <= 3 && shared[1] >= 90)
+        prompt.isRunning = false
+        network.run(for: .seconds(4))
+        #expect(measure([download], at: sender, .wifi, seconds: 3).percents[0] >= 85)
+    }
+
+    @Test func `a control message overtakes seconds of queued activations`() {
+        let (sender, receivers) = network.home(behind: .dsl)
+        network.send(network.noise(2 << 20), from: sender, to: receivers[0], .activation)
+        network.run(for: .seconds(1))
+        network.send([1, 2, 3], from: sender, to: receivers[0], .control)
+        network.run(for: ms(60))
+        #expect(receivers[0].messages.map(\.bytes) == [[1, 2, 3]])
+    }
+
+    @Test func `a session survives a round trip that suddenly takes two seconds`() {
+        let (sender, receivers) = network.home(behind: .cable)
+        network.link.latency = .seconds(1)
+        for count in 1...8 {
+            network.send([UInt8(count)], from: sender, to: receivers[0])
+            network.run(for: .seconds(3))
+        }
+        #expect(sender.closed.isEmpty && receivers[0].messages.count == 8)
+    }
+
+    @Test(arguments: [true, false])
+    func `a session lasts through an outage only if a request needs it`(isNeeded: Bool) {
+        let (sender, receivers) = network.home(behind: .mobile)
+        network.areSessionsNeeded = isNeeded
+        let upload = Upload(from: sender, to: receivers[0], .activation, in: network)
+        network.run(for: .seconds(2))
+        sender.uplink?.downUntil = network.now + .seconds(30)
+        network.run(for: .seconds(31))
+        #expect(sender.closed.isEmpty == isNeeded)
+        guard isNeeded else { return }
+        #expect(measure([upload], at: sender, .mobile, seconds: 2).percents[0] >= 85)
+        sender.uplink?.downUntil = .never
+        network.run(for: .seconds(62))
+        #expect(sender.closed.map(\.1) == [.timeout])
+    }
+}
