@@ -75,10 +75,14 @@ extension Node {
             neighborsChanged = true
         }
         let hasOpened = pipelines.client.hasOpened(id)
+        let outagePatience = settings.outagePatience
         let late = losses.filter { $0.cause == .silent || $0.cause == .stuck }.map(\.node)
         if hasOpened { remember(.late, of: late.filter { isStranger($0) }) }
         requests.update(id) { request in
             request.lost(losses, sequences: sequences, hasOpened: hasOpened, at: now)
+            if hasOpened, losses.contains(where: { $0.cause == .silent }) {
+                request.outage.begin(patience: outagePatience, at: now)
+            }
             request.ownLayersAt = request.loadsHere ? now + NodeSettings.ownLayersWait : .never
         }
         replaceLostStages(of: id, at: now)
@@ -98,9 +102,11 @@ extension Node {
             return
         }
         let chain = pipelines.client.chain(of: id)
+        let (awaited, isOffline) = assessOutage(of: id, at: now)
         var missing: [LayerRange] = []
         for suspicionTime in [NodeSettings.suspicionTime, .zero] {
             let candidates = chainCandidates(for: request, suspicionTime: suspicionTime, at: now)
+                .filter { isOffline ? $0.id == self.id : !awaited.contains($0.id) }
             for reach in [0, 1, chain.count] {
                 let gaps = pipelines.client.gaps(of: id, reach: reach)
                 var lacking: [LayerRange] = []
@@ -114,6 +120,24 @@ extension Node {
             }
         }
         wait(for: missing, id, at: now)
+    }
+
+    /// The silent stages that are waited for, and whether this node's own link seems to be down.
+    private mutating func assessOutage(of id: RequestID, at now: Instant)
+        -> (awaited: [NodeID], isOffline: Bool)
+    {
+        let (silent, heardAt) = (pipelines.client.silentStages(of: id), sessions.lastHeardAt)
+        var (isOffline, isNews) = (false, false)
+        requests.update(id) { request in
+            let wasOffline = request.outage.isOffline
+            isOffline = request.outage.assess(
+                silentSince: silent.map(\.since).min(), heardAt: heardAt, at: now)
+            isNews = isOffline && !wasOffline
+            if isNews { request.nextSpares = now }
+        }
+        // Perhaps nobody else was asked anything: one answer shows that the link works.
+        if isNews { askSpares(of: id, at: now) }
+        return (silent.map(\.node), isOffline)
     }
 
     /// A chain for each gap; nil, and what is missing, where one can't be filled.
@@ -169,6 +193,12 @@ extension Node {
     private mutating func wait(for missing: [LayerRange], _ id: RequestID, at now: Instant) {
         guard let request = requests[id] else { return }
         let isLoadingHere = loadOwnLayers(missing, for: id, at: now)
+        if !pipelines.client.silentStages(of: id).isEmpty,
+            request.outage.until > request.patienceEnd
+        {
+            requests.update(id) { $0.patienceEnd = $0.outage.until }
+            return wait(for: missing, id, at: now)
+        }
         guard request.patienceEnd > now || isLoadingHere else {
             return giveUp(id, missing, at: now)
         }
@@ -472,6 +502,7 @@ struct RoutedRequest: Sendable {
     /// room is no loss, however often it says so.
     var lossCount = 0
     var lastLoss: StageLoss?
+    var outage = Outage()
     /// Whether anything was lost since then.
     var isDisturbed = false
     /// Since when stages say that they have no room, and how often this was taken for an answer.
@@ -577,6 +608,7 @@ struct RoutedRequest: Sendable {
 
     mutating func progressed() {
         lossCount = 0
+        outage = Outage()
         isDisturbed = false
         lineSince = nil
         turnCount = 0

@@ -141,6 +141,7 @@ extension Node {
             // Who asked for a model before it knew anybody asks again.
             for index in queries.indices where isTransient { queries[index].nextTry = now }
             emit(.statesArrived(from: peer, count: count))
+            if requests.values.contains(where: \.outage.isOffline) { advanceRequests(at: now) }
         }
     }
 
@@ -217,7 +218,8 @@ extension Node {
             if record.isHidden { askForChannel(to: record, at: now, into: &outbox) }
         }
         let verdict = sessions.send(
-            message.bytes, to: peer, priority: message.priority, at: now, into: &outbox)
+            message.bytes, to: peer, priority: message.priority, isUrgent: message.isUrgent,
+            at: now, into: &outbox)
         guard verdict != .accepted else {
             counters.sent.add(message.bytes)
             return

@@ -126,7 +126,9 @@ public struct Node: ~Copyable, Core {
     }
 
     public mutating func fire(at now: Instant, into outbox: inout Outbox) {
-        if sessions.nextDeadline <= now { sessions.fire(at: now, into: &outbox) }
+        if sessions.nextDeadline <= now {
+            sessions.fire(at: now, into: &outbox) { pipelines.dependsOn($0) }
+        }
         if kademlia.nextDeadline <= now { kademlia.fire(at: now, into: &outgoing) }
         if gossip.nextDeadline <= now { gossip.fire(at: now, into: &outgoing) }
         if placement.nextDeadline <= now {
@@ -134,8 +136,12 @@ public struct Node: ~Copyable, Core {
             if deadlines.placement != .never { tellPlacement(at: now) }
             placement.fire(at: now)
         }
-        if pieceCore.nextDeadline <= now { pieceCore.fire(at: now, into: &outgoing) }
-        if pipelines.nextDeadline <= now { pipelines.fire(at: now, into: &outgoing) }
+        if pieceCore.nextDeadline <= now {
+            pieceCore.fire(at: now, paths: { sessions.path(to: $0) }, into: &outgoing)
+        }
+        if pipelines.nextDeadline <= now {
+            pipelines.fire(at: now, paths: { sessions.path(to: $0) }, into: &outgoing)
+        }
         fireOwn(at: now, into: &outbox)
         settle(at: now, into: &outbox)
     }

@@ -68,6 +68,9 @@ extension NodeSettings {
     /// A node that a request lost or that refused it is left out of its chain for so long.
     static let lostNodeRest = Interval.seconds(5)
     static let refusedNodeRest = Interval.milliseconds(500)
+    /// After this node was offline for the first time, its stages get the second to answer again.
+    static let offlineTime = Interval.seconds(1)
+    static let reconnectTime = Interval.seconds(2)
     /// A peer that was silent for so long will probably stay so while the router is measured.
     static let helperSilence = Interval.seconds(10)
     /// Anchors of a node that pays for each byte.

@@ -172,7 +172,8 @@ extension PieceCore {
     ) -> UInt32 {
         let number = nextRequest
         nextRequest &+= 1
-        requests[number] = PieceRequest(peer: peer, purpose: purpose, deadline: now + timeout)
+        requests[number] = PieceRequest(
+            peer: peer, purpose: purpose, askedAt: now, deadline: now + timeout)
         loads[peer] = (loads[peer] ?? 0) + 1
         return number
     }
@@ -411,6 +412,7 @@ struct PieceRequest: Sendable {
 
     var peer: NodeID
     var purpose: Purpose
+    var askedAt: Instant
     var deadline: Instant
 }
 

@@ -98,8 +98,22 @@ public struct PieceCore: ~Copyable, MessageCore {
     }
 
     public mutating func fire(at now: Instant, into outgoing: inout MessageQueue) {
+        fire(at: now, paths: { _ in nil }, into: &outgoing)
+    }
+
+    /// - Parameter paths: a source whose data is still arriving is slow, not silent.
+    public mutating func fire(at now: Instant, paths: PathLookup, into outgoing: inout MessageQueue)
+    {
         for number in requests.keys {
             guard let request = requests[number], request.deadline <= now else { continue }
+            let lastData = paths(request.peer)?.bulkReceivedAt ?? .origin
+            let extended = min(
+                lastData + PieceSettings.trickleTimeout,
+                request.askedAt + PieceSettings.slowChunkTimeout)
+            guard lastData <= request.askedAt || extended <= now else {
+                requests.update(number) { $0.deadline = extended }
+                continue
+            }
             counters.requestsMissed += 1
             if let root = request.root {
                 fetches.update(root) { $0.rest(request.peer, isSilence: true, at: now) }

@@ -8,6 +8,10 @@ enum PieceSettings {
     static let budgetRest = Interval.minutes(1)
     /// A chunk or a list must have come by then.
     static let chunkTimeout = Interval.seconds(20)
+    /// Past its timeout, a request is kept while data of its source arrives at least this often,
+    /// up to the second limit. A source that yields to its owner's traffic sends a few kB a second.
+    static let trickleTimeout = Interval.seconds(3)
+    static let slowChunkTimeout = Interval.minutes(3)
     /// A manifest must have come by then.
     static let manifestTimeout = Interval.seconds(3)
     /// How long a source is left alone after a refusal for want of time, and after a silence.

@@ -284,7 +284,7 @@ public struct ChainClient: ~Copyable {
         return earliest
     }
 
-    mutating func fire(at now: Instant, into outgoing: inout MessageQueue) {
+    mutating func fire(at now: Instant, paths: PathLookup, into outgoing: inout MessageQueue) {
         closing.removeAll { _, ended in ended.until <= now }
         for number in requests.keys {
             guard let request = requests[number], request.nextDeadline <= now else { continue }
@@ -292,7 +292,7 @@ public struct ChainClient: ~Copyable {
                 cancel(request.id, into: &outgoing)
                 emit(.failed(request.id, .abandoned))
             } else {
-                checkStages(of: number, at: now, into: &outgoing)
+                checkStages(of: number, paths: paths, at: now, into: &outgoing)
             }
         }
     }
@@ -340,6 +340,11 @@ struct AssignedStage: Sendable {
     var accuser: Int?
     /// Since when a question to it is unanswered.
     var askedAt: Instant?
+    /// While a question is open: when it counts as silent, unless its session hears from it.
+    var silentAt = Instant.never
+    /// When the silence began for which it was last lost, and when it came back from that.
+    var silentSince = Instant.origin
+    var revivedAt: Instant?
     /// What it last said of itself, and since when that stands.
     var progress = StageProgress(nextStepIndex: 0, position: 0)
     var progressAt: Instant
@@ -441,9 +446,7 @@ struct ClientRequest: Sendable {
     var nextDeadline: Instant {
         var earliest = min(askAt, idleDeadline)
         for stage in stages + successors.values {
-            if let askedAt = stage.askedAt, !stage.isLost {
-                earliest = min(earliest, askedAt + timeout.forAnswer)
-            }
+            if stage.askedAt != nil, !stage.isLost { earliest = min(earliest, stage.silentAt) }
         }
         return earliest
     }

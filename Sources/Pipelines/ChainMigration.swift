@@ -149,9 +149,7 @@ extension ChainClient {
     ) {
         guard let request = requests[number] else { return }
         for (old, successor) in zip(request.successors.keys, request.successors.values) {
-            guard let askedAt = successor.askedAt, askedAt + request.timeout.forAnswer <= now else {
-                continue
-            }
+            guard successor.askedAt != nil, successor.silentAt <= now else { continue }
             loseSuccessor(of: old, .silent, number, into: &outgoing)
         }
     }

@@ -4,8 +4,8 @@ internal import Wire
 
 /// How a lost stage is noticed and replaced.
 ///
-/// A stage is lost when it says so, when its session ends, or when it does not answer after a step
-/// is overdue (`lose`). The node is told with `broken` and names others with `replace`. They are
+/// A stage is lost when it says so, when its session ends, when its path shows no sign of life
+/// after a step is overdue, or when it makes no progress (`lose`). The node is told with `broken` and names others with `replace`. They are
 /// offered their parts and connected as those of a new chain (ChainOpening.swift).
 extension ChainClient {
     // MARK: noticing
@@ -41,6 +41,13 @@ extension ChainClient {
             guard place + 1 < request.stages.count,
                 request.stages[place + 1].seat == failure.nextSeat
             else { return }
+            guard !request.excusesHop(behind: place, at: now) else {
+                // The session between the two has not survived an outage: a new one is made.
+                request.stages[place].toldNext = nil
+                request.disturb()
+                requests[number] = request
+                return connect(number, at: now, into: &outgoing)
+            }
             // One neighbour's word is not enough: the accused is asked. A second one is believed.
             if request.stages[place + 1].accuser ?? failure.seat == failure.seat {
                 request.stages[place + 1].accuser = failure.seat
@@ -64,15 +71,19 @@ extension ChainClient {
         }
     }
 
-    /// Whoever did not answer in time is lost, and so is whoever gets on with nothing; the others
-    /// are asked again when it is time for that.
+    /// Stages that are silent or make no progress are lost; the others are asked again when it is
+    /// time for that.
     mutating func checkStages(
-        of number: UInt64, at now: Instant, into outgoing: inout MessageQueue
+        of number: UInt64, paths: PathLookup, at now: Instant, into outgoing: inout MessageQueue
     ) {
         guard var request = requests[number] else { return }
+        request.updateSilenceDeadlines(paths)
         lose(request.silentPlaces(at: now), .silent, of: &request, at: now)
         lose(request.stuckPlaces(at: now), .stuck, of: &request, at: now)
-        if request.askAt <= now { ask(&request, at: now, into: &outgoing) }
+        if request.askAt <= now {
+            ask(&request, at: now, into: &outgoing)
+            request.updateSilenceDeadlines(paths)
+        }
         requests[number] = request
         successorsSilent(number, at: now, into: &outgoing)
     }
@@ -118,13 +129,17 @@ extension ChainClient {
         }
         request.stages[place].askedAt = nil
         switch (request.stages[place].standing, status.phase) {
+        case (.lost(.silent), .unknown) where request.hasOpened:
+            // It is back without the request, so there is nothing to wait for.
+            request.stages[place].standing = .serving
+            lose([place], .failed(.unknownRequest), of: &request, at: now)
         // The question has overtaken the offer.
         case (.offered, .unknown), (.lost, .unknown): break
         case (.serving, .unknown):
             lose([place], .failed(.unknownRequest), of: &request, at: now)
         case (.lost(.silent), _):
             counters.stagesRevived += 1
-            request.revive(place, isOpen: status.phase != .opening)
+            request.revive(place, isOpen: status.phase != .opening, at: now)
         case (.serving, _):
             // It lives, and the two can't work together: who said otherwise goes.
             guard place > 0, request.stages[place].accuser == request.stages[place - 1].seat else {
@@ -148,6 +163,7 @@ extension ChainClient {
         if cause == .silent, !request.hasOpened { request.timeout.doubleAnswerTime() }
         for place in fresh {
             request.stages[place].standing = .lost(cause)
+            request.stages[place].silentSince = request.stages[place].askedAt ?? now
             request.stages[place].askedAt = nil
         }
         request.disturb()
@@ -183,6 +199,14 @@ extension ChainClient {
     /// The chain of a request as it stands; empty where it has none.
     public func chain(of id: RequestID) -> [StageAssignment] {
         requests[id.number]?.stages.map(\.assignment) ?? []
+    }
+
+    /// Stages that went silent in the middle of a request, and since when. Each still has its KV
+    /// cache if it comes back.
+    public func silentStages(of id: RequestID) -> [(node: NodeID, since: Instant)] {
+        guard let request = requests[id.number], request.hasOpened else { return [] }
+        return request.stages.filter { $0.standing == .lost(.silent) }
+            .map { ($0.node, $0.silentSince) }
     }
 
     /// Whether a request has a chain, be it whole or not.
@@ -259,25 +283,47 @@ extension ClientRequest {
         for index in inFlight.indices { inFlight[index].isDisturbed = true }
     }
 
-    func silentPlaces(at now: Instant) -> [Int] {
-        stages.indices.filter { place in
-            guard let askedAt = stages[place].askedAt else { return false }
-            return askedAt + timeout.forAnswer <= now
+    /// Any packet is a sign of life, also one that only acknowledges data.
+    mutating func updateSilenceDeadlines(_ paths: PathLookup) {
+        func deadline(of stage: AssignedStage) -> Instant {
+            guard let askedAt = stage.askedAt else { return .never }
+            guard let path = paths(stage.node) else { return askedAt + timeout.forAnswer }
+            return max(askedAt, path.heardAt) + timeout.forSilence(on: path, isOpening: !hasOpened)
+        }
+        for place in stages.indices { stages[place].silentAt = deadline(of: stages[place]) }
+        for (old, successor) in zip(successors.keys, successors.values) {
+            let silentAt = deadline(of: successor)
+            successors.update(old) { $0.silentAt = silentAt }
         }
     }
 
-    /// Offers that are answered with everything but yes or no, and the stage at which the oldest
-    /// step has been for too long.
+    func silentPlaces(at now: Instant) -> [Int] {
+        stages.indices.filter { stages[$0].askedAt != nil && stages[$0].silentAt <= now }
+    }
+
+    /// Whether an outage of either end explains why a hop's session has ended.
+    func excusesHop(behind place: Int, at now: Instant) -> Bool {
+        stages[place...place + 1].contains { stage in
+            stage.standing == .lost(.silent)
+                || stage.revivedAt.map { now < $0 + PipelineSettings.revivalGraceTime } ?? false
+        }
+    }
+
+    /// Stages that live but leave their offer or a question unanswered, and the stage at which the
+    /// oldest step has been for too long.
     func stuckPlaces(at now: Instant) -> [Int] {
         var stuck = stages.indices.filter { place in
-            stages[place].standing == .offered
-                && stages[place].offeredAt + PipelineSettings.openTimeout <= now
+            let stage = stages[place]
+            guard stage.standing != .offered else {
+                return stage.offeredAt + PipelineSettings.openTimeout <= now
+            }
+            return stage.askedAt.map { $0 + PipelineSettings.stuckTimeout <= now } ?? false
         }
         guard phase == .running, let oldest = inFlight.first else { return stuck }
         let place = stages.firstIndex { stage in
             stage.isServing && stage.progress.nextStepIndex <= oldest.index
         }
-        if let place,
+        if let place, !stuck.contains(place),
             max(stages[place].progressAt, oldest.sentAt) + PipelineSettings.stuckTimeout <= now
         {
             stuck.append(place)
@@ -287,8 +333,10 @@ extension ClientRequest {
 
     /// A stage that was silent speaks again before anybody took its place: it goes on, and what
     /// may have been lost on either side of it is sent again.
-    mutating func revive(_ place: Int, isOpen: Bool) {
+    mutating func revive(_ place: Int, isOpen: Bool, at now: Instant) {
         stages[place].standing = isOpen ? .serving : .offered
+        stages[place].revivedAt = now
+        for side in place..<min(place + 2, stages.count) { stages[side].accuser = nil }
         guard isOpen else { return }
         stages[place].toldPrevious = nil
         stages[place].confirmedPrevious = nil

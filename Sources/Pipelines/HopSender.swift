@@ -118,7 +118,7 @@ struct HopSender: Sendable {
     private func put(_ step: Step, into outgoing: inout MessageQueue) {
         outgoing.send(
             step.encode(isDone: hop.record == nil), to: hop.record?.id ?? request.entry,
-            priority: .activation)
+            priority: .activation, isUrgent: step.resultCount > 0)
     }
 }
 

@@ -130,9 +130,27 @@ public struct PipelineCore: ~Copyable, MessageCore {
     }
 
     public mutating func fire(at now: Instant, into outgoing: inout MessageQueue) {
-        client.fire(at: now, into: &outgoing)
+        fire(at: now, paths: { _ in nil }, into: &outgoing)
+    }
+
+    /// - Parameter paths: tells slow stages from dead ones.
+    public mutating func fire(at now: Instant, paths: PathLookup, into outgoing: inout MessageQueue)
+    {
+        client.fire(at: now, paths: paths, into: &outgoing)
         server.fire(at: now, into: &outgoing)
         collectEvents()
+    }
+
+    /// Whether a request would break if the session with this peer ended: the peer is a stage of
+    /// one of this node's requests, or the entry of one that runs here.
+    public func dependsOn(_ peer: NodeID) -> Bool {
+        server.requests.keys.contains { $0.entry == peer }
+            || client.requests.values.contains { request in
+                request.hasOpened
+                    && request.stages.contains { stage in
+                        stage.node == peer && (!stage.isLost || stage.standing == .lost(.silent))
+                    }
+            }
     }
 
     /// The session with a peer ended, or could not be made.

@@ -15,6 +15,10 @@ public enum PipelineSettings {
     /// Bounds of the time in which an asked stage must answer; else it is lost for the request.
     static let answerTimeoutLowest = Interval.milliseconds(400)
     static let answerTimeoutHighest = Interval.seconds(3)
+    /// A stage with a session gets at least this many of its path's probe timeouts.
+    static let silenceProbeCount = 6
+    /// For this long after a stage's outage, a broken hop beside it is reconnected, not replaced.
+    static let revivalGraceTime = Interval.seconds(15)
     /// While a step is overdue, its stages are asked this often.
     static let askInterval = Interval.milliseconds(500)
     /// Stages of a request that waits for nothing are asked this often: they hear that it lives.

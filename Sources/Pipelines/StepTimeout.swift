@@ -24,8 +24,14 @@ struct StepTimeout: Sendable {
         min(max(expected, PipelineSettings.stepTimeoutLowest), PipelineSettings.stepTimeoutHighest)
     }
 
-    /// An asked stage must answer within this. No stage is farther away than the whole chain is
-    /// long, and a lost question is asked again by its session.
+    /// An asked stage is lost after this much silence: time for several probes of its session.
+    func forSilence(on path: PathStatus, isOpening: Bool) -> Interval {
+        let probes = path.probeTimeout * PipelineSettings.silenceProbeCount
+        return max(probes, isOpening ? forAnswer : PipelineSettings.answerTimeoutLowest)
+    }
+
+    /// The same for a stage without a session, whose path is unknown. No stage is farther away
+    /// than the whole chain is long.
     var forAnswer: Interval {
         min(
             max(expected * 2, PipelineSettings.answerTimeoutLowest),

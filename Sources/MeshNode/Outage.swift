@@ -1,0 +1,38 @@
+internal import Primitives
+
+/// A request's wait for stages that have gone silent.
+///
+/// A replacement has to be sent all activations so far, which takes as long as the prompt did. So
+/// nothing is replaced while this node hears from nobody at all: its own link is the likelier cause.
+struct Outage: Sendable {
+    /// The request does not fail before this moment while a stage is silent.
+    private(set) var until = Instant.origin
+    private var offlineSince: Instant?
+    private var reconnectUntil = Instant.origin
+
+    var isOffline: Bool { offlineSince != nil }
+
+    mutating func begin(patience: Interval, at now: Instant) {
+        if until == .origin { until = now + patience }
+    }
+
+    /// Whether replacing stages has to wait for this node's own link.
+    ///
+    /// - Parameters:
+    ///   - silentSince: when the first stage that is still silent was asked.
+    ///   - heardAt: when the last packet of any peer arrived.
+    mutating func assess(silentSince: Instant?, heardAt: Instant, at now: Instant) -> Bool {
+        guard let silentSince else {
+            offlineSince = nil
+            return false
+        }
+        if heardAt < silentSince {
+            offlineSince = offlineSince ?? now
+            return true
+        }
+        if let since = offlineSince.take(), now.since(since) >= NodeSettings.offlineTime {
+            reconnectUntil = now + NodeSettings.reconnectTime
+        }
+        return now < reconnectUntil
+    }
+}
