@@ -83,7 +83,7 @@ struct Copa: CongestionController {
             bandwidthDelayProduct = round.roundTrip.byteCount(at: rate)
         }
         guard !advanceDrain(round, isShared: share.isShared, at: now) else { return }
-        let proposed = isInSlowStart ? slowStartWindow(round) : nextWindow(round, share)
+        let proposed = isInSlowStart ? slowStartWindow(round, share) : nextWindow(round, share)
         previousWindow = steadyWindow
         raiseCeiling()
         steadyWindow = min(max(min(proposed, usableWindow(round)), share.minimumWindow), ceiling)
@@ -97,13 +97,15 @@ struct Copa: CongestionController {
 
     /// Doubles the window until it covers the rate at which its bursts arrive. Waiting for the
     /// queue to say so would overshoot by a whole round trip.
-    private mutating func slowStartWindow(_ round: Round) -> Int {
+    private mutating func slowStartWindow(_ round: Round, _ share: UplinkShare) -> Int {
+        guard isBusy(round) || peakRate == nil else { return steadyWindow }
         guard round.queueDelay < targetDelay * 2 else {
-            isInSlowStart = !isBusy(round)
+            isInSlowStart = round.deliveryRate == nil && round.byteCount < steadyWindow / 2
             return steadyWindow
         }
         guard let peakRate else { return 2 * steadyWindow }
-        let full = (round.roundTrip - round.queueDelay).byteCount(at: peakRate)
+        let rate = max(peakRate, share.fairRate * 3 / 4)
+        let full = (round.roundTrip - round.queueDelay).byteCount(at: rate)
         // The rate of a window shows one round after the window.
         if full < previousWindow + previousWindow / 8 { isInSlowStart = false }
         return min(2 * steadyWindow, max(steadyWindow, full))
@@ -129,7 +131,9 @@ struct Copa: CongestionController {
         // been empty for long.
         let step = CongestionSettings.growthDelay * (1 << min((emptyRoundCount - 2) / 3, 4))
         let growth = steadyWindow.scaled(by: Int(step.microseconds), over: roundTrip)
-        return max(smoothed, steadyWindow + min(growth, steadyWindow / 4))
+        // What other sessions have measured of the uplink needs no careful approach.
+        let known = min(round.roundTrip.byteCount(at: share.fairRate) * 3 / 4, 2 * steadyWindow)
+        return max(smoothed, known, steadyWindow + min(growth, steadyWindow / 4))
     }
 
     /// Probes above a loss ceiling: by one packet at first, then ever faster.

@@ -10,6 +10,8 @@ struct UplinkShare {
     var minimumWindow: Int
     /// Whether other sessions are sending too.
     var isShared = false
+    /// An equal part of the uplink's measured rate, in bytes per second; 0 if it is unknown.
+    var fairRate = 0
 }
 
 /// The access link that all wide-area sessions of a node share: who is sending on it, who has to
@@ -36,6 +38,7 @@ struct Uplink {
             : UplinkShare(
                 targetDelay: CongestionSettings.backgroundDelay, queuedByteCount: packet / 2,
                 minimumWindow: 2 * packet)
+        if isWide { share.fairRate = (capacity.bytesPerSecond ?? 0) / count }
         guard count > 1 else { return share }
         share.isShared = true
         // Half of the queue is handed out in equal parts: that is what evens out the rates.

@@ -33,6 +33,16 @@ import Wire
         #expect(network.isComplete(sample, at: 1))
     }
 
+    @Test(arguments: [true, false])
+    func `a chunk may take a minute if its data keeps arriving`(isTrickling: Bool) {
+        let network = PieceNetwork(2)
+        (network.link.latency, network.isTrickling) = (.seconds(30), isTrickling)
+        network.offer(sample, by: 0)
+        network.fetch(sample, by: 1, from: [0], known: true)
+        network.run(for: .minutes(4))
+        #expect(network.isComplete(sample, at: 1) == isTrickling)
+    }
+
     @Test func `a source that vanishes midway is replaced by the other`() {
         let network = PieceNetwork(3)
         network.offer(sample, by: 0)

@@ -54,6 +54,8 @@ final class PieceNetwork: VirtualNetwork<NodeID, PieceNode> {
     /// Which node read which chunk, one after the other.
     var order: [String] = []
     private var receivedCount = 0
+    /// Whether sessions report that bulk data of their peers keeps arriving.
+    var isTrickling = false
 
     init(_ count: Int) {
         super.init(seed: 1)
@@ -102,7 +104,11 @@ final class PieceNetwork: VirtualNetwork<NodeID, PieceNode> {
     }
 
     override func fire(_ node: PieceNode) {
-        act(node) { core, now, outgoing in core.fire(at: now, into: &outgoing) }
+        var path = PathStatus(heardAt: now, probeTimeout: .zero, roundTrip: .zero)
+        if isTrickling { path.bulkReceivedAt = now }
+        act(node) { core, now, outgoing in
+            core.fire(at: now, paths: { _ in path }, into: &outgoing)
+        }
     }
 
     override func send(_ bytes: [UInt8], from sender: NodeID, to recipient: NodeID) {

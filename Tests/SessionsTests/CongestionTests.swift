@@ -111,6 +111,34 @@ struct CongestionTests {
         #expect(measure([download], at: sender, .wifi, seconds: 3).percents[0] >= 85)
     }
 
+    @Test func `relaying yields to the relay's own activations, and then resumes`() throws {
+        let (relay, peers) = network.home(behind: .cable, receiverCount: 3)
+        let (sender, receiver) = (peers[0], peers[1])
+        network.filter = { Set([$0.from, $0.to]) != [sender.address, receiver.address] }
+        let opened = relay.core.openChannel(
+            from: sender.id, to: receiver.id, isBrief: false, at: network.now)
+        let numbers = try #require(opened)
+        network.connect(sender, to: receiver)
+        for (end, other, number) in [
+            (receiver, sender, numbers.peer), (sender, receiver, numbers.asker),
+        ] {
+            let path = RelayedPath(
+                relay: relay.id, channel: number, record: other.record, outerAddress: other.address,
+                directAddresses: [], isBrief: false)
+            network.with(end) { $0.use(path, at: network.now, into: &$1) }
+        }
+        network.run(for: .seconds(2))
+        let relayed = Upload(from: sender, to: receiver, .activation, in: network)
+        let own = Upload(from: relay, to: peers[2], .activation, in: network)
+        network.run(for: .seconds(1))
+        let shared = measure([relayed, own], at: relay, .cable, seconds: 4).percents
+        #expect(shared[0] <= 3 && shared[1] >= 90)
+        own.isRunning = false
+        network.run(for: .seconds(8))
+        // A relay passes on 600 kB a second for one pair.
+        #expect(measure([relayed], at: relay, .cable, seconds: 3).percents[0] >= 20)
+    }
+
     @Test func `a control message overtakes seconds of queued activations`() {
         let (sender, receivers) = network.home(behind: .dsl)
         network.send(network.noise(2 << 20), from: sender, to: receivers[0], .activation)
