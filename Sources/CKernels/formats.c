@@ -221,3 +221,25 @@ void bored_unpack_row(
         }
     }
 }
+
+void bored_stored_halves(const uint8_t *panels, size_t input_count, size_t output, uint16_t *y) {
+    size_t panel_bytes = bored_panel_bytes(BORED_FLOAT16, input_count);
+    const uint8_t *lane = panels + output / BORED_WIDTH * panel_bytes + 2 * (output % BORED_WIDTH);
+    for (size_t i = 0; i < input_count; i++)
+        y[i] = (uint16_t)(lane[i * HALVES] | lane[i * HALVES + 1] << 8);
+}
+
+void bored_stored_quants(
+    int format, const uint8_t *panels, size_t input_count, size_t output, int8_t *quants,
+    float *scales, float *minimums) {
+    const uint8_t *panel = panels + output / BORED_WIDTH * bored_panel_bytes(format, input_count);
+    for (size_t index = 0; index < input_count / GROUP; index++) {
+        struct bored_group group;
+        bored_read_group(format, panel, index, output % BORED_WIDTH, &group);
+        for (size_t i = 0; i < GROUP; i++)
+            quants[index * GROUP + i] = (int8_t)(group.quants[i] - group.offset);
+        scales[2 * index] = group.scales[0];
+        scales[2 * index + 1] = group.scales[1];
+        minimums[index] = group.minimum;
+    }
+}

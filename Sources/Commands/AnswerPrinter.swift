@@ -73,6 +73,7 @@ final class AnswerPrinter {
     func finish(_ answer: Answer) {
         spoken.show(thoughts?.finish() ?? [])
         show(answer)
+        if let advice = LinkText.uploadAdvice(for: answer) { Console.note("(\(advice))") }
         guard answer.isCutShort else { return }
         Console.note(
             "(the answer ends here, after \(answer.ids.count) tokens: no node has memory for more; "
@@ -101,7 +102,27 @@ final class AnswerPrinter {
         words += ["temperature \(sampling.temperature)", "top-p \(sampling.topP)"]
         if sampling.topK > 0 { words.append("top-k \(sampling.topK)") }
         if sampling.minP > 0 { words.append("min-p \(sampling.minP)") }
+        if answer.activations != .f32 { words.append("\(answer.activations.name) activations") }
+        for hop in stats.hops { Console.note("(\(text(of: hop)))") }
         Console.note("(\(words.joined(separator: ", ")), seed \(answer.seed))")
+    }
+
+    private func text(of hop: HopReport) -> String {
+        let names = [hop.from, hop.to].map { $0 == own ? "this process" : $0.short }
+        return "hop \(names[0]) to \(names[1]): "
+            + "\(hop.bytesPerSecond.map(LinkText.rate) ?? "too little data for a rate"), "
+            + "\(LinkText.loss(perMillion: hop.lossPerMillion)) loss, "
+            + "RTT \(decimal(hop.roundTrip.seconds * 1_000, 1)) ms"
+    }
+
+    private func object(_ hop: HopReport) -> JSONLine {
+        var object = JSONLine()
+        object.add("from", hop.from.description)
+        object.add("to", hop.to.description)
+        if let rate = hop.bytesPerSecond { object.add("bitsPerSecond", rate * 8) }
+        object.add("loss", Double(hop.lossPerMillion) / 1e6)
+        object.add("roundTripMilliseconds", hop.roundTrip.seconds * 1_000)
+        return object
     }
 
     /// With --json, prints the last line of a prompt that failed.
@@ -123,6 +144,7 @@ final class AnswerPrinter {
         line.add("promptIds", answer.promptIDs)
         line.add("finish", answer.finish.rawValue)
         line.add("seed", raw: String(answer.seed))
+        line.add("activations", answer.activations.name)
         line.add("model", answer.model.name)
         line.add("modelDigest", answer.model.digest.description)
         line.add("chain", objects(of: answer.chain))
@@ -141,6 +163,7 @@ final class AnswerPrinter {
         object.add("topP", raw: JSONText.number(answer.sampling.topP))
         object.add("topK", answer.sampling.topK)
         object.add("minP", raw: JSONText.number(answer.sampling.minP))
+        object.add("hops", stats.hops.map(self.object))
         line.add("stats", object)
         return line
     }

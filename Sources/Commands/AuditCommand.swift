@@ -72,12 +72,13 @@ enum AuditCommand: Command {
             testimony.layers, of: model.manifest, in: store,
             kernels: try settings.kernels(),
             pool: try ThreadPool(threadCount: try settings.threadCount()))
-        try stage.begin(positionLimit: testimony.positionLimit)
-        var truth = Transcript()
+        try stage.begin(positionLimit: testimony.positionLimit, activations: testimony.activations)
+        var outputs: [[UInt8]] = []
         for step in evidence.steps {
             guard let output = stage.run(step) else { return .unrelated }
-            truth.add(step, output: output)
+            outputs.append(output)
         }
+        let truth = testimony.honestTranscript(of: evidence.steps, outputs: outputs)
         if truth == testimony.transcript { return .right }
         return truth.contradicts(testimony.transcript) ? .lied : .unrelated
     }

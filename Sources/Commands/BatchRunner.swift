@@ -30,6 +30,7 @@ struct BatchRunner {
     private var output: BatchOutput
     private var progress: BatchProgress
     private var bar = ProgressBar()
+    private var notices = ServiceSettings.noticeRate
     private var noteTime: Instant
     /// Requests read from the input so far.
     private var readCount = 0
@@ -162,6 +163,11 @@ struct BatchRunner {
     // MARK: answers
 
     private mutating func take(_ told: Told) throws {
+        if case .notice(let text) = told.event {
+            guard notices.take(at: SystemClock.now()) else { return }
+            bar.clear()
+            return Console.note("(\(text))")
+        }
         if case .failed(let error) = told.event {
             guard let answer = running.removeValue(forKey: told.id) else { return }
             return try fail(answer, error)

@@ -43,6 +43,10 @@ struct ChatAnswer {
             close()
             let isTooLong = error.code == "context_length_exceeded"
             throw CommandError(error.message + (isTooLong ? " /clear begins anew." : ""))
+        case .notice(let text):
+            hideWaiting()
+            Console.note(
+                "\(spoken.last.isEmpty || spoken.last.hasSuffix("\n") ? "" : "\n")(\(text))")
         case .prompt, .repaired: break
         }
     }

@@ -24,6 +24,7 @@ enum ClientNode {
         node.flags = [.transient]
         node.allowsPrefixCache = identity.isLasting
         if let neighbourhoodLimit { node.neighbourhoodLimit = neighbourhoodLimit }
+        if settings.isSet("wait") { node.outagePatience = .zero }
         node.runsOwnLayers = runsOwnLayers
         node.memoryByteCount = runsOwnLayers ? MachineMemory.byteCount : 0
         // Every address, also where all contacts are on this machine: the layers that they lack are

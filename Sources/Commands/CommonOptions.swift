@@ -26,6 +26,15 @@ extension OptionSpecification {
         "kernel", .value("LEVEL"),
         "scalar, avx2, avx512bw, avx512 or neon; by default the best one of this processor")
 
+    static let activations = OptionSpecification(
+        "activations", .value("FORMAT"),
+        "precision of the activations: f32, bf16 or q8. Smaller formats are faster on slow links, "
+            + "and change the output slightly", standard: "f32")
+    static let wait = OptionSpecification(
+        "wait", .value("SECONDS"),
+        "how long to wait for busy nodes and missing layers; unless this is set, a node that goes "
+            + "silent in mid-response gets 40", standard: "15")
+
     /// Several lists in one: a long `+` of literals takes the compiler seconds.
     static func joined(_ parts: [OptionSpecification]...) -> [OptionSpecification] {
         parts.flatMap { $0 }
@@ -175,6 +184,14 @@ extension Settings {
             throw UsageError("This processor has no \(name): leave --kernel out, or take scalar.")
         }
         return level
+    }
+
+    func activations() throws(UsageError) -> ActivationFormat {
+        let name = string("activations") ?? ActivationFormat.f32.name
+        guard let format = ActivationFormat(name: name.lowercased()) else {
+            throw UsageError("--activations takes f32, bf16 or q8, not '\(name)'.")
+        }
+        return format
     }
 
     func threadCount() throws -> Int {

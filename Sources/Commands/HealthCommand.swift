@@ -189,9 +189,13 @@ extension HealthReport {
         var lines = ["nodes seen: \(nodes.count), idle: \(idleCount)"]
         if count > nodes.count { lines[0] += ", about \(count) in the swarm" }
         lines.append("")
-        lines += columns(
-            [["node", "presence", "layers", "requests", "memory", "us/layer", "away"]]
-                + nodes.map(row))
+        var rows = [["node", "presence", "layers", "requests", "memory", "us/layer", "away"]]
+        rows += nodes.map(row)
+        // Nodes of one local network have no uplink between them.
+        if nodes.contains(where: { $0.uplink != nil }) {
+            rows = zip(rows, [["uplink", "loss"]] + nodes.map(uplinkCells)).map { $0 + $1 }
+        }
+        lines += columns(rows)
         let width = Terminal.columnCount() ?? .max
         let hiddenCount = nodes.count { $0.isOpen == false }
         if hiddenCount > 0 {
@@ -218,6 +222,13 @@ extension HealthReport {
             memory(used: state.memoryUsedMebibytes, of: state.memoryMebibytes),
             state.layerMicroseconds == 0 ? "-" : "\(state.layerMicroseconds)",
             line.roundTrip.map { decimal($0.seconds * 1_000, 1) + " ms" } ?? "-",
+        ]
+    }
+
+    private func uplinkCells(_ line: NodeLine) -> [String] {
+        [
+            line.uplink.map { LinkText.rate($0.bytesPerSecond) } ?? "-",
+            line.uplink?.lossPerMillion.map(LinkText.loss) ?? "-",
         ]
     }
 

@@ -13,7 +13,7 @@ enum LogitsCommand: Command {
             .init(
                 "top", .value("K"),
                 "the K highest with their ids; by default all, in the order of ids"),
-            .data, .threads, .kernel, .config, .json,
+            .activations, .data, .threads, .kernel, .config, .json,
         ], notes: [ModelSource.note])
 
     static func run(_ settings: Settings) throws -> Int32 {

@@ -128,9 +128,11 @@ struct OfflineModel {
     let model: LocalModel
     let kernels: Kernels
     let pool: ThreadPool
+    let activations: ActivationFormat
 
     /// The model that the command's first operand names.
     init(_ settings: Settings) throws {
+        activations = try settings.activations()
         let source = try ModelSource.open(settings.operands[0], settings)
         name = source.name
         model = try source.localModel()
@@ -150,7 +152,8 @@ struct OfflineModel {
     ) {
         let rowCount = min(ids.count, 64)
         var run = LocalRun(
-            model, kernels: kernels, positionCount: ids.count, rowCountMaximum: rowCount)
+            model, kernels: kernels, positionCount: ids.count, rowCountMaximum: rowCount,
+            activations: activations)
         for first in stride(from: 0, to: ids.count, by: rowCount) {
             let step = ids.dropFirst(first).prefix(rowCount)
             let skipped = (0..<step.count).first { wants(first + $0) } ?? step.count

@@ -19,7 +19,7 @@ enum PerplexityCommand: Command {
                 "window", .value("TOKENS"),
                 "cut a longer text into windows and score each on its own; by default as long as "
                     + "the model's context"),
-            .data, .threads, .kernel, .config, .json,
+            .activations, .data, .threads, .kernel, .config, .json,
         ], notes: [ModelSource.note])
 
     static func run(_ settings: Settings) throws -> Int32 {

@@ -28,10 +28,7 @@ enum PromptCommand: Command {
                     "seed", .value("S"),
                     "the same seed gives the same answer; by default a random one"),
                 .init("stop", .list("TEXT"), "end the answer before this text"),
-                .init(
-                    "wait", .value("SECONDS"),
-                    "how long to wait for nodes that are busy, and for layers that none has",
-                    standard: "15"),
+                .wait, .activations,
                 .init("system", .value("TEXT"), "the system message"),
                 .init(
                     "messages", .value("FILE"),
@@ -62,6 +59,7 @@ enum PromptCommand: Command {
             let directory = try settings.dataDirectory()
             let store = try settings.askedStore()
             let sampling = try samplingSettings(settings)
+            _ = try settings.activations()
             let name = try settings.string("model").map {
                 try store.nameOfModel($0, keys: try directory.keys())
             }
@@ -100,11 +98,13 @@ enum PromptCommand: Command {
         _ settings: Settings, _ model: TextModel, _ sampling: SamplingSettings
     ) throws -> GenerationSettings {
         let maximum = try settings.integer("max-tokens", in: 1...Limits.positionCount) ?? 256
-        return GenerationSettings(
+        var generation = GenerationSettings(
             sampling: try settings.sampling(seed: sampling.seed, advised: model.advisedSampling),
             maximumTokenCount: maximum, stopIDs: model.stopIDs,
             stopStrings: settings.list("stop"),
             likelihoodCount: try settings.likelihoodCount())
+        generation.activations = try settings.activations()
+        return generation
     }
 
     /// What `--draft` says: none, repetitions of the text, the model itself, or a small model of

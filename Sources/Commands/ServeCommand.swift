@@ -41,6 +41,7 @@ enum ServeCommand: Command {
             hosts: settings.list("host"), origins: settings.list("origin"), key: key)
         let (data, watts) = (try settings.dataDirectory(), try settings.watts())
         gateway.price = try settings.price()
+        gateway.log = { Console.note("(\($0))") }
         gateway.findEnergy = {
             data.askCounters().map { EnergyCounters(in: $0, watts: watts) }
         }

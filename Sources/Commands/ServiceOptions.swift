@@ -11,11 +11,7 @@ enum ServiceOptions {
         [
             .peers, .swarm, .data,
             .init("alone", .flag, "compute everything in this process, without a mesh"),
-            .usualModel,
-            .init(
-                "wait", .value("SECONDS"),
-                "how long to wait for nodes that are busy, and for layers that none has",
-                standard: "15"),
+            .usualModel, .wait, .activations,
         ], OptionSpecification.trusting,
         [
             .init(
@@ -70,6 +66,8 @@ enum ServiceOptions {
         service.modelName = name
         service.findNode = { settings.askedNode(directory) }
         service.patience = try settings.seconds("wait")
+        service.activations = try settings.activations()
+        if settings.isSet("wait") { service.loop.node.outagePatience = .zero }
         return service
     }
 

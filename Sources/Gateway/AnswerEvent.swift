@@ -11,6 +11,8 @@ public enum AnswerEvent: Hashable, Sendable {
     case text(answer: Int, String, [TokenReport])
     /// Lost stages were replaced; the text goes on unchanged.
     case repaired(answer: Int)
+    /// A status line for the person who waits; no part of the response.
+    case notice(String)
     case ended(answer: Int, AnswerEnd)
     /// The whole request ends with it.
     case failed(GatewayError)

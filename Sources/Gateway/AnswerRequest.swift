@@ -21,6 +21,8 @@ public struct AnswerRequest: Hashable, Sendable {
     public var sampling: SamplingSettings
     /// The same, as far as the client says it: `sampling(for:)` fills in the rest.
     public var wishes: SamplingWishes
+    /// Nil for the service's default.
+    public var activations: ActivationFormat?
     /// Tokens of each answer at most; nil for as many as the model's context has room for.
     public var maximumTokenCount: Int?
     public var stopStrings: [String] = []

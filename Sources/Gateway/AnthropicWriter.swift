@@ -50,7 +50,7 @@ struct AnthropicWriter: AnswerWriter {
             model = beginning.model.name
             promptTokenCount = beginning.promptTokenCount
             return Self.event("message_start") { $0.add("message", message(content: [])) }
-        case .prompt, .repaired: return ""
+        case .prompt, .repaired, .notice: return ""
         case .text(_, let text, _): return add(reader?.read(text) ?? [])
         case .ended(_, let end):
             self.end = end

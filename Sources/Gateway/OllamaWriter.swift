@@ -54,7 +54,7 @@ struct OllamaWriter: AnswerWriter {
             model = beginning.model.name
             promptTokenCount = beginning.promptTokenCount
             return ""
-        case .prompt, .repaired: return ""
+        case .prompt, .repaired, .notice: return ""
         case .text(_, let new, let reports):
             self.reports += reports
             return add(reader?.read(new) ?? [.text(new)])

@@ -43,7 +43,7 @@ struct OpenAIChatWriter: AnswerWriter {
     mutating func write(_ event: AnswerEvent) -> String {
         switch event {
         case .began(let answer, let beginning): return begin(answer, beginning)
-        case .prompt: return ""
+        case .prompt, .notice: return ""
         case .text(let answer, let text, let reports):
             answers[answer].reports += reports
             let pieces = answers[answer].reader?.read(text) ?? []

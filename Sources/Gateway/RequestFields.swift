@@ -120,13 +120,14 @@ extension RequestFields {
         model: String, _ prompts: [AnswerRequest.Prompt], drawnSeed: UInt64
     ) throws(GatewayError) -> AnswerRequest {
         try OtherServersFields.refuse(in: self)
-        let wishes = try samplingWishes()
+        let (wishes, format) = (try samplingWishes(), try activations())
         let (seed, biases) = (try seed() ?? Self.readableSeed(drawnSeed), try logitBiases())
         do throws(GenerationError) {
             let settings = try wishes.settings(
                 advised: SamplingWishes(), biases: biases, seed: seed)
             var request = AnswerRequest(model: model, prompts: prompts, sampling: settings)
             request.wishes = wishes
+            request.activations = format
             return request
         } catch {
             throw GatewayError(.invalidRequest, "\(error)")
@@ -152,6 +153,14 @@ extension RequestFields {
 
     /// 64 bits: also as a text, since JSON's readers know no numbers from 2^63 on. -1 stands for
     /// none, as in llama.cpp and Ollama.
+    private func activations() throws(GatewayError) -> ActivationFormat? {
+        guard let value = self["activations"] else { return nil }
+        if let format = value.string.flatMap(ActivationFormat.init(name:)) { return format }
+        throw GatewayError(
+            .invalidRequest, "'activations' must be \"f32\", \"bf16\" or \"q8\".",
+            parameter: "activations")
+    }
+
     private func seed() throws(GatewayError) -> UInt64? {
         guard let value = self["seed"], value.integer != -1 else { return nil }
         if let text = value.string, let seed = UInt64(text) { return seed }

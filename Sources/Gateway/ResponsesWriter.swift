@@ -57,7 +57,7 @@ struct ResponsesWriter: AnswerWriter {
             reader = AnswerReader(chat, request.form, beginning)
             self.beginning = beginning
             return lifecycle("created", "in_progress") + lifecycle("in_progress", "in_progress")
-        case .prompt, .repaired: return ""
+        case .prompt, .repaired, .notice: return ""
         case .text(_, let text, let reports):
             self.reports += reports
             return add(reader?.read(text) ?? [])

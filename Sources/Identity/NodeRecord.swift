@@ -39,6 +39,8 @@ public struct NodeRecord: Hashable, Sendable {
     public let addresses: [PeerAddress]
     /// How others reach the node; nil where it is too old to say so, and to be met by a relay.
     public let reach: Reach?
+    /// Nil until the node has measured it. Only a record with a reach has one.
+    public let uplink: UplinkClaim?
     /// Derived from the key and the nonce.
     public let id: NodeID
     /// The whole record as it crosses the wire, signature included.
@@ -52,11 +54,17 @@ public struct NodeRecord: Hashable, Sendable {
     public var isPatient: Bool { flags.contains(.patient) }
     public var isLinkAware: Bool { flags.contains(.linkAware) }
 
+    /// Whether the node gets the same bits as this one for requests in this format.
+    public func computes(_ activations: ActivationFormat) -> Bool {
+        scheme == ArithmeticScheme.exact1.rawValue && (activations == .f32 || isLinkAware)
+    }
+
     /// Signs a record of this node.
     public init(
         keys: NodeKeys, sequence: UInt64, addresses: [PeerAddress], flags: RecordFlags = [],
-        region: String = "", reach: Reach? = nil
+        region: String = "", reach: Reach? = nil, uplink: UplinkClaim? = nil
     ) {
+        precondition(uplink == nil || reach != nil)
         precondition(addresses.count <= Limits.recordAddressCount && region.utf8.count <= 8)
         self.flags = flags
         self.scheme = ArithmeticScheme.exact1.rawValue
@@ -67,6 +75,7 @@ public struct NodeRecord: Hashable, Sendable {
         self.region = region
         self.addresses = addresses
         self.reach = reach
+        self.uplink = uplink
         self.id = keys.id
         var writer = ByteWriter(reserving: Limits.recordByteCount)
         writer.write(Self.version)
@@ -79,7 +88,7 @@ public struct NodeRecord: Hashable, Sendable {
         writer.writeString(region)
         writer.writeVarint(addresses.count)
         for address in addresses { writer.write(address) }
-        writer.writeBlob(reach?.encoded ?? [])
+        writer.writeBlob((reach?.encoded ?? []) + (uplink?.encoded ?? []))
         writer.write(keys.sign(writer.bytes).bytes)
         encoded = writer.bytes
     }
@@ -101,7 +110,9 @@ public struct NodeRecord: Hashable, Sendable {
         var addresses: [PeerAddress] = []
         for _ in 0..<addressCount { addresses.append(try reader.readAddress()) }
         self.addresses = addresses
-        reach = Reach(decoding: try reader.readBlob(limit: Limits.recordByteCount))
+        var extended = ByteReader(try reader.readBlob(limit: Limits.recordByteCount))
+        reach = Reach(from: &extended)
+        uplink = reach == nil ? nil : UplinkClaim(from: &extended)
         guard reader.remaining == 64 else { throw reader.remaining < 64 ? .truncated : .trailing }
         id = Puzzle.nodeID(of: signingKey, nonce: puzzleNonce)
         encoded = bytes

@@ -62,8 +62,7 @@ public struct Reach: Hashable, Sendable {
     }
 
     /// Nil where the field is empty or breaks its rules; what later versions add is passed by.
-    init?(decoding bytes: [UInt8]) {
-        var reader = ByteReader(bytes)
+    init?(from reader: inout ByteReader) {
         guard let first = try? reader.readUInt8(),
             let ipv4 = Access(rawValue: first & 3), let ipv6 = Access(rawValue: first >> 2 & 3),
             let count = try? reader.readCount(limit: Limits.anchorCount)

@@ -38,6 +38,8 @@ struct CheckedRequest: Sendable {
     /// Of each proven result.
     private(set) var proofs: [Digest] = []
     private(set) var steps: [Step] = []
+    /// So many first steps may be in the stages' prefix caches.
+    private(set) var cacheableCount = 0
     /// The rows of so many first steps are forgotten.
     private var forgottenCount = 0
     private(set) var byteCount = 0
@@ -63,21 +65,24 @@ struct CheckedRequest: Sendable {
     var needsLane: Bool { lanes.allSatisfy { !$0.unproven.isEmpty } }
 
     /// False where as many steps as may be are under way.
-    mutating func add(_ step: Step, isKept: Bool) -> Bool {
+    mutating func add(_ step: Step, mayBeCached: Bool, isKept: Bool) -> Bool {
         guard steps.count - proofs.count < Limits.stepsInFlight else { return false }
+        if mayBeCached, cacheableCount == steps.count { cacheableCount += 1 }
         steps.append(step)
         byteCount += step.rows.count
         guard !isKept || !isVoting || !hasAllSteps else { return true }
         while lanes.allSatisfy({ $0.sentCount > forgottenCount }) {
             byteCount -= steps[forgottenCount].rows.count
-            steps[forgottenCount].rows = []
+            (steps[forgottenCount].rows, steps[forgottenCount].embeddings) = ([], [])
             forgottenCount += 1
         }
         return true
     }
 
     /// The shell sends all steps again.
-    mutating func rewind() { (steps, proofs, forgottenCount, byteCount) = ([], [], 0, 0) }
+    mutating func rewind() {
+        (steps, proofs, forgottenCount, cacheableCount, byteCount) = ([], [], 0, 0, 0)
+    }
 
     mutating func take(_ result: Step, inLane index: Int) {
         lanes[index].digests.append(Digest.of(result.rows, for: .token))

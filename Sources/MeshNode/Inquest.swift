@@ -53,14 +53,15 @@ struct Inquest: Sendable {
         let stage = chain[place]
         if suspicion == nil, let testimony = testimonies[stage.node] {
             let steps = Array(inputs.prefix(testimony.transcript.stepCount))
-            var truth = Transcript()
-            for (step, output) in zip(steps, outputs) { truth.add(step, output: output) }
+            let truth = testimony.honestTranscript(of: steps, outputs: outputs)
             if testimony.transcript.contradicts(truth) {
                 suspicion = Evidence(record: stage.record, testimony: testimony, steps: steps)
             }
         }
         guard place + 1 < chain.count else { return false }
-        for index in inputs.indices { inputs[index].rows = outputs[index] }
+        for index in inputs.indices {
+            (inputs[index].rows, inputs[index].embeddings) = (outputs[index], [])
+        }
         (place, outputs, sentCount) = (place + 1, [], 0)
         askForOutputs()
         return true
@@ -96,6 +97,7 @@ extension Node {
         guard inquest.rerun == nil, let stage = inquest.chain.first(where: { $0.node == peer }),
             testimony.layers == stage.layers, testimony.model == inquest.pattern.model,
             testimony.positionLimit == inquest.pattern.positionLimit,
+            testimony.activations == inquest.pattern.load.activations,
             testimony.transcript.stepCount <= inquest.inputs.count,
             testimony.isGiven(by: stage.record, suite: settings.suite)
         else { return }

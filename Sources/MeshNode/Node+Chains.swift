@@ -43,10 +43,8 @@ extension Node {
         var choice = ChainChoice.missing([])
         for suspicionTime in [NodeSettings.suspicionTime, .zero] {
             let candidates = chainCandidates(for: request, suspicionTime: suspicionTime, at: now)
-            let roundTrips = RoundTripTable(self, to: candidates.map(\.id))
-            choice = chooseChain(
-                layerCount: manifest.layerCount, candidates: candidates, layers: request.layers,
-                roundTripMicroseconds: { one, other in roundTrips.between(one, other) })
+            choice = LinkTable(self, to: candidates.map(\.id), at: now)
+                .chooseChain(for: request, layers: request.layers, among: candidates)
             if case .chain = choice { break }
         }
         switch choice {
@@ -54,7 +52,8 @@ extension Node {
             requests.update(id) { $0.needsStages = false }
             pipelines.client.open(
                 id, model: request.model, chain: assignments(chain),
-                hiddenSize: manifest.hiddenSize, positionLimit: request.positionLimit, at: now,
+                hiddenSize: manifest.hiddenSize, positionLimit: request.positionLimit,
+                activations: request.load.activations, at: now,
                 into: &outgoing)
         case .missing(let missing): wait(for: missing, id, at: now)
         }
@@ -63,9 +62,11 @@ extension Node {
     /// Stages of a request are lost: they are left out for a while, and others take their parts.
     mutating func stagesLost(_ losses: [StageLoss], of id: RequestID, at now: Instant) {
         suspects.addSilent(at: now)
-        for loss in losses where loss.cause == .refused(.layersNotHeld) {
-            // Its ad is out of date.
+        for loss in losses
+        where [.refused(.layersNotHeld), .refused(.leaving)].contains(loss.cause) {
+            // What is known of it is out of date, and would mislead the next choice too.
             adHolders.remove(loss.node)
+            gossip.askOwnState(of: loss.node, into: &outgoing)
         }
         let sequences = losses.map { knownRecord(of: $0.node)?.sequence ?? 0 }
         for loss in losses where loss.cause == .silent || loss.cause == .unreachable {
@@ -92,9 +93,7 @@ extension Node {
     /// the parts of the stages beside a gap, or of all, are given away as well, to themselves or to
     /// others.
     private mutating func replaceLostStages(of id: RequestID, at now: Instant) {
-        guard let request = requests[id],
-            let layerCount = pieceCore.manifest(request.model)?.manifest.layerCount
-        else { return }
+        guard let request = requests[id] else { return }
         guard request.lossCount <= Limits.repairCount else { return giveUp(id, [], at: now) }
         guard !pipelines.client.gaps(of: id).isEmpty else {
             // Whoever was silent has spoken again.
@@ -110,7 +109,7 @@ extension Node {
             for reach in [0, 1, chain.count] {
                 let gaps = pipelines.client.gaps(of: id, reach: reach)
                 var lacking: [LayerRange] = []
-                let filling = fill(gaps, of: chain, from: candidates, layerCount, &lacking)
+                let filling = fill(gaps, of: chain, from: candidates, request, &lacking, at: now)
                 if reach == 0, missing.isEmpty { missing = lacking }
                 guard let filling, replace(filling, in: id, at: now) else { continue }
                 requests.update(id) { $0.needsStages = false }
@@ -143,9 +142,9 @@ extension Node {
     /// A chain for each gap; nil, and what is missing, where one can't be filled.
     private func fill(
         _ gaps: [ChainGap], of current: [StageAssignment], from candidates: [ChainCandidate],
-        _ layerCount: Int, _ missing: inout [LayerRange]
+        _ request: RoutedRequest, _ missing: inout [LayerRange], at now: Instant
     ) -> [(ChainGap, Chain)]? {
-        let roundTrips = RoundTripTable(self, to: candidates.map(\.id) + current.map(\.node))
+        let links = LinkTable(self, to: candidates.map(\.id) + current.map(\.node), at: now)
         var taken = current.indices
             .filter { place in !gaps.contains { $0.places.contains(place) } }
             .map { current[$0].node }
@@ -154,11 +153,10 @@ extension Node {
         missing = []
         for gap in gaps {
             settings.stageLimit = max(1, Limits.chainStageCount - taken.count)
-            let choice = chooseChain(
-                layerCount: layerCount, candidates: candidates, layers: gap.layers,
-                ends: ChainEnds(from: gap.previous, to: gap.next),
-                roundTripMicroseconds: { one, other in roundTrips.between(one, other) },
-                excluded: taken, settings: settings)
+            let choice = links.chooseChain(
+                for: request, layers: gap.layers, among: candidates,
+                ends: ChainEnds(from: gap.previous, to: gap.next), excluded: taken,
+                settings: settings)
             switch choice {
             case .chain(let chain, _):
                 taken += chain.stages.map(\.id)
@@ -266,6 +264,11 @@ extension Node {
         }
         if models[request.model]?.isLoading == true { return .loadingHere(missing) }
         let held = holders(of: request.model, at: now)
+        let format = request.load.activations
+        let able = held.filter { knownRecord(of: $0.id)?.computes(format) ?? true }
+        if held.covers(missing), !able.covers(missing) {
+            return .holdersIncompatible(missing, format)
+        }
         let allowed = vetted(held.filter { isInRegion($0.id) }, for: request)
         if held.covers(missing), !allowed.covers(missing) { return .holdersNotAllowed(missing) }
         // However many are loading, it will not be enough.
@@ -311,7 +314,8 @@ extension Node {
     ) -> [ChainCandidate] {
         let candidates = holders(of: request.model, at: now).filter { candidate in
             guard let record = knownRecord(of: candidate.id) else { return false }
-            return !request.avoided.contains(candidate.id) && !request.isResting(record, at: now)
+            return record.computes(request.load.activations)
+                && !request.avoided.contains(candidate.id) && !request.isResting(record, at: now)
                 && !isSuspected(record, for: suspicionTime, at: now) && isInRegion(candidate.id)
         }
         return vetted(candidates, for: request)
@@ -373,21 +377,18 @@ extension Node {
     mutating func chooseSuccessor(
         of leaver: NodeID, _ layers: LayerRange, in id: RequestID, at now: Instant
     ) {
-        guard let request = requests[id],
-            let layerCount = pieceCore.manifest(request.model)?.manifest.layerCount
-        else { return }
+        guard let request = requests[id] else { return }
         let current = pipelines.client.chain(of: id)
         guard let place = current.firstIndex(where: { $0.node == leaver && $0.layers == layers })
         else { return }
         let candidates = chainCandidates(for: request, at: now)
-        let roundTrips = RoundTripTable(self, to: candidates.map(\.id) + current.map(\.node))
+        let links = LinkTable(self, to: candidates.map(\.id) + current.map(\.node), at: now)
         var ends = ChainEnds(from: place > 0 ? current[place - 1].node : nil)
         ends.to = place + 1 < current.count ? current[place + 1].node : nil
         var settings = ChainSettings()
         settings.stageLimit = 1
-        let choice = chooseChain(
-            layerCount: layerCount, candidates: candidates, layers: layers, ends: ends,
-            roundTripMicroseconds: { one, other in roundTrips.between(one, other) },
+        let choice = links.chooseChain(
+            for: request, layers: layers, among: candidates, ends: ends,
             excluded: current.map(\.node), settings: settings)
         guard case .chain(let chain, _) = choice, let successor = chain.stages.first,
             let record = knownRecord(of: successor.id)
@@ -452,7 +453,7 @@ extension Node {
         if !isTransient { states.append(gossip.ownState) }
         states.removeAll { state in
             guard state.presence == .idle, state.holding(of: request.model) != nil,
-                let record = knownRecord(of: state.id)
+                let record = knownRecord(of: state.id), record.computes(request.load.activations)
             else { return true }
             return request.isResting(record, at: now) || isSuspected(record, at: now)
         }
@@ -478,199 +479,10 @@ extension Node {
     }
 }
 
-/// What this node remembers of a request of its own to choose stages for it. The chain itself is
-/// the client's.
-struct RoutedRequest: Sendable {
-    let id: RequestID
-    var model: Digest
-    let layerCount: Int
-    /// Those that its chain runs.
-    var layers: LayerRange
-    /// Opened by a check or an inquest, and not by the shell.
-    var isAuxiliary = false
-    /// While no second chain runs beside it.
-    var outcome = CheckOutcome.unchecked
-    var positionLimit: Int
-    /// Nodes that must have no part in it.
-    var avoided: [NodeID] = []
-    /// It has no chain yet, or has lost stages, and nobody was chosen for them.
-    var needsStages = true
-    /// Nodes that were lost or refused, left out until then. One that was started anew since has a
-    /// record of a higher sequence, and is not left out.
-    var resting: [(node: NodeID, sequence: UInt64, until: Instant)] = []
-    /// Losses since the last step that came back, and the last one of them. A stage that has no
-    /// room is no loss, however often it says so.
-    var lossCount = 0
-    var lastLoss: StageLoss?
-    var outage = Outage()
-    /// Whether anything was lost since then.
-    var isDisturbed = false
-    /// Since when stages say that they have no room, and how often this was taken for an answer.
-    var lineSince: Instant?
-    var turnCount = 0
-    let beganAt: Instant
-    private(set) var patience: Interval
-    /// When searching ends.
-    var patienceEnd: Instant
-    /// Layers that it waits for, and when the DHT is asked next for holders.
-    var missing: [LayerRange] = []
-    var nextSearch: Instant
-    /// Nodes that were asked to hold what is missing, and when the next one is.
-    var wantedFrom: [NodeID] = []
-    var nextWanted = Instant.origin
-    /// When this node itself runs layers that others lack, if it can.
-    var ownLayersAt = Instant.never
-    var loadsHere = false
-    /// When nodes that could take a stage's place are asked next whether they live.
-    var nextSpares = Instant.origin
-    /// The shell knows that layers are missing.
-    var hasToldMissing = false
-
-    init(
-        _ id: RequestID, model: Digest, layerCount: Int, positionLimit: Int, patience: Interval,
-        at now: Instant
-    ) {
-        self.id = id
-        self.layerCount = layerCount
-        layers = LayerRange(0, layerCount)
-        self.model = model
-        self.positionLimit = positionLimit
-        self.patience = patience
-        beganAt = now
-        patienceEnd = now + patience
-        nextSearch = now
-    }
-
-    /// Another request for the same work.
-    init(_ id: RequestID, beside other: RoutedRequest, at now: Instant) {
-        self.init(
-            id, model: other.model, layerCount: other.layerCount,
-            positionLimit: other.positionLimit,
-            patience: other.patience, at: now)
-        (layers, avoided, isAuxiliary) = (other.layers, other.avoided, true)
-    }
-
-    /// The same with another patience, from now on.
-    func waiting(_ patience: Interval, at now: Instant) -> RoutedRequest {
-        var request = self
-        (request.patience, request.patienceEnd) = (patience, now + patience)
-        return request
-    }
-
-    func isResting(_ record: NodeRecord, at now: Instant) -> Bool {
-        resting.contains {
-            $0.node == record.id && $0.sequence >= record.sequence && $0.until > now
-        }
-    }
-
-    /// When there is something to do without anything arriving.
-    var nextDeadline: Instant {
-        guard needsStages else { return .never }
-        let next = min(patienceEnd, min(nextSearch, ownLayersAt))
-        return wantedFrom.isEmpty ? next : min(next, nextWanted)
-    }
-
-    /// - Parameter sequences: of the lost nodes' records, one for each loss.
-    mutating func lost(
-        _ losses: [StageLoss], sequences: [UInt64], hasOpened: Bool, at now: Instant
-    ) {
-        // Patience begins with the first loss after a step that came back.
-        if !isDisturbed, hasOpened { patienceEnd = now + patience }
-        isDisturbed = true
-        needsStages = true
-        nextSearch = now
-        for (loss, sequence) in zip(losses, sequences) where loss.cause.rest != nil {
-            rest(loss.node, sequence: sequence, after: loss.cause, at: now)
-            lastLoss = loss
-            if loss.cause.isFull { lineSince = lineSince ?? now } else { lossCount += 1 }
-        }
-    }
-
-    /// Asks again after a while: later each time, and not when all others do.
-    ///
-    /// - Parameter chance: 0 to 255.
-    mutating func waitForTurn(chance: Int, at now: Instant) {
-        let longest = NodeSettings.turnTimes.upperBound.milliseconds
-        let time = min(longest, NodeSettings.turnTimes.lowerBound.milliseconds << UInt64(turnCount))
-        turnCount = min(turnCount + 1, 8)
-        wantedFrom = []
-        nextSearch = now + .milliseconds(Int(time) * (256 + chance) / 256)
-    }
-
-    /// Does without a node for a while, as long as it is not started anew.
-    mutating func rest(
-        _ node: NodeID, sequence: UInt64, after cause: LossCause, at now: Instant
-    ) {
-        guard let rest = cause.rest else { return }
-        resting.removeAll { $0.until <= now }
-        resting.append((node, sequence, now + rest))
-    }
-
-    mutating func progressed() {
-        lossCount = 0
-        outage = Outage()
-        isDisturbed = false
-        lineSince = nil
-        turnCount = 0
-        hasToldMissing = false
-        wantedFrom = []
-    }
-}
-
 extension [ChainCandidate] {
     /// Whether each of these layers has a holder.
     fileprivate func covers(_ layers: [LayerRange]) -> Bool {
         layers.flatMap(\.range).allSatisfy { layer in contains { $0.holding.layers.contains(layer) }
         }
-    }
-}
-
-extension LossCause {
-    /// Whether the stage is well, and has no place or memory just now.
-    var isFull: Bool {
-        switch self {
-        case .refused(.busy), .refused(.memory), .failed(.memory): true
-        default: false
-        }
-    }
-
-    /// How long a request does without such a node; nil where nothing speaks against it.
-    var rest: Interval? {
-        switch self {
-        case .givenUp: nil
-        case .refused, .failed(.unknownRequest), .failed(.memory), .failed(.nextUnreachable):
-            NodeSettings.refusedNodeRest
-        case .failed, .unreachable, .silent, .stuck: NodeSettings.lostNodeRest
-        }
-    }
-}
-
-/// Round trips between the nodes of one choice, looked up once: measured from here, predicted by
-/// coordinates elsewhere.
-struct RoundTripTable {
-    private let own: NodeID
-    private var fromHere = OrderedTable<NodeID, Int>()
-    private var coordinates = OrderedTable<NodeID, Coordinate>()
-
-    init(_ node: borrowing Node, to ids: [NodeID]) {
-        own = node.id
-        for id in ids {
-            fromHere[id] = node.roundTripMicroseconds(id)
-            coordinates[id] = node.gossip.known[id]?.signed.state.coordinate
-        }
-    }
-
-    /// Microseconds between two nodes; nil stands for this one.
-    func between(_ one: NodeID?, _ other: NodeID?) -> Int {
-        let (first, second) = (one ?? own, other ?? own)
-        if first == second { return 0 }
-        if first == own || second == own {
-            return fromHere[first == own ? second : first]
-                ?? NodeSettings.unknownRoundTripMicroseconds
-        }
-        guard let here = coordinates[first], let there = coordinates[second], here.isKnown,
-            there.isKnown
-        else { return NodeSettings.unknownRoundTripMicroseconds }
-        return Int(here.predictedRoundTrip(to: there).microseconds)
     }
 }

@@ -90,10 +90,12 @@ extension Node {
     // MARK: steps
 
     /// False where as many steps as may be are under way.
-    mutating func add(_ step: Step, toCheck id: RequestID, at now: Instant) -> Bool {
+    mutating func add(_ step: Step, mayBeCached: Bool, toCheck id: RequestID, at now: Instant)
+        -> Bool
+    {
         let isKept = checks.values.reduce(0) { $0 + $1.byteCount } < Limits.checkedByteCount
         var isAdded = false
-        checks.update(id) { isAdded = $0.add(step, isKept: isKept) }
+        checks.update(id) { isAdded = $0.add(step, mayBeCached: mayBeCached, isKept: isKept) }
         feedLanes(of: id, at: now)
         return isAdded
     }
@@ -101,17 +103,25 @@ extension Node {
     private mutating func feedLanes(of id: RequestID, at now: Instant) {
         guard let check = checks[id] else { return }
         for (index, lane) in check.lanes.enumerated() {
-            let count = send(check.steps[lane.sentCount...], as: lane.id, at: now)
+            let count = send(
+                check.steps[lane.sentCount...], as: lane.id, cacheableCount: check.cacheableCount,
+                at: now)
             checks.update(id) { $0.lanes[index].sentCount += count }
         }
     }
 
     /// Sends steps as far as a chain takes them; how many that were.
-    mutating func send(_ steps: ArraySlice<Step>, as id: RequestID, at now: Instant) -> Int {
-        steps.prefix { step in
-            pipelines.step(
+    ///
+    /// - Parameter cacheableCount: steps with a lower index may go out as prefix hashes.
+    mutating func send(
+        _ steps: ArraySlice<Step>, as id: RequestID, cacheableCount: Int = 0, at now: Instant
+    ) -> Int {
+        steps.indices.prefix { index in
+            let step = steps[index]
+            return pipelines.step(
                 id, position: step.position, rowCount: step.rowCount, resultCount: step.resultCount,
-                rows: step.rows, at: now, into: &outgoing)
+                rows: step.rows, embeddings: step.embeddings, mayBeCached: index < cacheableCount,
+                at: now, into: &outgoing)
         }.count
     }
 

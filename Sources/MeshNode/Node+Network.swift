@@ -12,6 +12,8 @@ extension Node {
         to addresses: [PeerAddress], at now: Instant, into outbox: inout Outbox
     ) {
         reachability.networkChanged(to: addresses)
+        sessions.forgetUplink()
+        uplink = UplinkMonitor()
         tellAddresses(at: now)
         sessions.showPath(at: now, into: &outbox)
         gossip.networkChanged(at: now)

@@ -348,7 +348,11 @@ extension Node {
         case .kademlia: kademlia.receive(bytes, from: peer, at: now, into: &outgoing)
         case .gossip: gossip.receive(bytes, from: peer, at: now, into: &outgoing)
         case .pieces: pieceCore.receive(bytes, from: peer, at: now, into: &outgoing)
-        case .pipelines: pipelines.receive(bytes, from: party, at: now, into: &outgoing)
+        case .pipelines:
+            pipelines.receive(
+                bytes, from: party, paths: { sessions.path(to: $0) }, at: now, into: &outgoing)
+        // Its acknowledgements were all that its sender wanted.
+        case .reachability where kind == .uplinkProbe: break
         case .reachability where kind == .revocations:
             receiveRevocations(bytes, from: peer, at: now, into: &outbox)
         case .reachability: receiveChannelMessage(bytes, from: peer, at: now, into: &outbox)
@@ -356,11 +360,11 @@ extension Node {
     }
 
     mutating func changeRecord(addresses: [PeerAddress], at now: Instant) {
-        var flags = settings.flags
+        var flags = settings.flags.union(.linkAware)
         if isLineSpared { flags.insert(.metered) }
         record = NodeRecord(
             keys: keys, sequence: record.sequence + 1, addresses: addresses, flags: flags,
-            region: settings.region, reach: reachability.reach)
+            region: settings.region, reach: reachability.reach, uplink: uplink.claim)
         sessions.update(record: record)
         kademlia.update(record: record)
         gossip.update(record: record, at: now, into: &outgoing)

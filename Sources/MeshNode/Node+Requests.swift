@@ -22,7 +22,8 @@ extension Node {
     ///   - layers: nil for all of them.
     ///   - avoided: nodes that must have no part in it.
     public mutating func openRequest(
-        model: Digest, layers: LayerRange? = nil, positionLimit: Int, patience: Interval,
+        model: Digest, layers: LayerRange? = nil, positionLimit: Int,
+        load: RequestLoad = RequestLoad(), patience: Interval,
         without avoided: [NodeID] = [], at now: Instant, into outbox: inout Outbox
     ) -> RequestID {
         let id = pipelines.client.newRequest()
@@ -30,10 +31,11 @@ extension Node {
             emit(.requestFailed(id, .tooMany))
         } else if let manifest = pieceCore.manifest(model)?.manifest {
             var request = RoutedRequest(
-                id, model: model, layerCount: manifest.layerCount, positionLimit: positionLimit,
+                id, model: model, layerCount: manifest.layerCount, hiddenSize: manifest.hiddenSize,
+                positionLimit: positionLimit,
                 patience: patience, at: now)
             request.layers = layers ?? request.layers
-            request.avoided = avoided
+            (request.avoided, request.load) = (avoided, load)
             open(request, at: now)
         } else {
             emit(.requestFailed(id, .unknownModel))
@@ -63,23 +65,26 @@ extension Node {
     ///
     /// - Parameters:
     ///   - resultCount: of these rows the last ones, whose results are wanted.
+    ///   - embeddings: the same rows as the model stores them, if they are embeddings.
     ///   - mayBeCached: an earlier request may have begun with these rows and all before them.
     public mutating func step(
         _ id: RequestID, position: Int, rowCount: Int, resultCount: Int, rows: [UInt8],
-        mayBeCached: Bool = false, at now: Instant, into outbox: inout Outbox
+        embeddings: [PackedRow] = [], mayBeCached: Bool = false, at now: Instant,
+        into outbox: inout Outbox
     ) -> Bool {
         if checks.contains(id) {
-            let step = Step(
+            var step = Step(
                 request: id, index: 0, position: position, rowCount: rowCount,
                 resultCount: resultCount, rows: rows)
-            let isAdded = add(step, toCheck: id, at: now)
+            step.embeddings = embeddings
+            let isAdded = add(step, mayBeCached: mayBeCached, toCheck: id, at: now)
             settle(at: now, into: &outbox)
             return isAdded
         }
         guard requests.contains(id) else { return false }
         let isSent = pipelines.step(
             id, position: position, rowCount: rowCount, resultCount: resultCount, rows: rows,
-            mayBeCached: mayBeCached, at: now, into: &outgoing)
+            embeddings: embeddings, mayBeCached: mayBeCached, at: now, into: &outgoing)
         settle(at: now, into: &outbox)
         return isSent
     }
@@ -90,7 +95,7 @@ extension Node {
     ) {
         for lane in endCheck(of: id) {
             requests[lane] = nil
-            pipelines.client.close(lane, at: now, into: &outgoing)
+            pipelines.client.close(lane, paths: { sessions.path(to: $0) }, at: now, into: &outgoing)
         }
         settle(at: now, into: &outbox)
     }
@@ -156,16 +161,18 @@ extension Node {
             requests.update(step.request) { $0.progressed() }
             tell(.stepDone(step), of: step.request)
         case .receipt(let receipt): emit(.receiptArrived(receipt))
+        case .hopReport(let report): emit(.hopMeasured(report))
         case .testimony(let testimony, let peer): take(testimony, from: peer, at: now)
         case .stage(let work):
             noteStage(work, at: now)
             emit(.stage(work))
         case .meet(let record):
             book.add(record)
-            // A session with its earlier life would swallow what is about to be sent.
-            if sessions.isKnown(record.id) {
-                sessions.connect(to: record, address: nil, at: now, into: &outbox)
-            }
+            // The handshake, and any hole punching, overlap with opening the chain. A session with
+            // the peer's earlier life is replaced.
+            let isNew = !sessions.isKnown(record.id)
+            sessions.connect(to: record, address: nil, at: now, into: &outbox)
+            if isNew, record.isHidden { askForChannel(to: record, at: now, into: &outbox) }
         case .layersWanted(let model, let layers): layersWanted(model, layers, at: now)
         }
     }

@@ -32,6 +32,7 @@ public struct Node: ~Copyable, Core {
     var bootstrap: Bootstrap
     var unreachable = UnreachablePeers()
     var reachability: ReachabilityCore
+    var uplink = UplinkMonitor()
     public internal(set) var findings = NetworkFindings()
     var models = OrderedTable<Digest, ModelEntry>()
     var queries: [ManifestSearch] = []
@@ -78,7 +79,7 @@ public struct Node: ~Copyable, Core {
             local: addresses, advertised: settings.advertisedAddresses)
         let record = NodeRecord(
             keys: keys, sequence: settings.firstSequence, addresses: reachability.addresses,
-            flags: settings.flags, region: settings.region, reach: Reach())
+            flags: settings.flags.union(.linkAware), region: settings.region, reach: Reach())
         self.reachability = reachability
         self.keys = keys
         self.record = record
@@ -308,6 +309,7 @@ extension Node {
             measureDemand()
             adoptAgreedAddress(at: now)
             tendAnchors(at: now, into: &outbox)
+            tendUplink(at: now)
             // Load changes too often to be pushed each time.
             if gossip.ownState.activeRequestCount != stageCount { stateChanged = true }
         }

@@ -58,6 +58,8 @@ public enum NodeEffect: Sendable {
     case stepDone(Step)
     case requestFailed(RequestID, RequestEnd)
     case receiptArrived(StageReceipt)
+    /// Comes before the receipt of the stage that sent on this hop.
+    case hopMeasured(HopReport)
     /// Peers answered an observer's question: `Node.knownStates` has the rest.
     case statesArrived(from: NodeID, count: Int)
 
@@ -86,6 +88,8 @@ public enum RequestEnd: Hashable, Sendable {
     case tooMany
     /// Those who hold these layers are in another region, not trusted with them, or have lied.
     case holdersNotAllowed([LayerRange])
+    /// The holders of these layers do not support the activation format, or use another arithmetic.
+    case holdersIncompatible([LayerRange], ActivationFormat)
     /// It was to be computed twice, and there is no second chain.
     case unconfirmed
     /// Two chains have different results, and there is no third.

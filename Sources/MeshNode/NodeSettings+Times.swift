@@ -77,6 +77,29 @@ extension NodeSettings {
     static let meteredAnchorCount = 2
     /// The round trip that is assumed before one was measured.
     static let unknownRoundTripMicroseconds = 50_000
+    /// The uplink of a node that has not measured it, in bytes per second; half if it is metered.
+    static let assumedUplinkRate = 1_250_000
+    /// An uplink probe, how often it is repeated at most, and how often a record's claim changes.
+    static let uplinkProbeByteCount = 128 * 1_024
+    static let uplinkProbeInterval = Interval.minutes(10)
+    static let uplinkClaimInterval = Interval.seconds(30)
+    /// Sending so much between two looks shows more than a node at rest does.
+    static let uplinkBusyByteCount: UInt64 = 24 * 1_024
+    /// The time that a step of a prompt should take on the slowest link of its chain.
+    static let stepUploadTime = Interval.milliseconds(250)
+    /// For choosing a chain: what NAT traversal takes, and what a wrong choice by a stale state
+    /// costs on average. Both delay the first token, which weighs as much as so many later ones.
+    static let traversalTime = Interval.milliseconds(600)
+    static let staleStateTime = Interval.milliseconds(1_500)
+    static let setupStepCount = 4
+    /// From so many known states on, gossip keeps only those within two hops current. Those are
+    /// heard of within this time.
+    static let largeNeighbourhoodCount = 64
+    static let freshStateAge = Interval.seconds(30)
+    /// For choosing a chain: the length of a response that may be longer, and how many tokens of a
+    /// prompt a node computes in the time of one generated token.
+    static let usualResponseCount = 256
+    static let promptSpeedup = 8
     /// How long a peer that could not be reached rests: at first, and at most after it failed again
     /// and again.
     static let unreachableRest = Interval.seconds(10)

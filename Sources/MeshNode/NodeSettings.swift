@@ -34,7 +34,7 @@ public struct NodeSettings: Sendable {
     /// Whether this identity may prompt again, so that others do well to keep what its rows left.
     public var allowsPrefixCache: Bool
     /// How long a request waits at least for a silent stage that nobody can replace: a tunnel or
-    /// a cell handover. It must end before the other stages give up an entry that is itself cut off.
+    /// a cell handover. It must end before the stages give up on an entry that is offline.
     public var outagePatience = Interval.seconds(40)
     public var sessions: SessionSettings
     public var kademlia: KademliaSettings

@@ -3,7 +3,7 @@ internal import Primitives
 /// A request's wait for stages that have gone silent.
 ///
 /// A replacement has to be sent all activations so far, which takes as long as the prompt did. So
-/// nothing is replaced while this node hears from nobody at all: its own link is the likelier cause.
+/// nothing is replaced while this node hears from nobody at all: its own link is probably down.
 struct Outage: Sendable {
     /// The request does not fail before this moment while a stage is silent.
     private(set) var until = Instant.origin

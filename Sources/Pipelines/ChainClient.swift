@@ -64,15 +64,18 @@ public struct ChainClient: ~Copyable {
     ///   - mayBeCached: an earlier request may have begun with these rows and all before them.
     mutating func step(
         _ id: RequestID, position: Int, rowCount: Int, resultCount: Int, rows: [UInt8],
-        mayBeCached: Bool, budget: RowBudget, at now: Instant, into outgoing: inout MessageQueue
+        embeddings: [PackedRow], mayBeCached: Bool, budget: RowBudget, at now: Instant,
+        into outgoing: inout MessageQueue
     ) -> Bool {
         guard acceptsStep(id), var request = requests[id.number] else { return false }
         precondition(rows.count == rowCount * request.hiddenSize * 4)
         precondition(rowCount > 0 && (0...rowCount).contains(resultCount))
         precondition(rowCount <= Step.rowCountMaximum(hiddenSize: request.hiddenSize))
-        let step = Step(
+        precondition(embeddings.isEmpty || embeddings.count == rowCount)
+        var step = Step(
             request: id, index: request.nextStepIndex, position: position, rowCount: rowCount,
             resultCount: resultCount, rows: rows)
+        step.embeddings = embeddings
         if request.inFlight.isEmpty, request.phase == .running {
             request.askAt = now + request.timeout.forStep
         }
@@ -95,10 +98,20 @@ public struct ChainClient: ~Copyable {
         return true
     }
 
-    /// Ends a request in order; each stage answers with its receipt.
-    public mutating func close(_ id: RequestID, at now: Instant, into outgoing: inout MessageQueue)
-    {
+    /// Whether a request's steps still go out as prefix hashes, and for how many rows they did.
+    public func prefixCacheUse(of id: RequestID) -> (isHashing: Bool, rowCount: Int) {
+        senders[id.number].map { ($0.isHashing, $0.cachedRowCount) } ?? (false, 0)
+    }
+
+    /// Ends a request in order; each stage answers with a report of its hop, and its receipt.
+    public mutating func close(
+        _ id: RequestID, paths: PathLookup = { _ in nil }, at now: Instant,
+        into outgoing: inout MessageQueue
+    ) {
         guard let request = remove(id.number) else { return }
+        if let first = request.stages.first?.node, let path = paths(first) {
+            emit(.hopReport(HopReport(id, from: keys.id, to: first, path: path)))
+        }
         for stage in request.stages { end(stage, .closeStage, of: id, into: &outgoing) }
         for successor in request.successors.values {
             end(successor, .cancel, of: id, into: &outgoing)
@@ -158,6 +171,7 @@ public struct ChainClient: ~Copyable {
             receiveRelinked(message, from: peer, at: now, into: &outgoing)
         case .stageLeaving: receiveLeaving(try StageLeaving(from: &reader), from: peer, at: now)
         case .stageReceipt: try receiveReceipt(&reader, bytes, from: peer)
+        case .hopReport: receiveReport(try HopReport(from: &reader, sender: peer))
         default: throw .invalid
         }
     }
@@ -172,6 +186,27 @@ public struct ChainClient: ~Copyable {
         } else {
             receiveRowsWanted(message, from: peer, at: now, into: &outgoing)
         }
+    }
+
+    /// A packed result has come back from the last stage.
+    mutating func receivePacked(_ packed: PackedStep, from peer: NodeID, at now: Instant)
+        throws(WireError)
+    {
+        guard let request = requests[packed.step.request.number], request.stages.last?.node == peer
+        else { return receiveDone(packed.step, from: peer, at: now) }
+        guard let step = try packed.unpack(width: request.hiddenSize) else { throw .invalid }
+        receiveDone(step, from: peer, at: now)
+    }
+
+    private mutating func receiveReport(_ report: HopReport) {
+        guard report.request.entry == keys.id,
+            closing[report.request.number]?.stages.contains(where: { $0.node == report.from })
+                == true
+        else {
+            counters.unknownRequests += 1
+            return
+        }
+        emit(.hopReport(report))
     }
 
     /// A step has come back from the last stage.
@@ -329,6 +364,8 @@ struct AssignedStage: Sendable {
     var isRebuilt: Bool
     /// It has cached what it computed of earlier rows of this entry.
     var hasCachedRows = false
+    /// The embedding table that it has granted; nil if it did not say that it reads packed steps.
+    var tableByteCount: Int?
     /// It got its KV cache from the stage whose place it took, but not the rows that one had sent.
     var isSuccessor = false
     /// The seats beside it that it was told of, and the one before it that it has confirmed; nil
@@ -391,12 +428,15 @@ struct ClientRequest: Sendable {
     var model: Digest
     var hiddenSize: Int
     var positionLimit: Int
+    var activations: ActivationFormat
     var stages: [AssignedStage] = []
     var nextSeat = 1
     var phase = Phase.opening
     var hasOpened = false
     /// The seat that the entry's own rows go to.
     var toldFirst: Int?
+    /// The seat whose embedding table the entry fills.
+    var tableSeat: Int?
     /// Nothing can be sent again: once the chain is whole, the shell runs all positions anew.
     var isRewinding = false
     var nextStepIndex = 0

@@ -81,6 +81,7 @@ extension ChainClient {
             return true
         }
         successor.standing = .serving
+        successor.tableByteCount = answer.tableByteCount
         successor.confirmedPrevious = successor.toldPrevious
         request.successors[old] = successor
         requests[answer.number] = request

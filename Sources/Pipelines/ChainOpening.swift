@@ -15,14 +15,16 @@ extension ChainClient {
     ///   - positionLimit: positions the request may reach.
     public mutating func open(
         _ id: RequestID, model: Digest, chain: [StageAssignment], hiddenSize: Int,
-        positionLimit: Int, at now: Instant, into outgoing: inout MessageQueue
+        positionLimit: Int, activations: ActivationFormat = .f32, at now: Instant,
+        into outgoing: inout MessageQueue
     ) {
         precondition(!chain.isEmpty && chain.count <= Limits.chainStageCount)
         senders[id.number] = HopSender(
-            id, seat: 0, hop: StageHop(record: chain[0].record, seat: 1))
+            id, seat: 0, hop: StageHop(record: chain[0].record, seat: 1), activations: activations)
         var request = ClientRequest(
             id: id, model: model, hiddenSize: hiddenSize, positionLimit: positionLimit,
-            askAt: now, idleDeadline: now + PipelineSettings.requestIdleTimeout)
+            activations: activations, askAt: now,
+            idleDeadline: now + PipelineSettings.requestIdleTimeout)
         assign(0..<0, of: &request, with: chain, at: now, into: &outgoing)
         request.toldFirst = request.stages[0].seat
         requests[id.number] = request
@@ -58,13 +60,14 @@ extension ChainClient {
     ) {
         let previous = place > 0 ? request.stages[place - 1] : nil
         let next = request.hop(behind: place)
-        let offer = StageOffer(
+        var offer = StageOffer(
             request: request.id, entryRecord: record, model: request.model,
             layers: stage.layers, seat: stage.seat, hiddenSize: request.hiddenSize,
             positionLimit: request.positionLimit, resumeIndex: stage.resumeIndex,
             resumePosition: stage.resumePosition, previous: previous?.node ?? keys.id,
             previousSeat: previous?.seat ?? 0, next: next, source: source,
             allowsPrefixCache: allowsPrefixCache)
+        offer.activations = request.activations
         let bytes = offer.encode(keys: keys)
         stage.offerDigest = StageAnswer.digest(ofOffer: bytes)
         stage.toldPrevious = offer.previousSeat
@@ -103,6 +106,7 @@ extension ChainClient {
         } else {
             request.stages[place].standing = .serving
             request.stages[place].hasCachedRows = answer.hasCachedRows
+            request.stages[place].tableByteCount = answer.tableByteCount
             request.stages[place].askedAt = nil
             request.stages[place].confirmedPrevious = stage.toldPrevious
         }
@@ -177,7 +181,9 @@ extension ChainClient {
         requests[number] = request
         guard canServe else { return rewind(number, at: now) }
         if !wasOpened, request.stages[0].hasCachedRows {
-            let hashes = PrefixHashes(entry: keys.id, model: request.model, layer: 0)
+            let hashes = PrefixHashes(
+                entry: keys.id, model: request.model, layer: request.stages[0].layers.lower,
+                activations: request.activations)
             senders.update(number) { $0.beginHashing(hashes) }
         }
         if wasOpened { counters.requestsRepaired += 1 }
@@ -216,6 +222,9 @@ extension ChainClient {
         _ request: inout ClientRequest, into outgoing: inout MessageQueue
     ) -> Bool {
         let first = request.stages[0]
+        if exchange(&request.tableSeat, with: first.seat) != first.seat {
+            senders.update(request.id.number) { $0.beginTable(byteCount: first.tableByteCount) }
+        }
         guard request.toldFirst != first.seat else { return true }
         request.toldFirst = first.seat
         let hop = request.hop(behind: -1)

@@ -5,8 +5,9 @@ internal import Wire
 /// How a lost stage is noticed and replaced.
 ///
 /// A stage is lost when it says so, when its session ends, when its path shows no sign of life
-/// after a step is overdue, or when it makes no progress (`lose`). The node is told with `broken` and names others with `replace`. They are
-/// offered their parts and connected as those of a new chain (ChainOpening.swift).
+/// after a step is overdue, or when it makes no progress (`lose`). The node is told with `broken`
+/// and names others with `replace`. They are offered their parts and connected as those of a new
+/// chain (ChainOpening.swift).
 extension ChainClient {
     // MARK: noticing
 
@@ -189,7 +190,9 @@ extension ChainClient {
         request.nextPosition = 0
         request.lastDone = nil
         request.toldFirst = nil
-        senders[number] = HopSender(request.id, seat: 0, hop: StageHop(record: nil, seat: 0))
+        senders[number] = HopSender(
+            request.id, seat: 0, hop: StageHop(record: nil, seat: 0),
+            activations: request.activations)
         lose(Array(request.stages.indices), .givenUp, of: &request, at: now)
         requests[number] = request
     }

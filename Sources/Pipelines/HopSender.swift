@@ -15,8 +15,12 @@ struct HopSender: Sendable {
     private var hashes: PrefixHashes?
     /// Whether the next stage may yet want rows that it only got the hashes of.
     private var hasHashed = false
+    private var packer: RowPacker
+    /// Rows for which their hashes were enough.
+    private(set) var cachedRowCount = 0
 
-    init(_ request: RequestID, seat: Int, hop: StageHop) {
+    init(_ request: RequestID, seat: Int, hop: StageHop, activations: ActivationFormat) {
+        packer = RowPacker(activations)
         self.request = request
         self.seat = seat
         kept = ReplayBuffer(hop: hop)
@@ -24,6 +28,11 @@ struct HopSender: Sendable {
 
     var hop: StageHop { kept.hop }
     var keptByteCount: Int { kept.byteCount }
+
+    var isHashing: Bool { hashes != nil }
+
+    /// The size of the first stage's embedding table; nil if it does not read packed steps.
+    mutating func beginTable(byteCount: Int?) { packer.beginTable(byteCount: byteCount) }
 
     /// From the first row on, hashes may go out in place of rows.
     mutating func beginHashing(_ hashes: PrefixHashes) { self.hashes = hashes }
@@ -56,6 +65,7 @@ struct HopSender: Sendable {
         let step = hashed(step, mayBeCached && !isHeldBack && hop.record != nil)
         guard !isHeldBack, !step.isReplay, step.index >= hop.resumeIndex else { return 0 }
         put(step, into: &outgoing)
+        cachedRowCount += step.hashes.count
         return step.hashes.count
     }
 
@@ -63,6 +73,7 @@ struct HopSender: Sendable {
     /// kept.
     mutating func aim(at hop: StageHop, into outgoing: inout MessageQueue) -> Bool {
         kept.aim(at: hop)
+        packer.forgetSentRows()
         (hashes, hasHashed) = (nil, false)
         guard kept.hasSteps, kept.hasReplays else { return false }
         for step in steps(from: hop.resumeIndex) { put(step, into: &outgoing) }
@@ -96,7 +107,8 @@ struct HopSender: Sendable {
         guard hasHashed else { return .unasked }
         (hashes, hasHashed) = (nil, false)
         let steps = steps(from: index)
-        guard steps.first?.index == index else { return .notKept }
+        guard let first = steps.first, first.index == index else { return .notKept }
+        cachedRowCount = first.position
         for step in steps { put(step, into: &outgoing) }
         return .sent
     }
@@ -115,9 +127,10 @@ struct HopSender: Sendable {
         return step.hashed(Array(hashes?.digests[step.position...] ?? []))
     }
 
-    private func put(_ step: Step, into outgoing: inout MessageQueue) {
+    private mutating func put(_ step: Step, into outgoing: inout MessageQueue) {
+        let isDone = hop.record == nil
         outgoing.send(
-            step.encode(isDone: hop.record == nil), to: hop.record?.id ?? request.entry,
+            packer.encode(step, isDone: isDone), to: hop.record?.id ?? request.entry,
             priority: .activation, isUrgent: step.resultCount > 0)
     }
 }
@@ -143,6 +156,8 @@ struct ReplayBuffer: Sendable {
         var resultCount: Int
         var stageMicroseconds: [UInt32]
         var rows: [UInt8]
+        /// One for each row, or none.
+        var embeddings: [PackedRow]
 
         var end: Int { position + rowCount }
 
@@ -155,6 +170,7 @@ struct ReplayBuffer: Sendable {
                 rows.removeLast((heldCount - leftCount) * (rows.count / heldCount))
             }
             rowCount = position - self.position
+            embeddings = Array(embeddings.prefix(rowCount))
             resultCount = toEntry ? leftCount : min(resultCount, rowCount)
         }
     }
@@ -205,7 +221,8 @@ struct ReplayBuffer: Sendable {
             Part(
                 index: step.isReplay ? nil : step.index, position: step.position,
                 rowCount: step.rowCount, resultCount: step.resultCount,
-                stageMicroseconds: step.stageMicroseconds, rows: step.rows))
+                stageMicroseconds: step.stageMicroseconds, rows: step.rows,
+                embeddings: step.embeddings))
     }
 
     /// Drops the rows from a position on: drafted ahead, and overwritten by the step that begins
@@ -260,11 +277,12 @@ struct ReplayBuffer: Sendable {
         var found: [Step] = []
         for part in parts.reversed() {
             guard let index = part.index, index >= first else { break }
-            found.append(
-                Step(
-                    request: request, seat: seat, index: index, position: part.position,
-                    rowCount: part.rowCount, resultCount: part.resultCount,
-                    stageMicroseconds: part.stageMicroseconds, rows: part.rows))
+            var step = Step(
+                request: request, seat: seat, index: index, position: part.position,
+                rowCount: part.rowCount, resultCount: part.resultCount,
+                stageMicroseconds: part.stageMicroseconds, rows: part.rows)
+            step.embeddings = part.embeddings
+            found.append(step)
         }
         return found.reversed()
     }
@@ -282,18 +300,21 @@ struct ReplayBuffer: Sendable {
         let rowLimit = min(
             Limits.rowsPerStep, max(1, PipelineSettings.replayByteCount / rowByteCount))
         let start = cursor
-        var rows: [UInt8] = []
+        var (rows, embeddings) = ([UInt8](), [PackedRow]())
         for part in parts[first...] {
             let wanted = min(part.end, limit, start + rowLimit)
             guard wanted > cursor else { break }
             let lower = (cursor - part.position) * rowByteCount
             rows += part.rows[lower..<(wanted - part.position) * rowByteCount]
+            embeddings += part.embeddings.dropFirst(cursor - part.position).prefix(wanted - cursor)
             cursor = wanted
         }
         replayEnds.append(cursor)
-        return Step(
+        var replay = Step(
             request: request, seat: seat, index: hop.resumeIndex, position: start,
             rowCount: cursor - start, resultCount: 0, rows: rows, isReplay: true)
+        if embeddings.count == replay.rowCount { replay.embeddings = embeddings }
+        return replay
     }
 
     /// Rows up to a position were run, or were there already.

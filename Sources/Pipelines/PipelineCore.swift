@@ -43,14 +43,17 @@ public struct PipelineCore: ~Copyable, MessageCore {
     ///
     /// - Parameters:
     ///   - resultCount: of these rows the last ones, whose results are wanted.
+    ///   - embeddings: the same rows as the model stores them, if they are embeddings.
     ///   - mayBeCached: an earlier request may have begun with these rows and all before them.
     public mutating func step(
         _ id: RequestID, position: Int, rowCount: Int, resultCount: Int, rows: [UInt8],
-        mayBeCached: Bool = false, at now: Instant, into outgoing: inout MessageQueue
+        embeddings: [PackedRow] = [], mayBeCached: Bool = false, at now: Instant,
+        into outgoing: inout MessageQueue
     ) -> Bool {
         client.step(
             id, position: position, rowCount: rowCount, resultCount: resultCount, rows: rows,
-            mayBeCached: mayBeCached, budget: budget, at: now, into: &outgoing)
+            embeddings: embeddings, mayBeCached: mayBeCached, budget: budget, at: now,
+            into: &outgoing)
     }
 
     /// The shell has done what a stage wanted done.
@@ -95,7 +98,8 @@ public struct PipelineCore: ~Copyable, MessageCore {
 
     /// The same where the peer's network is known.
     public mutating func receive(
-        _ bytes: [UInt8], from party: Party, at now: Instant, into outgoing: inout MessageQueue
+        _ bytes: [UInt8], from party: Party, paths: PathLookup = { _ in nil }, at now: Instant,
+        into outgoing: inout MessageQueue
     ) {
         let peer = party.peer
         var reader = ByteReader(bytes)
@@ -103,7 +107,7 @@ public struct PipelineCore: ~Copyable, MessageCore {
             guard let kind = MessageKind(rawValue: try reader.readUInt8()) else { throw .invalid }
             switch kind {
             case .stageOpened, .stageRefused, .stageRelinked, .stageStatus, .stageLeaving,
-                .stageReceipt, .stepDone, .stepFailed:
+                .stageReceipt, .stepDone, .stepFailed, .hopReport:
                 try client.receive(kind, &reader, bytes, from: peer, at: now, into: &outgoing)
             case .replayTaken, .rowsWanted:
                 // For whoever sent the rows: the client has seat 0.
@@ -113,6 +117,17 @@ public struct PipelineCore: ~Copyable, MessageCore {
                 } else {
                     try server.receive(message, kind, from: peer, at: now, into: &outgoing)
                 }
+            case .packedStep:
+                let packed = try PackedStep(from: &reader)
+                if packed.kind == .stepDone {
+                    try client.receivePacked(packed, from: peer, at: now)
+                } else {
+                    server.budget = budget
+                    try server.receivePacked(packed, from: peer, at: now, into: &outgoing)
+                }
+            case .closeStage:
+                let message = try SeatMessage(from: &reader, kind)
+                server.receiveClose(message, from: peer, paths: paths, into: &outgoing)
             case .testimony: client.emit(.testimony(try Testimony(decoding: bytes), from: peer))
             case .openStage:
                 try server.receiveOffer(&reader, bytes, from: party, at: now, into: &outgoing)

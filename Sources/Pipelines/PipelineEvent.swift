@@ -29,6 +29,8 @@ public enum PipelineEvent: Sendable {
     case failed(RequestID, RequestFailure)
     /// A stage's signed receipt, after the request was closed.
     case receipt(StageReceipt)
+    /// What the sender of a hop has measured, after the request was closed.
+    case hopReport(HopReport)
     /// What a peer says of its part in a request; its signature was not looked at.
     case testimony(Testimony, from: NodeID)
 

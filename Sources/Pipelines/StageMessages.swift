@@ -90,6 +90,7 @@ public struct StageOffer: Hashable, Sendable {
     /// Whether the entry may come again with rows that begin like these, so that keeping what came
     /// of them is worth its memory.
     public var allowsPrefixCache: Bool
+    public var activations = ActivationFormat.f32
     /// Who is charged for it; the stage notes that, it is not on the wire.
     public var party: Party?
 
@@ -109,7 +110,8 @@ public struct StageOffer: Hashable, Sendable {
         writer.write(previous)
         writer.writeVarint(previousSeat)
         next.write(into: &writer)
-        writer.write((source == nil ? 0 : 1) | (allowsPrefixCache ? 2 : 0) as UInt8)
+        let options: UInt8 = (source == nil ? 0 : 1) | (allowsPrefixCache ? 2 : 0)
+        writer.write(options | activations.rawValue << 2)
         if let source { writer.write(source) }
         writer.write(keys.sign(writer.bytes).bytes)
         return writer.bytes
@@ -133,7 +135,8 @@ public struct StageOffer: Hashable, Sendable {
         previousSeat = try reader.readCount(limit: Limits.seatNumber)
         next = try StageHop(from: &reader)
         let options = try reader.readUInt8()
-        guard options < 4 else { throw .invalid }
+        guard let format = ActivationFormat(rawValue: options >> 2) else { throw .invalid }
+        activations = format
         source = options & 1 == 0 ? nil : try reader.read32(NodeID.self)
         allowsPrefixCache = options & 2 != 0
         guard hiddenSize > 0, positionLimit > 0, seat > 0 else { throw .invalid }
@@ -184,6 +187,8 @@ struct StageAnswer: Hashable, Sendable {
     var refusal: RefusalReason?
     /// Whether it has cached what it computed of earlier rows of this entry.
     var hasCachedRows = false
+    /// From a first stage that reads packed steps: the bytes of embeddings that it will keep.
+    var tableByteCount: Int?
 
     static func digest(ofOffer bytes: [UInt8]) -> Digest { Digest.of(bytes, for: .token) }
 
@@ -194,15 +199,17 @@ struct StageAnswer: Hashable, Sendable {
         writer.write(number)
         writer.writeVarint(seat)
         writer.write(offerDigest)
-        writer.write(refusal?.rawValue ?? (hasCachedRows ? 1 : 0))
+        let table = tableByteCount.map { 2 | UInt8($0 / Limits.embeddingTableUnit) << 2 } ?? 0
+        writer.write(refusal?.rawValue ?? (hasCachedRows ? 1 : 0) | table)
         writer.write(keys.sign(writer.bytes).bytes)
         return writer.bytes
     }
 
     init(
         number: UInt64, seat: Int, offerDigest: Digest, refusal: RefusalReason?,
-        hasCachedRows: Bool = false
+        hasCachedRows: Bool = false, tableByteCount: Int? = nil
     ) {
+        self.tableByteCount = tableByteCount
         self.hasCachedRows = hasCachedRows
         self.number = number
         self.seat = seat
@@ -221,9 +228,10 @@ struct StageAnswer: Hashable, Sendable {
             }
             refusal = reason
         } else {
-            let flag = try reader.readUInt8()
-            guard flag <= 1 else { throw .invalid }
-            hasCachedRows = flag == 1
+            let flags = try reader.readUInt8()
+            guard flags <= 1 || flags & 2 != 0 else { throw .invalid }
+            hasCachedRows = flags & 1 != 0
+            if flags & 2 != 0 { tableByteCount = Int(flags >> 2) * Limits.embeddingTableUnit }
         }
         guard reader.remaining == 64 else { throw .truncated }
     }
@@ -410,6 +418,7 @@ public struct StageReceipt: Hashable, Sendable {
     public var computeMicroseconds: UInt64
     /// A chain over every output: `link = H(link, output rows)`, from 32 zero bytes.
     public var outputChain: Digest
+    public var activations = ActivationFormat.f32
     /// The receipt as it crossed the wire, signature included.
     public var encoded: [UInt8] = []
 
@@ -444,6 +453,7 @@ public struct StageReceipt: Hashable, Sendable {
         writer.writeVarint(positionCount)
         writer.writeVarint(computeMicroseconds)
         writer.write(outputChain)
+        if activations != .f32 { writer.write(activations.rawValue) }
         writer.write(keys.sign(writer.bytes).bytes)
         return writer.bytes
     }
@@ -461,6 +471,11 @@ public struct StageReceipt: Hashable, Sendable {
         positionCount = try reader.readCount(limit: 1 << 40)
         computeMicroseconds = try reader.readVarint()
         outputChain = try reader.read32(Digest.self)
+        if reader.remaining > 64 {
+            guard let format = ActivationFormat(rawValue: try reader.readUInt8()), format != .f32
+            else { throw .invalid }
+            activations = format
+        }
         guard reader.remaining == 64 else { throw .truncated }
     }
 }

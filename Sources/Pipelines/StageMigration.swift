@@ -254,7 +254,9 @@ extension StageServer {
             request.settledPosition = end.results.last?.position ?? 0
         }
         var (sender, budget) = (
-            HopSender(id, seat: request.seat, hop: request.offer.next), budget
+            HopSender(
+                id, seat: request.seat, hop: request.offer.next,
+                activations: request.offer.activations), budget
         )
         let first = end.results.first
         sender.begin(

@@ -115,7 +115,6 @@ public struct StageServer: ~Copyable {
         into outgoing: inout MessageQueue
     ) throws(WireError) {
         switch kind {
-        case .closeStage: receiveClose(message, from: peer, into: &outgoing)
         case .askTestimony: testify(message, to: peer, into: &outgoing)
         case .cancel: receiveCancel(message, from: peer)
         case .askStage: receiveQuestion(message, from: peer, at: now, into: &outgoing)
@@ -182,10 +181,14 @@ public struct StageServer: ~Copyable {
         if remove(offer.request) != nil { emit(.stage(.closeCache(offer.request))) }
         requests[offer.request] = StageRequest(
             offer, digest: digest, place: Place(of: party, at: now),
+            tableByteCount: tableGrant(for: offer),
             deadline: now + PipelineSettings.stageIdleTimeout)
-        var sender = HopSender(offer.request, seat: offer.seat, hop: offer.next)
+        var sender = HopSender(
+            offer.request, seat: offer.seat, hop: offer.next, activations: offer.activations)
         sender.beginHashing(
-            PrefixHashes(entry: entry.id, model: offer.model, layer: offer.layers.upper))
+            PrefixHashes(
+                entry: entry.id, model: offer.model, layer: offer.layers.upper,
+                activations: offer.activations))
         senders[offer.request] = sender
         if let next = offer.next.record { emit(.meet(next)) }
         emit(.stage(.openCache(offer)))
@@ -199,6 +202,8 @@ public struct StageServer: ~Copyable {
             offer.next.record?.id != keys.id,
             offer.previousSeat == 0 || offer.previous != keys.id
         else { return .badOffer }
+        let records = [offer.entryRecord, offer.next.record].compactMap { $0 }
+        guard records.allSatisfy({ $0.computes(offer.activations) }) else { return .badOffer }
         let isHeld = holdings.contains {
             $0.model == offer.model && $0.layers.contains(offer.layers)
         }
@@ -212,7 +217,8 @@ public struct StageServer: ~Copyable {
         if refusal == nil { counters.stagesOpened += 1 } else { counters.stagesRefused += 1 }
         let answer = StageAnswer(
             number: offer.request.number, seat: offer.seat, offerDigest: digest, refusal: refusal,
-            hasCachedRows: hasCachedRows)
+            hasCachedRows: hasCachedRows,
+            tableByteCount: requests[offer.request]?.unpacker.grantedByteCount)
         outgoing.send(answer.encode(keys: keys), to: offer.request.entry)
     }
 
@@ -237,6 +243,24 @@ public struct StageServer: ~Copyable {
     }
 
     // MARK: running steps
+
+    /// A packed step or replay, from the stage before.
+    mutating func receivePacked(
+        _ packed: PackedStep, from peer: NodeID, at now: Instant, into outgoing: inout MessageQueue
+    ) throws(WireError) {
+        let id = packed.step.request
+        guard let request = requests[id], request.previous == peer,
+            request.previousSeat == packed.step.seat
+        else { return receiveRows(packed.step, from: peer, at: now, into: &outgoing) }
+        guard makeRoom(for: packed.byteCount, of: id, into: &outgoing) else { return }
+        var steps = Result<[Step], WireError>.success([])
+        requests.update(id) { request in
+            steps = Result { () throws(WireError) in
+                try request.unpacker.take(packed, width: request.offer.hiddenSize)
+            }
+        }
+        for step in try steps.get() { receiveRows(step, from: peer, at: now, into: &outgoing) }
+    }
 
     /// A step or a replay, from the stage before.
     mutating func receiveRows(
@@ -550,9 +574,15 @@ public struct StageServer: ~Copyable {
     // MARK: ending
 
     mutating func receiveClose(
-        _ message: SeatMessage, from peer: NodeID, into outgoing: inout MessageQueue
+        _ message: SeatMessage, from peer: NodeID, paths: PathLookup,
+        into outgoing: inout MessageQueue
     ) {
         guard let request = request(of: message, from: peer) else { return }
+        let next = senders[message.request]?.hop.record?.id ?? peer
+        if request.offer.entryRecord.isLinkAware, let path = paths(next) {
+            let report = HopReport(message.request, from: keys.id, to: next, path: path)
+            outgoing.send(report.encode(), to: peer)
+        }
         outgoing.send(request.receipt.encode(keys: keys), to: peer)
         forget(message.request)
     }
@@ -566,7 +596,8 @@ public struct StageServer: ~Copyable {
         if offer.source == nil {
             let testimony = Testimony(
                 request: offer.request, model: offer.model, layers: offer.layers,
-                positionLimit: offer.positionLimit, transcript: request.transcript, keys: keys)
+                positionLimit: offer.positionLimit, activations: offer.activations,
+                transcript: request.transcript, keys: keys)
             outgoing.send(testimony.encoded, to: peer)
         }
         forget(message.request)
@@ -606,141 +637,5 @@ public struct StageServer: ~Copyable {
             counters.stagesExpired += 1
             forget(id)
         }
-    }
-}
-
-/// A request as one of its stages sees it.
-struct StageRequest: Sendable {
-    enum Phase: Hashable, Sendable {
-        /// The shell is making room for the KV cache.
-        case opening
-        case ready
-        /// Rows from this position on are being run.
-        case computing(position: Int)
-    }
-
-    var offer: StageOffer
-    var offerDigest: Digest
-    var place: Place
-    /// Of the rows that the shell has.
-    var handedByteCount = 0
-    var phase = Phase.opening
-    /// Who sends rows now; the offer's, until the entry relinks the stage.
-    var previous: NodeID
-    var previousSeat: Int
-    /// The next step to run.
-    var nextStepIndex: Int
-    /// Whether the step under way has hashes in place of rows.
-    private(set) var runsHashes = false
-    /// The hashes were unknown: rows come, and further hashes are dropped.
-    private var wantsRows = false
-    /// Where the step begins that the shell has already, to run it behind the one under way.
-    var followingPosition: Int?
-    /// Positions in the KV cache.
-    var position = 0 {
-        didSet { isRebuilt = isRebuilt || position >= offer.resumePosition }
-    }
-    /// Positions that no step overwrites any more: where the last step that was begun starts. Its
-    /// own rows may have been drafted ahead, and come to nothing.
-    var settledPosition = 0
-    /// Parts in which the states of recurrent layers travel.
-    var statePartCount = 0
-    /// Stays so when a step overwrites what was drafted ahead.
-    private var isRebuilt = false
-    /// Steps that wait, by index, and replays that wait, by position: messages overtake each other.
-    var waiting = OrderedTable<Int, Step>()
-    var waitingReplays = OrderedTable<Int, Step>()
-    var receipt: StageReceipt
-    var transcript = Transcript()
-    /// The stage frees itself when nothing came from the entry's side until then.
-    var deadline: Instant
-    /// The node leaves: the request goes to a successor, or is dropped.
-    var migrationOut: MigrationOut?
-    /// The KV cache comes from the stage before this one in the same place.
-    var migrationIn: MigrationIn?
-
-    init(_ offer: StageOffer, digest: Digest, place: Place, deadline: Instant) {
-        self.place = place
-        self.offer = offer
-        offerDigest = digest
-        previous = offer.previous
-        previousSeat = offer.previousSeat
-        nextStepIndex = offer.resumeIndex
-        receipt = StageReceipt(
-            request: offer.request, model: offer.model, layers: offer.layers, seat: offer.seat)
-        self.deadline = deadline
-        migrationIn = offer.source.map { MigrationIn(source: $0) }
-    }
-
-    var seat: Int { offer.seat }
-    var isRebuilding: Bool { !isRebuilt && position < offer.resumePosition }
-
-    /// Takes out the step that the shell gets while it runs the one before, so that it never waits
-    /// for this node to hand it the next; nil where that could change what the other rows mean, and
-    /// where nothing may come of the one before.
-    mutating func takeFollowing() -> Step? {
-        guard case .computing = phase, followingPosition == nil, !isRebuilding, migrationOut == nil,
-            !runsHashes, waiting[nextStepIndex + 1]?.isHashed == false,
-            let step = waiting.remove(nextStepIndex + 1)
-        else { return nil }
-        followingPosition = step.position
-        return step
-    }
-
-    /// The shell's next rows are under way, or none are.
-    mutating func begin(at position: Int?, isHashed: Bool = false) {
-        followingPosition = nil
-        runsHashes = isHashed
-        phase = position.map { .computing(position: $0) } ?? .ready
-        if let position { settledPosition = position }
-    }
-
-    /// The rows of the step under way were not kept: it and those that wait are run once their rows
-    /// are here.
-    ///
-    /// - Returns: whether the rows are here already.
-    mutating func forgetHashes() -> Bool {
-        begin(at: nil)
-        wantsRows = true
-        for index in waiting.keys where waiting[index]?.isHashed == true { waiting[index] = nil }
-        return waiting.contains(nextStepIndex)
-    }
-
-    /// Whether the stage has run a step, or has it already. A step with rows replaces the same step
-    /// with hashes, also while these are looked up.
-    func isOld(_ step: Step) -> Bool {
-        if step.isHashed, wantsRows { return true }
-        let waitsAlready = waiting[step.index].map { step.isHashed || !$0.isHashed } ?? false
-        if step.index == nextStepIndex, runsHashes, !step.isHashed { return waitsAlready }
-        return step.index < nextStepIndex + handedCount || waitsAlready
-    }
-
-    /// Steps that the shell has: the next ones.
-    var handedCount: Int {
-        guard case .computing = phase, !isRebuilding else { return 0 }
-        return followingPosition == nil ? 1 : 2
-    }
-
-    /// Takes out the rows to run next: replays until the cache is rebuilt, then steps.
-    mutating func takeNext() -> Step? {
-        guard isRebuilding else { return waiting.remove(nextStepIndex) }
-        while let start = waitingReplays.keys.first, start <= position,
-            let replay = waitingReplays.remove(start)
-        {
-            if replay.end > position { return replay.dropping(below: position) }
-        }
-        return nil
-    }
-
-    var status: StageStatus {
-        let status: StageStatus.Phase =
-            switch phase {
-            case .opening: .opening
-            case .computing: .computing
-            case .ready: isRebuilding || migrationIn != nil ? .rebuilding : .waiting
-            }
-        return StageStatus(
-            request: offer.request, seat: seat, phase: status, nextStepIndex: nextStepIndex,
-            position: position)
     }
 }

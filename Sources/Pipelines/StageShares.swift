@@ -1,3 +1,4 @@
+internal import Identity
 public import Primitives
 
 /// A request's hold on a stage. Places and memory are shared evenly between parties as soon as
@@ -42,6 +43,18 @@ extension StageServer {
         return true
     }
 
+    /// The embedding table that a request gets; nil unless a link-aware entry sends its rows here.
+    /// Each takes at most a quarter of what is left of half a buffer, so a grant is never revoked.
+    func tableGrant(for offer: StageOffer) -> Int? {
+        guard offer.previousSeat == 0, offer.entryRecord.isLinkAware, offer.request.entry != keys.id
+        else { return nil }
+        let left = requests.values.reduce(bufferByteLimit / 2) {
+            $0 - ($1.unpacker.grantedByteCount ?? 0)
+        }
+        let unit = Limits.embeddingTableUnit
+        return min(left / 4, Limits.embeddingTableByteCount) / unit * unit
+    }
+
     /// Makes room for bytes that wait to be run; false where their own request has ended for it.
     mutating func makeRoom(
         for byteCount: Int, of id: RequestID, into outgoing: inout MessageQueue
@@ -61,7 +74,7 @@ extension StageServer {
 
 extension StageRequest {
     fileprivate var waitingByteCount: Int {
-        waiting.values.reduce(handedByteCount) { $0 + $1.rows.count }
+        waiting.values.reduce(handedByteCount + unpacker.earlyByteCount) { $0 + $1.rows.count }
             + waitingReplays.values.reduce(0) { $0 + $1.rows.count }
             + (migrationIn?.parts.values.reduce(0) { $0 + $1.count } ?? 0)
     }

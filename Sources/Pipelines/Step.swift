@@ -23,6 +23,8 @@ public struct Step: Hashable, Sendable {
     public var rows: [UInt8]
     /// In place of rows: their hashes, for a stage that may have kept what it computed of them.
     public var hashes: [Digest] = []
+    /// At the entry: each row in the form in which the model stores its embedding; or empty.
+    public var embeddings: [PackedRow] = []
     /// Rows that another node ran before: they fill a KV cache, and what comes of them goes no
     /// farther than to seats that rebuild theirs.
     public var isReplay: Bool
@@ -58,8 +60,17 @@ public struct Step: Hashable, Sendable {
     /// To the next stage, or, where `isDone`, from the last one back to the entry.
     func encode(isDone: Bool) -> [UInt8] {
         var writer = ByteWriter(reserving: rows.count + 64)
-        let kind: MessageKind =
-            isReplay ? .replay : isDone ? .stepDone : isHashed ? .hashedStep : .step
+        writeHeader(kind(isDone: isDone), into: &writer)
+        for hash in hashes { writer.write(hash) }
+        writer.write(rows)
+        return writer.bytes
+    }
+
+    func kind(isDone: Bool) -> MessageKind {
+        isReplay ? .replay : isDone ? .stepDone : isHashed ? .hashedStep : .step
+    }
+
+    func writeHeader(_ kind: MessageKind, into writer: inout ByteWriter) {
         writer.write(kind.rawValue)
         request.write(into: &writer)
         writer.writeVarint(seat)
@@ -69,9 +80,6 @@ public struct Step: Hashable, Sendable {
         writer.writeVarint(resultCount)
         writer.writeVarint(stageMicroseconds.count)
         for time in stageMicroseconds { writer.write(time) }
-        for hash in hashes { writer.write(hash) }
-        writer.write(rows)
-        return writer.bytes
     }
 
     /// The same step, with hashes in place of its rows.
@@ -111,8 +119,8 @@ public struct Step: Hashable, Sendable {
 
     var end: Int { position + rowCount }
 
-    /// Reads a step behind its kind byte; the rows, or their hashes, are what remains.
-    init(from reader: inout ByteReader, _ kind: MessageKind) throws(WireError) {
+    /// Reads the fields between the kind byte and the rows.
+    init(header reader: inout ByteReader, _ kind: MessageKind) throws(WireError) {
         isReplay = kind == .replay
         request = try RequestID(from: &reader)
         seat = try reader.readCount(limit: Limits.seatNumber)
@@ -127,6 +135,11 @@ public struct Step: Hashable, Sendable {
         stageMicroseconds = times
         rows = []
         guard rowCount > 0 else { throw .invalid }
+    }
+
+    /// Reads a step behind its kind byte; the rows, or their hashes, are what remains.
+    init(from reader: inout ByteReader, _ kind: MessageKind) throws(WireError) {
+        try self.init(header: &reader, kind)
         if kind == .hashedStep {
             for _ in 0..<rowCount { hashes.append(try reader.read32(Digest.self)) }
             try reader.finish()
@@ -185,9 +198,11 @@ public struct PrefixHashes: Sendable {
     /// By position.
     public private(set) var digests: [Digest] = []
 
-    /// Of rows that layer `layer` gets.
-    public init(entry: NodeID, model: Digest, layer: Int) {
-        let scope = Digest.of(entry.bytes + model.bytes, for: .prefix)
+    /// Of rows that layer `layer` gets. Equal embeddings lead to other results in another
+    /// activation format, so the format is hashed too.
+    public init(entry: NodeID, model: Digest, layer: Int, activations: ActivationFormat = .f32) {
+        let format = activations == .f32 ? [] : [activations.rawValue]
+        let scope = Digest.of(entry.bytes + model.bytes + format, for: .prefix)
         origin = Digest.of(scope, layer, for: .prefix)
     }
 

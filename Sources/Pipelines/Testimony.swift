@@ -5,6 +5,8 @@ internal import Wire
 /// What went into a stage and what came out, as two chains of hashes over its steps.
 public struct Transcript: Hashable, Sendable {
     public private(set) var stepCount = 0
+    /// Steps that came as prefix hashes. They are the first ones.
+    public fileprivate(set) var hashedStepCount = 0
     public private(set) var inputChain = Digest(.zero)
     public private(set) var outputChain = Digest(.zero)
 
@@ -18,6 +20,8 @@ public struct Transcript: Hashable, Sendable {
             writer.writeVarint(number)
         }
         writer.write(step.rows)
+        for hash in step.hashes { writer.write(hash) }
+        if step.isHashed { hashedStepCount += 1 }
         stepCount += 1
         inputChain = Digest.of(writer.bytes, for: .token)
         outputChain = Digest.of(outputChain.bytes + output, for: .token)
@@ -42,14 +46,16 @@ public struct Testimony: Hashable, Sendable {
     public let layers: LayerRange
     /// Some models turn positions otherwise in long contexts.
     public let positionLimit: Int
+    public let activations: ActivationFormat
     public let transcript: Transcript
     /// As it crosses the wire, signature included.
     public let encoded: [UInt8]
 
     public init(
         request: RequestID, model: Digest, layers: LayerRange, positionLimit: Int,
-        transcript: Transcript, keys: NodeKeys
+        activations: ActivationFormat = .f32, transcript: Transcript, keys: NodeKeys
     ) {
+        self.activations = activations
         (self.request, self.model, self.layers) = (request, model, layers)
         (self.positionLimit, self.transcript) = (positionLimit, transcript)
         var writer = ByteWriter(reserving: 256)
@@ -61,6 +67,10 @@ public struct Testimony: Hashable, Sendable {
         }
         writer.write(transcript.inputChain)
         writer.write(transcript.outputChain)
+        if activations != .f32 || transcript.hashedStepCount > 0 {
+            writer.write(activations.rawValue)
+            writer.writeVarint(transcript.hashedStepCount)
+        }
         writer.write(keys.sign(writer.bytes).bytes)
         encoded = writer.bytes
     }
@@ -75,9 +85,34 @@ public struct Testimony: Hashable, Sendable {
         guard lower < upper else { throw .invalid }
         layers = LayerRange(lower, upper)
         positionLimit = try reader.readCount(limit: Limits.positionCount)
-        transcript = try Transcript(from: &reader)
+        var (transcript, format) = (try Transcript(from: &reader), ActivationFormat?.some(.f32))
+        if reader.remaining > 64 {
+            format = ActivationFormat(rawValue: try reader.readUInt8())
+            transcript.hashedStepCount = try reader.readCount(limit: transcript.stepCount)
+        }
+        guard let format else { throw .invalid }
+        (self.transcript, activations) = (transcript, format)
         guard reader.remaining == 64 else { throw .truncated }
         encoded = bytes
+    }
+
+    /// The transcript of an honest stage that got these steps and computed these outputs.
+    public func honestTranscript(of steps: [Step], outputs: [[UInt8]]) -> Transcript {
+        var hashes = PrefixHashes(
+            entry: request.entry, model: model, layer: layers.lower, activations: activations)
+        var honest = Transcript()
+        for (step, output) in zip(steps, outputs) {
+            // Hashes stand for rows only in an unbroken run from position 0.
+            guard honest.stepCount < transcript.hashedStepCount,
+                hashes.digests.count == step.position
+            else {
+                honest.add(step, output: output)
+                continue
+            }
+            hashes.add(step)
+            honest.add(step.hashed(Array(hashes.digests[step.position...])), output: output)
+        }
+        return honest
     }
 
     public func isGiven(by record: NodeRecord, suite: CryptoSuite) -> Bool {

@@ -8,6 +8,8 @@ public struct ChainCandidate: Sendable {
     /// Time of one layer for one position; 0 where nobody measured it.
     public var layerMicroseconds: Int
     public var activeRequestCount: Int
+    /// What choosing it costs beyond its hops and layers, as a share of one step.
+    public var extraMicroseconds = 0
 
     public init(
         id: NodeID, holding: Holding, layerMicroseconds: Int, activeRequestCount: Int
@@ -66,9 +68,9 @@ public struct ChainEnds: Hashable, Sendable {
     }
 }
 
-/// The cheapest chain for one step: half a round trip for each hop (from the entry, between
-/// stages, back to the entry), each stage's own cost, and each layer's time, multiplied by the
-/// requests that a node already serves and this one.
+/// The cheapest chain for one step: half a round trip and the transfer time for each hop (from the
+/// entry, between stages, back to the entry), each stage's own cost, and each layer's time,
+/// multiplied by the requests that a node already serves and this one.
 ///
 /// A node takes part at most once. Equal costs go to fewer stages, then to lower ids.
 ///
@@ -76,11 +78,13 @@ public struct ChainEnds: Hashable, Sendable {
 ///   - layers: the part of the model to cover; nil for all layers.
 ///   - ends: the stages between which that part lies.
 ///   - roundTripMicroseconds: between two nodes; nil is the entry.
+///   - transferMicroseconds: to send a step's activations from the first node to the second.
 ///   - positionCount: positions in a step, by which compute is multiplied.
 public func chooseChain(
     layerCount: Int, candidates: [ChainCandidate], layers: LayerRange? = nil,
     ends: ChainEnds = ChainEnds(), roundTripMicroseconds: (NodeID?, NodeID?) -> Int,
-    positionCount: Int = 1, excluded: [NodeID] = [], settings: ChainSettings = ChainSettings()
+    transferMicroseconds: (NodeID?, NodeID?) -> Int = { _, _ in 0 }, positionCount: Int = 1,
+    excluded: [NodeID] = [], settings: ChainSettings = ChainSettings()
 ) -> ChainChoice {
     let part = layers ?? LayerRange(0, layerCount)
     var usable = candidates.filter {
@@ -101,7 +105,8 @@ public func chooseChain(
     guard gaps.isEmpty, part.count > 0 else { return .missing(gaps.map { $0.moved(by: part) }) }
     let search = ChainSearch(
         layerCount: part.count, candidates: usable, ends: ends, positionCount: positionCount,
-        settings: settings, roundTripMicroseconds: roundTripMicroseconds)
+        settings: settings
+    ) { max(0, roundTripMicroseconds($0, $1)) / 2 + transferMicroseconds($0, $1) }
     switch search.choose() {
     case .missing(let gaps): return .missing(gaps.map { $0.moved(by: part) })
     case .chain(let chain, let cost):
@@ -141,7 +146,7 @@ struct ChainSearch {
     let layerCount: Int
     let candidates: [ChainCandidate]
     let settings: ChainSettings
-    /// Half round trips in microseconds, by candidate; the last two rows and columns are the sender
+    /// One-way times in microseconds, by candidate; the last two rows and columns are the sender
     /// to the first stage and the receiver of the last one's results.
     private let hops: [[Int]]
     /// One layer of one step, by candidate.
@@ -164,14 +169,14 @@ struct ChainSearch {
 
     init(
         layerCount: Int, candidates: [ChainCandidate], ends: ChainEnds, positionCount: Int,
-        settings: ChainSettings, roundTripMicroseconds: (NodeID?, NodeID?) -> Int
+        settings: ChainSettings, hopMicroseconds: (NodeID?, NodeID?) -> Int
     ) {
         self.layerCount = layerCount
         self.candidates = candidates
         self.settings = settings
         let nodes: [NodeID?] = candidates.map(\.id) + [ends.from, ends.to]
         hops = nodes.map { one in
-            nodes.map { one == $0 ? 0 : max(0, roundTripMicroseconds(one, $0)) / 2 }
+            nodes.map { one == $0 ? 0 : min(hopMicroseconds(one, $0), Self.layerCostMaximum) }
         }
         layerCosts = candidates.map { candidate in
             let known = candidate.layerMicroseconds
@@ -184,6 +189,10 @@ struct ChainSearch {
     private static func product(_ cost: Int, _ factor: Int) -> Int {
         let (product, isTooMuch) = cost.multipliedReportingOverflow(by: max(1, factor))
         return isTooMuch ? layerCostMaximum : min(product, layerCostMaximum)
+    }
+
+    private func stageCost(_ candidate: Int) -> Int {
+        settings.stageMicroseconds + candidates[candidate].extraMicroseconds
     }
 
     func choose() -> ChainChoice {
@@ -231,7 +240,7 @@ struct ChainSearch {
         from row: [Reach]?
     ) -> Reach {
         let width = candidates.count
-        let entering = settings.stageMicroseconds + layerCosts[next]
+        let entering = stageCost(next) + layerCosts[next]
         guard let row else {
             guard stage == 0 else { return Reach() }
             return Reach(cost: hops[width][next] + entering, stageCount: 1, before: -1)
@@ -308,7 +317,7 @@ struct ChainSearch {
         var cost = hops[path.last ?? width][width + 1]
         var last = width
         for candidate in path {
-            if candidate != last { cost += hops[last][candidate] + settings.stageMicroseconds }
+            if candidate != last { cost += hops[last][candidate] + stageCost(candidate) }
             cost += layerCosts[candidate]
             last = candidate
         }

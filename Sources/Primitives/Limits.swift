@@ -246,6 +246,11 @@ public enum Limits {
     public static let promptStepDivisor = 10
     public static let promptStepAddedRowCount = 10
     public static let promptPassRowCount = 6
+    /// A first stage's table of the embeddings that one request has sent: its bytes, the unit in
+    /// which they are granted, and its slots. Beyond them the entry sends repeated rows again.
+    public static let embeddingTableByteCount = 16 * 1_024 * 1_024
+    public static let embeddingTableUnit = 512 * 1_024
+    public static let embeddingSlotCount = 16_384
     public static let promptLastStepRowCount = 8
     /// A step's fields beside its rows, at most.
     public static let stepHeaderByteCount = 1_024

@@ -6,7 +6,7 @@ public struct SimulatedBottleneck: Sendable {
     public var queue: Interval
     /// The most extra delay, as from the retries and scheduling of a radio.
     public var jitter: Interval
-    /// The long-run share of lost packets, and the mean length of a run of losses (Gilbert's model).
+    /// The long-run share of lost packets, and the mean length of a loss burst (Gilbert's model).
     public var lossPerMillion: Int
     public var lossBurstLength: Int
     /// Nothing passes before this moment.

@@ -1,5 +1,6 @@
 public import MeshNode
 public import Pipelines
+public import Primitives
 import Tokenizers
 public import Transformers
 public import Wire
@@ -24,6 +25,7 @@ public struct Answer: Sendable {
     public var seed: UInt64
     /// How its tokens were chosen: what the request left open is as the model's makers advise.
     public var sampling = SamplingSettings.greedy
+    public var activations = ActivationFormat.f32
     public var model: ModelManifest
     /// Empty if everything was computed in this process.
     public var chain: [StageAssignment] = []
@@ -57,6 +59,10 @@ public struct AnswerStats: Hashable, Sendable {
     public var acceptedDraftCount = 0
     /// Stages whose signed receipt arrived.
     public var receiptCount = 0
+    /// The hops that were measured, in the order of the chain. Older stages report none.
+    public var hops: [HopReport] = []
+    /// About how long the chain's slowest uplink took for the prompt.
+    public var uploadTime = Interval.zero
     public var check = CheckOutcome.trusted
 
     public var tokensPerSecond: Double {
@@ -79,6 +85,7 @@ extension Answer {
         text = writer.text
         likelihoods = generation.likelihoods
         sampling = generation.settings.sampling
+        activations = generation.settings.activations
         stats.draftedCount = generation.draftedCount
         stats.acceptedDraftCount = generation.heldDraftCount
         finish = generation.finishReason == .stop || writer.isStopped ? .stop : .length

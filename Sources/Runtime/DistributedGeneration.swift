@@ -50,6 +50,8 @@ public struct DistributedGeneration {
     /// Rows in the chain, oldest first; with the times at which they were sent and at which
     /// drafting them began.
     private var inFlight: [(rows: Generation.Rows, sentAt: Instant, begunAt: Instant)] = []
+    /// Whether embeddings leave this process, so that their stored form is worth making.
+    private var packsEmbeddings = false
     /// Rows that the chain has no room for yet.
     private var waiting: Generation.Rows?
     private var startedAt = Instant.origin
@@ -104,6 +106,8 @@ public struct DistributedGeneration {
         self.pace = pace
     }
 
+    private var activations: ActivationFormat { generation.settings.activations }
+
     /// Whether the answer has ended: `close` it.
     public var isFinished: Bool { generation.finishReason != nil }
     public var hasFirstToken: Bool { firstAt != nil }
@@ -128,13 +132,15 @@ public struct DistributedGeneration {
         let (avoided, layers) = (avoidedNodes, privateLayers?.between)
         let limit = generation.cachePositionCount
         openedPositionCount = limit
-        privateLayers?.begin(positionLimit: limit, on: loop)
+        let load = RequestLoad(
+            activations: activations, promptTokenCount: generation.ids.count,
+            responseTokenCount: generation.positionCountMaximum - generation.ids.count)
+        privateLayers?.begin(positionLimit: limit, activations: activations, on: loop)
         request = loop.with { node, now, outbox in
             if let old { node.closeRequest(old, at: now, into: &outbox) }
             return node.openRequest(
-                model: digest, layers: layers, positionLimit: limit, patience: patience,
-                without: avoided, at: now,
-                into: &outbox)
+                model: digest, layers: layers, positionLimit: limit, load: load, patience: patience,
+                without: avoided, at: now, into: &outbox)
         }
     }
 
@@ -146,6 +152,7 @@ public struct DistributedGeneration {
         switch effect {
         case .requestOpened(request, let stages):
             take(stages)
+            packsEmbeddings = privateLayers == nil && stages.first?.node != loop.node.id
             goOn(on: &loop, &buffers)
         case .requestRepaired(request, let stages):
             take(stages)
@@ -155,7 +162,8 @@ public struct DistributedGeneration {
             inFlight = []
             waiting = nil
             generation.rewind()
-            privateLayers?.begin(positionLimit: openedPositionCount, on: loop)
+            privateLayers?.begin(
+                positionLimit: openedPositionCount, activations: activations, on: loop)
             goOn(on: &loop, &buffers)
         case .stepDone(let step) where step.request == request:
             if let privateLayers, !step.isLast {
@@ -220,12 +228,18 @@ public struct DistributedGeneration {
         var begunAt = SystemClock.now()
         isResting = begunAt < nextAt
         if isResting { return }
+        if generation.hasPromptRows {
+            generation.stepRowLimit = loop.node.stepRowLimit(of: request, at: begunAt)
+        }
         while let rows = waiting ?? generation.nextRows(draftedBy: drafter) {
             waiting = nil
             let ids = generation.ids(of: rows)
-            let step = Step(
+            var step = Step(
                 request: request, index: 0, position: rows.start, rowCount: ids.count,
                 resultCount: rows.yieldingRowCount, rows: buffers.embed(ids))
+            if packsEmbeddings {
+                step.embeddings = buffers.packedEmbeddings(of: ids, rows: step.rows)
+            }
             // Stages may have the prompt cached, from an earlier turn of the chat; what they
             // computed from its rows they have not.
             let mayBeCached =
@@ -246,7 +260,8 @@ public struct DistributedGeneration {
             return loop.with { node, now, outbox in
                 node.step(
                     step.request, position: step.position, rowCount: step.rowCount,
-                    resultCount: step.resultCount, rows: step.rows, mayBeCached: mayBeCached,
+                    resultCount: step.resultCount, rows: step.rows, embeddings: step.embeddings,
+                    mayBeCached: mayBeCached,
                     at: now, into: &outbox)
             }
         }
@@ -275,6 +290,7 @@ public struct DistributedGeneration {
         answer.stats.decodedTokenCount = max(0, generation.answerIDs.count - 1)
         answer.stats.check = request.map { loop.node.checkOutcome(of: $0) } ?? .unchecked
         if let request {
+            answer.stats.uploadTime = loop.node.promptUploadTime(of: request, at: end)
             loop.with { node, now, outbox in node.closeRequest(request, at: now, into: &outbox) }
         }
         return answer
@@ -339,7 +355,16 @@ extension DistributedGeneration {
                 if case .receiptArrived(let receipt) = effect, receipt.request == request {
                     answer.stats.receiptCount += 1
                 }
+                if case .hopMeasured(let hop) = effect, hop.request == request,
+                    !answer.stats.hops.contains(where: { $0.from == hop.from })
+                {
+                    answer.stats.hops.append(hop)
+                }
             }
+        }
+        let order = answer.chain.map(\.node)
+        answer.stats.hops.sort {
+            order.firstIndex(of: $0.from) ?? -1 < order.firstIndex(of: $1.from) ?? -1
         }
         return answer
     }

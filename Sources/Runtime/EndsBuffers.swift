@@ -1,3 +1,4 @@
+import Pipelines
 public import Primitives
 public import Tensors
 import Transformers
@@ -28,6 +29,18 @@ public struct EndsBuffers: ~Copyable {
     mutating func embed(_ ids: [Int]) -> [UInt8] {
         ends.embed(ids[...], into: &hidden, kernels: kernels)
         return hidden.littleEndianBytes(numberCount: ids.count * ends.shape.rowSize)
+    }
+
+    /// The same rows in the form in which the model stores them; empty if it has no such form.
+    func packedEmbeddings(of ids: [Int], rows: [UInt8]) -> [PackedRow] {
+        let width = rows.count / ids.count
+        var packed: [PackedRow] = []
+        for (index, id) in ids.enumerated() {
+            guard let stored = ends.storedEmbedding(of: id) else { return [] }
+            let row = rows.span.extracting(index * width..<(index + 1) * width)
+            packed.append(PackedRow(row, embedding: stored, scale: ends.shape.embeddingScale))
+        }
+        return packed
     }
 
     /// Computes the logits of one step's rows, on this thread.

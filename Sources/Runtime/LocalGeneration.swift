@@ -37,7 +37,8 @@ public enum LocalGeneration {
             promptIDs: promptIDs, seed: settings.sampling.seed, model: model.manifest)
         var run = LocalRun(
             local, kernels: kernels, positionCount: generation.cachePositionCount,
-            rowCountMaximum: max(settings.prefillRowCount, 1 + settings.draftCountMaximum))
+            rowCountMaximum: max(settings.prefillRowCount, 1 + settings.draftCountMaximum),
+            activations: settings.activations)
         let start = SystemClock.now()
         var first: Instant?
         let drafting = drafter.map { drafter in

@@ -28,11 +28,11 @@ public struct LocalStage: Sendable {
     }
 
     /// Begins a text, in place of the one before.
-    public func begin(positionLimit: Int) throws(StageRefusal) {
+    public func begin(positionLimit: Int, activations: ActivationFormat) throws(StageRefusal) {
         engine.close(Self.request)
         try engine.open(
             Self.request, model: model.digest, layers: layers, hiddenSize: model.hiddenSize,
-            positionLimit: positionLimit, allowsPrefixCache: false)
+            positionLimit: positionLimit, allowsPrefixCache: false, activations: activations)
     }
 
     /// The step's output; nil where it does not fit the text so far, or the memory.

@@ -350,7 +350,7 @@ extension NodeLoop {
         case .keepSeeds, .manifestMissing, .pieceReady, .pieceFailed,
             .requestOpened,
             .requestWaiting, .requestRepaired, .requestRewound, .stepDone, .requestFailed,
-            .receiptArrived, .statesArrived, .note:
+            .receiptArrived, .hopMeasured, .statesArrived, .note:
             return false
         }
         return true

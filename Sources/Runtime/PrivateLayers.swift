@@ -34,10 +34,12 @@ public final class PrivateLayers {
     }
 
     /// Begins with position 0. Where memory is short, the first step says so.
-    func begin(positionLimit: Int, on loop: borrowing NodeLoop) {
+    func begin(positionLimit: Int, activations: ActivationFormat, on loop: borrowing NodeLoop) {
         (textNumber, resultCounts, unsent) = (textNumber + 1, [], [])
         loop.compute.require { [first, last] in
-            for stage in [first, last] { try? stage.begin(positionLimit: positionLimit) }
+            for stage in [first, last] {
+                try? stage.begin(positionLimit: positionLimit, activations: activations)
+            }
         }
     }
 

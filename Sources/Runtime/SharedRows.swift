@@ -165,8 +165,12 @@ struct RowPrefix {
 
     /// - Parameter isLong: whether the rotary factors for long texts are used: equal rows have
     ///   other results then.
-    init(_ request: RequestID, model: Digest, layers: LayerRange, isLong: Bool) {
-        hashes = PrefixHashes(entry: request.entry, model: model, layer: layers.lower)
+    init(
+        _ request: RequestID, model: Digest, layers: LayerRange, activations: ActivationFormat,
+        isLong: Bool
+    ) {
+        hashes = PrefixHashes(
+            entry: request.entry, model: model, layer: layers.lower, activations: activations)
         let end = Digest.of(hashes.origin, layers.upper, for: .prefix)
         origin = isLong ? Digest.of(end, 1, for: .prefix) : end
     }

@@ -102,7 +102,7 @@ public final class StageEngine: Sendable {
             self.number = number
             prefix = RowPrefix(
                 request, model: model, layers: kvCache.layers,
-                isLong: forward.isLong(kvCache))
+                activations: kvCache.activations, isLong: forward.isLong(kvCache))
             recent = RecentOutput(
                 rowByteCount: forward.shape.rowSize * 4,
                 pageSize: kvCache.pagePositionCount)
@@ -269,7 +269,7 @@ extension StageEngine {
             offer.request, model: offer.model, layers: offer.layers,
             hiddenSize: offer.hiddenSize, positionLimit: offer.positionLimit,
             resumePosition: offer.resumePosition, allowsPrefixCache: offer.allowsPrefixCache,
-            party: offer.party)
+            activations: offer.activations, party: offer.party)
     }
 
     /// As above. Without `allowsPrefixCache` nothing is kept after the request's end.
@@ -278,7 +278,8 @@ extension StageEngine {
     @discardableResult
     public func open(
         _ id: RequestID, model: Digest, layers: LayerRange, hiddenSize: Int, positionLimit: Int,
-        resumePosition: Int = 0, allowsPrefixCache: Bool = true, party: Party? = nil
+        resumePosition: Int = 0, allowsPrefixCache: Bool = true,
+        activations: ActivationFormat = .f32, party: Party? = nil
     ) throws(StageRefusal) -> Bool {
         try state.withLock { state throws(StageRefusal) in
             guard let loaded = state.models[model], let workspace = state.workspaces[model],
@@ -296,6 +297,7 @@ extension StageEngine {
                     for: party, shape: loaded.forward.shape, layers: layers,
                     capacity: positionLimit,
                     firstCount: min(resumePosition + 1, positionLimit))
+                memory.activations = activations
                 state.openedCount += 1
                 let cache = RequestCache(
                     loaded, forward, model: model, workspace: workspace, kvCache: memory,

@@ -257,7 +257,9 @@ struct AnswerLoop: ~Copyable {
         case .failure(let error): fail(id, error)
         case .success(let model):
             request.model = model
-            let asked = request.asked
+            var completed = request.asked
+            completed.activations = completed.activations ?? settings.activations
+            let asked = completed
             let job: @Sendable () -> Void = { [messages] in
                 model.grammars.whenReady(for: asked, model.traits) {
                     let result = Result { () throws(GatewayError) in
@@ -429,6 +431,9 @@ struct AnswerLoop: ~Copyable {
         switch effect {
         case .requestOpened: request.tellBeginning(of: place.answer, model.traits)
         case .requestRepaired: request.tell(.repaired(answer: place.answer))
+        case .requestWaiting(let id, _):
+            guard let obstacle = loop.node.obstacle(to: id, at: SystemClock.now()) else { return }
+            request.tell(.notice(WaitText.words(for: obstacle, model: model.traits.name)))
         default: break
         }
     }

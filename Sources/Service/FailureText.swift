@@ -41,6 +41,13 @@ public enum FailureText {
             let layers = missing.map(\.description).joined(separator: ", ")
             return "Layers \(layers) of \(model) are held only by nodes that --region or --private "
                 + "rule out, or that have lied: start another node, or \(waiting)."
+        case .holdersIncompatible(let missing, let format):
+            let layers = missing.map(\.description).joined(separator: ", ")
+            let holders = "The nodes that hold layers \(layers) of \(model)"
+            return format == .f32
+                ? "\(holders) use a different arithmetic scheme. Run the same version everywhere."
+                : "\(holders) do not support \(format.name) activations. Upgrade them, or use "
+                    + "--activations f32."
         case .unconfirmed:
             return "No second chain of other nodes, in other networks, can compute \(model) to "
                 + "compare: start more nodes, have the model here, or ask with --check spot."
@@ -155,6 +162,8 @@ public enum WaitText {
         case .failed(.stageLost(let loss)):
             return "node \(loss.node.short) with layers \(loss.layers) does not answer: waiting "
                 + "for it or another"
+        case .holdersIncompatible(_, let format) where format != .f32:
+            return "waiting for nodes that support \(format.name) activations"
         default: return "waiting for nodes"
         }
     }

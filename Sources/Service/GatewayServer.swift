@@ -16,6 +16,8 @@ public struct GatewaySettings: Sendable {
     public var findEnergy: @Sendable () -> EnergyCounters? = { nil }
     /// Of a kilowatt hour, in any money.
     public var price: Double?
+    /// Gets status lines about requests, such as that one waits for a node.
+    public var log: @Sendable (String) -> Void = { _ in }
     public var service: ServiceSettings
 
     public init(listen: [PeerAddress], service: ServiceSettings) {
@@ -38,6 +40,7 @@ public struct GatewayServer: ~Copyable {
     private let settings: GatewaySettings
     private var exchanges: [ClientRequestID: Exchange] = [:]
     private var metrics = ServiceMetrics()
+    private var notices = ServiceSettings.noticeRate
     /// When those that still run are ended, after a signal.
     private var stopAt = Instant.never
 
@@ -236,6 +239,10 @@ public struct GatewayServer: ~Copyable {
     private mutating func pass(_ event: AnswerEvent, to id: ClientRequestID) {
         let now = SystemClock.now()
         guard var exchange = exchanges[id], exchange.writer != nil else { return }
+        if case .notice(let text) = event {
+            if notices.take(at: now) { settings.log(text) }
+            return
+        }
         metrics.note(event, of: id, at: now)
         if case .failed(let error) = event, !exchange.hasBegun { return fail(id, error) }
         if exchange.isStream, !exchange.hasBegun { exchange.begin(id, on: &http) }

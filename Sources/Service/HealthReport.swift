@@ -1,4 +1,4 @@
-import Identity
+public import Identity
 public import JSON
 public import MeshNode
 public import Primitives
@@ -12,6 +12,8 @@ public struct HealthReport: Sendable {
         /// Whether strangers can call it; nil where it does not know, or is too old to say so.
         public var isOpen: Bool?
         public var roundTrip: Interval?
+        /// What it has measured of its own uplink.
+        public var uplink: UplinkClaim?
     }
 
     public struct ModelLine: Sendable {
@@ -51,7 +53,7 @@ public struct HealthReport: Sendable {
                     isOpen: signed.record.reach.flatMap { reach in
                         reach.isOpen ? true : reach.isHidden ? false : nil
                     },
-                    roundTrip: node.roundTrip(to: state.id)))
+                    roundTrip: node.roundTrip(to: state.id), uplink: signed.record.uplink))
             for holding in state.holdings {
                 guard var known = counts[holding.model] else { continue }
                 // A node may claim layers that the model does not have.
@@ -116,6 +118,10 @@ public struct HealthReport: Sendable {
         line.add("memoryUsedMebibytes", state.memoryUsedMebibytes)
         line.add("layerMicroseconds", state.layerMicroseconds)
         if let time = node.roundTrip { line.add("roundTripMilliseconds", time.seconds * 1_000) }
+        if let uplink = node.uplink {
+            line.add("uplinkBitsPerSecond", uplink.bytesPerSecond * 8)
+            if let loss = uplink.lossPerMillion { line.add("loss", Double(loss) / 1e6) }
+        }
         line.add(
             "holdings",
             state.holdings.filter { !$0.layers.isEmpty }.map { holding in

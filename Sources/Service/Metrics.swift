@@ -66,7 +66,7 @@ public struct ServiceMetrics: Sendable {
             let reason = if case .length = end.reason { 1 } else { 0 }
             ended(&request, answer, reason, tokenCount: end.tokenCount, at: now)
         case .failed: endAll(&request, 3, at: now)
-        case .prompt: break
+        case .prompt, .notice: break
         }
         requests[id] = request
     }

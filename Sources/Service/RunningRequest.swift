@@ -82,6 +82,7 @@ final class RunningRequest: @unchecked Sendable {
         if wantsText, !text.isEmpty || !reports.isEmpty {
             tell(.text(answer: index, text, reports))
         }
+        if let advice = LinkText.uploadAdvice(for: answer) { tell(.notice(advice)) }
         let stopString = answers[index].generation.stopString
         let reason: AnswerEnd.Reason =
             answer.finish == .stop ? stopString.map { .stopString($0) } ?? .stop : .length
@@ -176,6 +177,7 @@ extension OpenedModel {
                     stopIDs: text.stopIDs, stopStrings: request.stopStrings,
                     likelihoodCount: request.likelihoodCount)
                 settings.grammar = matcher
+                settings.activations = request.activations ?? .f32
                 settings.keepsPromptLikelihoods = request.wantsPromptLikelihoods
                 prompts.append(TokenPrompt(ids: ids, settings: settings))
             }

@@ -21,6 +21,8 @@ public struct ServiceSettings: Sendable {
     public var findNode: @Sendable () -> RunningNode? = { nil }
     /// How long a request waits for nodes that are busy, and for layers that none has.
     public var patience = Interval.seconds(15)
+    /// For requests that name no activation format.
+    public var activations = ActivationFormat.f32
 
     /// Is called for each SIGTERM and SIGINT; where it is nil, they end the process.
     public var signalled: (@Sendable () -> Void)?
@@ -56,6 +58,10 @@ extension ServiceSettings {
     static let modelPartTime = Interval.seconds(60)
     /// Of the answers that are computed at once, so many are kept for clients that have few.
     static let keptPlaceCount = 8
+    /// Many requests have the same status at once: a log shows a few of them.
+    public static let noticeRate = TokenBucket(burst: 2, each: .minutes(1), at: .origin)
+    /// A first token that takes this long is worth advice about its cause.
+    static let slowPromptTime = Interval.seconds(3)
     /// How long an observer waits for the peers' answers.
     static let lookTime = Interval.milliseconds(500)
     /// Peers are asked for news at most so often.

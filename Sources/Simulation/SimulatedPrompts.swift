@@ -41,7 +41,9 @@ extension World {
         guard simulated.isAlive, !simulated.isPaused, simulated.prompts.count < 4 else { return }
         let patience: Interval = isHealed ? .seconds(20) : .seconds(5)
         let ticket = simulated.machine?.node.openRequest(
-            model: model.digest, positionLimit: 4_096, patience: patience, at: now, into: &outbox)
+            model: model.digest, positionLimit: 4_096,
+            load: RequestLoad(promptTokenCount: 60, responseTokenCount: settings.promptStepCount),
+            patience: patience, at: now, into: &outbox)
         if let ticket {
             var prompt = SimulatedPrompt(
                 stepsLeft: 1 + random.below(settings.promptStepCount),

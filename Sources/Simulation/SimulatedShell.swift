@@ -46,7 +46,7 @@ extension World {
         case .storeManifest, .storeChunkList, .storeChunk, .removePiece, .unload,
             .requestWaiting, .requestRepaired, .manifestFound, .manifestMissing, .pieceReady,
             .pieceFailed,
-            .receiptArrived, .keepReputation, .keepEvidence, .keepRevocations,
+            .receiptArrived, .hopMeasured, .keepReputation, .keepEvidence, .keepRevocations,
             .statesArrived, .note:
             break
         }
@@ -137,7 +137,8 @@ extension World {
 
     func openCache(_ offer: StageOffer, of simulated: SimulatedNode) {
         let hashes = PrefixHashes(
-            entry: offer.request.entry, model: offer.model, layer: offer.layers.lower)
+            entry: offer.request.entry, model: offer.model, layer: offer.layers.lower,
+            activations: offer.activations)
         simulated.caches[offer.request] = SimulatedCache(layers: offer.layers, hashes: hashes)
         // It may be others' rows: hashes that are not known here are a part of the game.
         simulated.machine?.node.finish(

@@ -1,3 +1,4 @@
+public import Primitives
 public import Tensors
 public import Tokenizers
 
@@ -63,6 +64,12 @@ public struct Ends: Sendable {
                 headCount: 1, weight: embeddingNorm.weight, bias: nil,
                 epsilon: shape.norms.epsilon)
         }
+    }
+
+    /// What `embed` multiplies by the embedding scale to begin a token's row; nil if the model does
+    /// more to it than that.
+    public func storedEmbedding(of id: Int) -> StoredEmbedding? {
+        embeddingNorm == nil ? embedding.storedRow(id) : nil
     }
 
     /// The logits of rows after the last layer, (rows, rowSize): final norm, then head.

@@ -16,10 +16,13 @@ extension Forward {
             !shape.isEncoder, !shape.isParallel
         else { return first }
         var block = first
+        // Activations are rounded on the CPU, so the rows have to come back after each layer.
+        let isRounded = batch.contains { $0.cache.activations != .f32 }
+        let end = isRounded ? first / 2 * 2 + 2 : 2 * layers.count
         let count = kernels.runOnDevice(
             &hidden, rowCount: rowCount, width: shape.hiddenSize, pool: pool
         ) {
-            guard block < 2 * layers.count else { return nil }
+            guard block < end else { return nil }
             defer { block += 1 }
             guard block % 2 == 0 else { return feedForwardBlock(layers[block / 2]) }
             let whole = Batch(segments: batch, rowCount: rowCount, isNarrow: false)

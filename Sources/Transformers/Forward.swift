@@ -124,18 +124,26 @@ public struct Forward: Sendable {
                 if isNarrow, (block..<end).contains(lastMixing) {
                     rowCount = keepOutputRows(of: batch, &hidden, &scratch)
                 }
-                block = end
-                continue
-            }
-            let layer = block / 2
-            if block % 2 == 0 {
+            } else if block % 2 == 0 {
                 addMixed(
-                    layers[layer], layer, isNarrow: isNarrow && block == lastMixing, to: &hidden,
-                    batch, &rowCount, &scratch, pool)
+                    layers[block / 2], block / 2, isNarrow: isNarrow && block == lastMixing,
+                    to: &hidden, batch, &rowCount, &scratch, pool)
             } else {
-                addFed(layers[layer], layer, to: &hidden, batch, rowCount, &scratch, pool)
+                addFed(layers[block / 2], block / 2, to: &hidden, batch, rowCount, &scratch, pool)
             }
-            block += 1
+            block = max(end, block + 1)
+            if block % 2 == 0 { round(&hidden, batch, isNarrow: isNarrow && block > lastMixing) }
+        }
+    }
+
+    /// A layer has ended: rounds each request's rows to its activation format.
+    private func round(_ hidden: inout FloatBuffer, _ batch: [Segment], isNarrow: Bool) {
+        var first = 0
+        for segment in batch {
+            let end = first + (isNarrow ? segment.outputRowCount : segment.rowCount)
+            kernels.round(
+                &hidden, rows: first..<end, width: shape.hiddenSize, to: segment.cache.activations)
+            first = end
         }
     }
 

@@ -63,6 +63,8 @@ public struct Generation: Sendable {
     /// Positions whose rows came back.
     private var acceptedCount = 0
     private var budget = DraftBudget()
+    /// Prompt positions of the next steps at most. Changes speed, never a bit of the answer.
+    public var stepRowLimit = Int.max
     /// Ids that were drafted, and how many of them were accepted.
     public private(set) var draftedCount = 0
     public private(set) var heldDraftCount = 0
@@ -94,6 +96,8 @@ public struct Generation: Sendable {
 
     /// The ids of the answer so far.
     public var answerIDs: ArraySlice<Int> { ids[promptCount...] }
+    /// Whether more than a single position waits to be issued, as of a prompt or after `rewind`.
+    public var hasPromptRows: Bool { ids.count - issuedCount > 1 }
     /// Positions that the answer can reach.
     public var positionCountMaximum: Int {
         min(contextLength, promptCount + settings.maximumTokenCount)
@@ -115,7 +119,7 @@ public struct Generation: Sendable {
     public mutating func nextRows() -> Rows? {
         guard finishReason == nil, issuedCount < ids.count else { return nil }
         let start = issuedCount
-        var count = settings.rowCount(left: ids.count - start)
+        var count = settings.rowCount(left: ids.count - start, limit: stepRowLimit)
         let foretellsPrompt =
             settings.keepsPromptLikelihoods && start < promptCount - 1
             && promptLikelihoods.count < promptCount - 1

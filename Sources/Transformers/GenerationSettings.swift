@@ -1,9 +1,11 @@
 public import Grammars
-import Primitives
+public import Primitives
 
 /// What a request asks for, besides its prompt.
 public struct GenerationSettings: Hashable, Sendable {
     public var sampling: SamplingSettings
+    /// Like the seed, it is part of what determines the output.
+    public var activations = ActivationFormat.f32
     /// Tokens of the answer at most; at least 1.
     public var maximumTokenCount: Int
     /// Ids that end the answer; they are not part of it.
@@ -39,11 +41,16 @@ public struct GenerationSettings: Hashable, Sendable {
     /// Prompt positions of the next step: a tenth of the `left` ones and ten more, in whole passes
     /// of a kernel. The last step is small, since only the last stage works on it; and each step is
     /// only a little smaller than the one before, so that later stages keep up.
-    public func rowCount(left: Int) -> Int {
-        guard left > lastStepRowCount else { return min(left, prefillRowCount) }
-        let wanted = left / Limits.promptStepDivisor + Limits.promptStepAddedRowCount
+    ///
+    /// - Parameter limit: a further limit, as for a slow link.
+    public func rowCount(left: Int, limit: Int = .max) -> Int {
+        let most = min(prefillRowCount, limit)
+        guard left > lastStepRowCount else { return min(left, most) }
+        // Only so many steps are in flight: tiny ones would leave a slow link idle.
+        let least = limit == .max ? 0 : most * 3 / 4
+        let wanted = max(least, left / Limits.promptStepDivisor + Limits.promptStepAddedRowCount)
         let pass = Limits.promptPassRowCount
-        return min(prefillRowCount, max(1, wanted / pass) * pass)
+        return min(most, left, max(1, wanted / pass) * pass)
     }
 
     func validate() throws(GenerationError) {

@@ -1,4 +1,4 @@
-import Primitives
+public import Primitives
 public import Tensors
 
 /// A whole model in one process: for answers without a mesh, and to compare with those over one.
@@ -58,7 +58,8 @@ public struct LocalRun: ~Copyable {
 
     /// Room for `positionCount` positions, `rowCountMaximum` of them in one step.
     public init(
-        _ model: LocalModel, kernels: Kernels, positionCount: Int, rowCountMaximum: Int
+        _ model: LocalModel, kernels: Kernels, positionCount: Int, rowCountMaximum: Int,
+        activations: ActivationFormat = .f32
     ) {
         self.model = model
         self.rowCountMaximum = rowCountMaximum
@@ -67,6 +68,7 @@ public struct LocalRun: ~Copyable {
             shape: shape, kernels: kernels, positionCountMaximum: positionCount)
         cache = RequestKVCache(
             shape: shape, layers: shape.layers, capacity: forward.positionCountMaximum)
+        cache.activations = activations
         hidden = FloatBuffer(count: rowCountMaximum * shape.rowSize)
         scratch = ForwardScratch(shape: shape, rowCountMaximum: rowCountMaximum)
         endsScratch = EndsScratch(
@@ -128,7 +130,7 @@ public struct LocalRun: ~Copyable {
             if generation.cachePositionCount > forward.positionCountMaximum {
                 self = LocalRun(
                     model, kernels: forward.kernels, positionCount: generation.cachePositionCount,
-                    rowCountMaximum: rowCountMaximum)
+                    rowCountMaximum: rowCountMaximum, activations: cache.activations)
                 generation.rewind()
             }
             guard let rows = generation.nextRows(draftedBy: drafting?.drafter) else { break }

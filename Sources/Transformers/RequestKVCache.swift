@@ -7,6 +7,8 @@ public final class RequestKVCache {
     public let layers: LayerRange
     /// Positions that the request may reach.
     public let capacity: Int
+    /// What the residual stream is rounded to after each layer. Set before the first step.
+    public var activations = ActivationFormat.f32
     var keyValues: KeyValueCache
     /// Of recurrent layers; nil where there are none.
     let states: RecurrentState?

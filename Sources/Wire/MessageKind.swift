@@ -58,6 +58,8 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
     case rowsWanted = 0x56
     case askTestimony = 0x57
     case testimony = 0x58
+    case packedStep = 0x59
+    case hopReport = 0x5A
 
     // Reachability
     case openChannel = 0x60
@@ -65,6 +67,7 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
     case keepAlive = 0x62
     case revocations = 0x63
     case askKnock = 0x64
+    case uplinkProbe = 0x6F
 
     /// Which module reads the message.
     public enum Module: Sendable { case kademlia, gossip, pieces, pipelines, reachability }

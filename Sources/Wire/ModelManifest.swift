@@ -89,6 +89,8 @@ public struct ModelManifest: Hashable, Sendable {
         version = try reader.readUInt8()
         guard Self.versions.contains(version) else { throw .invalid }
         scheme = try reader.readUInt8()
+        // A model in another arithmetic would give other bits here.
+        guard ArithmeticScheme(rawValue: scheme) != nil else { throw .invalid }
         name = try reader.readString(limit: Limits.modelNameByteCount)
         license = try reader.readString(limit: Limits.modelNameByteCount)
         layerCount = try reader.readCount(limit: Limits.layerCount)

@@ -23,7 +23,8 @@ extension DeviceTests {
     /// - Parameter kernels: for each step, by its number.
     /// - Returns: the bits of all results, and of the caches at the end.
     private func story(
-        _ model: LocalModel, seed: UInt64, stepCount: Int, kernels: (Int) -> Kernels
+        _ model: LocalModel, seed: UInt64, stepCount: Int, isRounded: Bool = false,
+        kernels: (Int) -> Kernels
     ) -> [UInt32] {
         let shape = model.shape
         func newCache() -> RequestKVCache {
@@ -44,6 +45,7 @@ extension DeviceTests {
                 #expect(caches[chosen].append(bytes: bytes))
             }
             let batch = caches.prefix(1 + random.below(3)).enumerated().map { index, cache in
+                if isRounded { cache.activations = [.q8, .f32, .bf16][index] }
                 let rowCount = 1 + random.below(index == 0 ? 60 : 3)
                 return Segment(
                     cache: cache, rowCount: rowCount, outputRowCount: random.below(rowCount + 1))
@@ -69,6 +71,15 @@ extension DeviceTests {
         #expect(device.blockCount == 7 * 4 * 6 && device.productCount == 0)
         device.sweep()
         #expect(device.byteCount == 0, "weights and caches are gone with their owners")
+    }
+
+    @Test func `activations are rounded after every layer on a device too`() throws {
+        let (device, model) = (try start(), try model(.q8))
+        let bits = story(model, seed: 1, stepCount: 4, isRounded: true) { _ in .best(device: device)
+        }
+        let isSame = bits == story(model, seed: 1, stepCount: 4, isRounded: true) { _ in .best() }
+        let isRounded = bits != story(model, seed: 1, stepCount: 4) { _ in .best() }
+        #expect(isSame && isRounded && device.blockCount == 4 * 6)
     }
 
     /// The model has 0.65 MB of weights, and each cache 0.2 MB at first.

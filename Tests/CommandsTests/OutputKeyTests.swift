@@ -17,7 +17,7 @@ import Testing
         droppedWrongMAC droppedRateLimited droppedUnauthentic droppedWrongRecord
         droppedReplayed droppedUnknownIndex droppedExpiredKey droppedOtherSwarm
         droppedUnasked droppedMalformed droppedOverLimit droppedTableFull droppedOutboxFull
-        droppedCrossing packetsRelayed
+        droppedCrossing packetsRelayed parityPacketsSent packetsRecovered
         """,
         "kademlia": """
         requestsSent requestsAnswered requestsMissed requestsServed requestsRefused
@@ -84,7 +84,7 @@ import Testing
         #expect(
             Set(try object(mesh.prompt("Hello!", through: peer)).keys)
                 == words(
-                    "text ids promptIds finish seed model modelDigest chain stats"))
+                    "text ids promptIds finish seed activations model modelDigest chain stats"))
         #expect(
             Set(try object(mesh.run(["model", "info", "boredling", "--json"] + data)).keys)
                 == words(

@@ -93,6 +93,32 @@ import Wire
         #expect(shunned.code == 1 && shunned.field("ids") == nil, "\(shunned.output)")
     }
 
+    @Test func `a checked q8 request uses the prefix cache, and a lie after it is still proven`()
+        throws
+    {
+        let mesh = try ProcessMesh(named: "cached-liar")
+        _ = try start(2, in: mesh)
+        let system = String(repeating: "Be brief and kind. ", count: 30)
+        let options = Self.seed + ["--system", system, "--activations", "q8"]
+        func ask(_ question: String) throws -> ProcessMesh.Run {
+            try mesh.run(
+                [
+                    "prompt", question, "--json", "--max-tokens", "40", "--check", "twice", "--as",
+                    "me",
+                ]
+                    + ["--data", mesh.data(0), "--swarm", mesh.swarm] + options)
+        }
+        #expect(try text(ask("Hello."), "check") == "confirmed")
+        try spoilWeights(of: 1, in: mesh)
+        let checked = try ask(Self.question)
+        #expect(try text(checked, "ids") == text(mesh.prompt(Self.question, options), "ids"))
+        let file = "\(mesh.data(0))/evidence/\(try DataDirectory(mesh.data(1)).keys().id.short)"
+        let testimony = try Evidence(decoding: FileBytes.read(file)).testimony
+        #expect(testimony.transcript.hashedStepCount > 0 && testimony.activations == .q8)
+        let audit = try mesh.run(["audit", file, "--json", "--data", mesh.clientData])
+        #expect(try text(audit, "verdict") == "lied")
+    }
+
     @Test func `a private prompt gives others the layers in the middle, and has the same text`()
         throws
     {

@@ -65,7 +65,8 @@ final class NodeNetwork: VirtualNetwork<PeerAddress, Peer> {
     /// Every datagram that was sent.
     private(set) var log: [Packet] = []
 
-    init() {
+    init(hiddenSize: Int = 4) {
+        model = Self.model(hiddenSize: hiddenSize)
         super.init(seed: 1, start: .origin + .seconds(100))
         filter = { [unowned self] packet in
             log.append(packet)
@@ -73,18 +74,19 @@ final class NodeNetwork: VirtualNetwork<PeerAddress, Peer> {
         }
     }
 
-    let model: SignedManifest = {
+    let model: SignedManifest
+
+    private static func model(hiddenSize: Int) -> SignedManifest {
         let pieces = (0...NodeNetwork.layerCount).map { index in
             PieceEntry(
                 byteCount: 4_096,
                 root: PieceEntry.root(of: [Digest.of([UInt8(index)], for: .chunk)]))
         }
         let manifest = ModelManifest(
-            name: "network", license: "none", layerCount: NodeNetwork.layerCount, hiddenSize: 4,
-            shape: [],
-            pieces: pieces)
+            name: "network", license: "none", layerCount: NodeNetwork.layerCount,
+            hiddenSize: hiddenSize, shape: [], pieces: pieces)
         return SignedManifest(manifest, keys: .seeded(99, suite: .simulated))
-    }()
+    }
 
     var digest: Digest { model.manifest.digest }
 
@@ -173,6 +175,9 @@ final class NodeNetwork: VirtualNetwork<PeerAddress, Peer> {
         case .stage(.compute(let offer, let step)):
             peer.computeCount += 1
             var output = NodeNetwork.run(offer.layers, step.rows)
+            if offer.next.record == nil {
+                output = Array(output.suffix(4 * offer.hiddenSize * step.resultCount))
+            }
             if step.index == peer.falseStepIndex { output[0] ^= 1 }
             peer.node.finish(
                 .computed(step, output: output, microseconds: 10), at: now, into: &outbox)

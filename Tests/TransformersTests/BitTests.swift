@@ -169,10 +169,12 @@ private let ids = (0..<75).map { ($0 * 37 + 11) % 100 }
 extension LocalModel {
     /// The hidden rows of `ids` after the last layer, computed in steps of the given sizes.
     fileprivate func rows(
-        stepSizes: [Int], kernels: Kernels = fastestKernels, pool: some ParallelFor = SerialFor()
+        stepSizes: [Int], activations: ActivationFormat = .f32, kernels: Kernels = fastestKernels,
+        pool: some ParallelFor = SerialFor()
     ) -> [UInt32] {
         var run = LocalRun(
-            self, kernels: kernels, positionCount: ids.count, rowCountMaximum: ids.count)
+            self, kernels: kernels, positionCount: ids.count, rowCountMaximum: ids.count,
+            activations: activations)
         var all: [UInt32] = []
         for size in stepSizes {
             let first = run.positionCount
@@ -201,18 +203,20 @@ extension LocalModel {
         }
     }
 
-    @Test(arguments: SmallShape.allCases) func `do not depend on how layers are split`(
-        small: SmallShape
-    ) throws {
+    @Test(arguments: SmallShape.allCases, ActivationFormat.allCases)
+    func `do not depend on how layers are split`(small: SmallShape, format: ActivationFormat) throws
+    {
         let model = try small.model()
         let shape = model.shape
-        let whole = model.rows(stepSizes: [40, 35])
+        let whole = model.rows(stepSizes: [70, 1, 4], activations: format)
+        #expect((whole == model.rows(stepSizes: [75])) == (format == .f32))
         for cut in 0...shape.layerCount {
             let forward = Forward(
                 shape: shape, kernels: fastestKernels, positionCountMaximum: ids.count)
             let (first, second) = (LayerRange(0, cut), LayerRange(cut, shape.layerCount))
             let firstState = RequestKVCache(shape: shape, layers: first, capacity: ids.count)
             let secondState = RequestKVCache(shape: shape, layers: second, capacity: ids.count)
+            (firstState.activations, secondState.activations) = (format, format)
             var scratch = ForwardScratch(shape: shape, rowCountMaximum: 40)
             var hidden = FloatBuffer(count: 40 * shape.rowSize)
             var bits: [UInt32] = []
@@ -260,15 +264,17 @@ extension LocalModel {
     ) throws {
         let model = try small.model()
         let (shape, width) = (model.shape, model.shape.rowSize)
-        let whole = model.rows(stepSizes: [ids.count])
+        let wholes = ActivationFormat.allCases.map { model.rows(stepSizes: [75], activations: $0) }
         let forward = Forward(
             shape: shape, kernels: fastestKernels, positionCountMaximum: ids.count)
         var scratch = ForwardScratch(shape: shape, rowCountMaximum: ids.count)
         var hidden = FloatBuffer(count: ids.count * width)
         var random = SeededRandom(seed: 9)
-        // Three requests with the same ids, in steps of their own sizes that run as one batch.
-        let states = (0..<3).map { _ in
-            RequestKVCache(shape: shape, layers: shape.layers, capacity: ids.count)
+        // Three requests with the same ids, in formats and steps of their own, as one batch.
+        let states = ActivationFormat.allCases.map { format in
+            let state = RequestKVCache(shape: shape, layers: shape.layers, capacity: ids.count)
+            state.activations = format
+            return state
         }
         while states.contains(where: { $0.positionCount < ids.count }) {
             let batch = states.map { state in
@@ -286,7 +292,7 @@ extension LocalModel {
                 model.layers, hidden: &hidden, batch: batch, scratch: &scratch,
                 pool: ReversedFor())
             var first = 0
-            for (segment, range) in zip(batch, ranges) {
+            for ((segment, range), whole) in zip(zip(batch, ranges), wholes) {
                 let wanted = (range.upperBound - segment.outputRowCount..<range.upperBound)
                 let bits = hidden.array(first * width..<(first + wanted.count) * width)
                 #expect(

@@ -48,6 +48,12 @@ import Wire
         #expect(plain.mtpIndex == nil)
     }
 
+    @Test func `a manifest of another scheme is refused`() {
+        var bytes = manifest().encoded
+        bytes[1] = 2
+        #expect(throws: WireError.invalid) { try ModelManifest(decoding: bytes) }
+    }
+
     @Test func `no byte of a manifest can be changed without its name changing`() {
         let manifest = manifest()
         for index in manifest.encoded.indices {

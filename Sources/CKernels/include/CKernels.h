@@ -153,6 +153,9 @@ void bored_sum(const float *x, const float *y, size_t count, float *z);
 void bored_add(const float *x, size_t count, float *y);
 /// x *= factor
 void bored_scale(float factor, size_t count, float *x);
+/// Round one row of the residual stream to an activation format, in place.
+void bored_round_bf16(size_t count, float *x);
+void bored_round_q8(size_t count, float *x);
 
 /// Turns pairs of one head in place; `table` holds cosine, sine for each pair.
 void bored_rotate_neighbours(float *head, const float *table, size_t pair_count);
@@ -169,6 +172,12 @@ void bored_pack(
 /// One row (an output's weights) back out of the panels, as Float32.
 void bored_unpack_row(
     int format, const uint8_t *panels, size_t input_count, size_t output, float *y);
+/// The same row as it is stored. Of a quantised format, weight i is
+/// scales[i / 16] * quants[i] - minimums[i / 32].
+void bored_stored_halves(const uint8_t *panels, size_t input_count, size_t output, uint16_t *y);
+void bored_stored_quants(
+    int format, const uint8_t *panels, size_t input_count, size_t output, int8_t *quants,
+    float *scales, float *minimums);
 
 /// Double arithmetic for tables made once.
 void bored_sine_cosine(double angle, double *sine, double *cosine);

@@ -1,0 +1,232 @@
+public import Primitives
+
+/// One position's activations in the fewest bytes that give back the same bits (Protocol.md,
+/// "Packed steps").
+///
+/// Packing never rounds. It covers the leading numbers that are exact in some smaller form, and
+/// leaves the rest as Float32. Only the wire sees it: hashes and kernels work on the plain rows.
+public struct PackedRow: Hashable, Sendable {
+    enum Form: UInt8 {
+        case float32 = 0
+        case bfloat16 = 1
+        case q8 = 2
+        case float16 = 3
+        case quantized = 4
+    }
+
+    public let bytes: [UInt8]
+
+    // MARK: packing
+
+    /// A row that was rounded to `format`, or any other one, as far as it happens to fit.
+    public init(_ row: Span<UInt8>, roundedTo format: ActivationFormat) {
+        var body: [UInt8] = []
+        body.reserveCapacity(format.byteCount(of: row.count / 4))
+        switch format {
+        case .f32: self.init(.float32, count: 0, body, of: row)
+        case .bf16: self.init(.bfloat16, count: Self.packBFloat16(row, into: &body), body, of: row)
+        case .q8: self.init(.q8, count: Self.packQ8(row, into: &body), body, of: row)
+        }
+    }
+
+    /// A row that begins with `embedding`, multiplied by `scale`.
+    public init(_ row: Span<UInt8>, embedding: StoredEmbedding, scale: Float) {
+        var writer = ByteWriter(reserving: row.count / 2 + 8)
+        writer.write(scale.bitPattern)
+        switch embedding {
+        case .float16(let halves):
+            var body = [UInt8](repeating: 0, count: 2 * halves.count)
+            var target = body.mutableSpan
+            for (index, half) in halves.enumerated() {
+                target[2 * index] = UInt8(truncatingIfNeeded: half)
+                target[2 * index + 1] = UInt8(half >> 8)
+            }
+            self.init(.float16, count: halves.count, writer.bytes + body, of: row)
+        case .quantized(let quants, let scales, let minimums):
+            Self.packQuantized(quants, scales: scales, minimums: minimums, into: &writer)
+            self.init(.quantized, count: quants.count, writer.bytes, of: row)
+        }
+    }
+
+    private init(_ form: Form, count: Int, _ body: [UInt8], of row: Span<UInt8>) {
+        var writer = ByteWriter(reserving: body.count + row.count - 4 * count + 4)
+        writer.write(form.rawValue)
+        writer.writeVarint(count)
+        writer.write(body)
+        var bytes = writer.bytes
+        for index in 4 * count..<row.count { bytes.append(row[index]) }
+        self.bytes = bytes
+    }
+
+    private static func packBFloat16(_ row: Span<UInt8>, into body: inout [UInt8]) -> Int {
+        for index in stride(from: 0, to: row.count, by: 4) {
+            guard row[index] == 0, row[index + 1] == 0 else { break }
+            body.append(row[index + 2])
+            body.append(row[index + 3])
+        }
+        return body.count / 2
+    }
+
+    /// Rounding has made each block's largest number 127 times its scale, which gives the scale.
+    private static func packQ8(_ row: Span<UInt8>, into body: inout [UInt8]) -> Int {
+        let total = row.count / 4
+        for first in stride(from: 0, to: total, by: ActivationFormat.blockSize) {
+            let (block, start) = (
+                first..<min(first + ActivationFormat.blockSize, total), body.count
+            )
+            var top: Float = 0
+            for index in block { top = max(top, row.number(at: index).magnitude) }
+            let bits = (top / 127).bitPattern >> 16
+            let scale = Float(bitPattern: bits << 16)
+            body.append(UInt8(truncatingIfNeeded: bits))
+            body.append(UInt8(truncatingIfNeeded: bits >> 8))
+            for index in block {
+                let number = row.number(at: index)
+                let ratio = top == 0 ? 0 : number / scale
+                guard ratio.magnitude <= 127,
+                    (Float(Int8(ratio)) * scale).bitPattern == number.bitPattern
+                else {
+                    body.removeLast(body.count - start)
+                    return first
+                }
+                body.append(UInt8(bitPattern: Int8(ratio)))
+            }
+        }
+        return total
+    }
+
+    private static func packQuantized(
+        _ quants: [Int8], scales: [Float], minimums: [Float], into writer: inout ByteWriter
+    ) {
+        let (lowest, highest) = (Int(quants.min() ?? 0), Int(quants.max() ?? 0))
+        let bitCount = max(1, Int.bitWidth - (highest - lowest).leadingZeroBitCount)
+        let hasTwoScales = stride(from: 0, to: scales.count, by: 2).contains {
+            scales[$0].bitPattern != scales[$0 + 1].bitPattern
+        }
+        let hasMinimums = minimums.contains { $0.bitPattern != 0 }
+        writer.write(UInt8(bitCount) | (hasTwoScales ? 16 : 0) | (hasMinimums ? 32 : 0))
+        writer.write(UInt8(truncatingIfNeeded: lowest))
+        for group in minimums.indices {
+            writer.write(scales[2 * group].bitPattern)
+            if hasTwoScales { writer.write(scales[2 * group + 1].bitPattern) }
+            if hasMinimums { writer.write(minimums[group].bitPattern) }
+            var (pending, pendingCount) = (0, 0)
+            for index in 32 * group..<32 * (group + 1) {
+                pending |= (Int(quants[index]) - lowest) << pendingCount
+                pendingCount += bitCount
+                guard pendingCount >= 8 else { continue }
+                writer.write(UInt8(truncatingIfNeeded: pending))
+                (pending, pendingCount) = (pending >> 8, pendingCount - 8)
+            }
+        }
+    }
+
+    // MARK: unpacking
+
+    /// Takes bytes from the wire; `unpack` checks them.
+    public init(unchecked bytes: [UInt8]) { self.bytes = bytes }
+
+    /// The row's `width` Float32 numbers, little-endian. Throws unless the bytes are such a row.
+    public func unpack(width: Int) throws(WireError) -> [UInt8] {
+        var reader = ByteReader(bytes)
+        guard let form = Form(rawValue: try reader.readUInt8()) else { throw .invalid }
+        let count = try reader.readCount(limit: form == .float32 ? 0 : width)
+        var row = [UInt8](repeating: 0, count: 4 * count)
+        var target = row.mutableSpan
+        switch form {
+        case .float32: break
+        case .bfloat16:
+            let body = try reader.readBytes(2 * count)
+            for index in 0..<count {
+                target[4 * index + 2] = body[2 * index]
+                target[4 * index + 3] = body[2 * index + 1]
+            }
+        case .q8: try Self.unpackQ8(&reader, into: &target)
+        case .float16:
+            let factor = Float(bitPattern: try reader.readUInt32())
+            let body = try reader.readBytes(2 * count)
+            for index in 0..<count {
+                let half = UInt32(body[2 * index]) | UInt32(body[2 * index + 1]) << 8
+                target.setNumber(Self.number(ofHalf: half) * factor, at: index)
+            }
+        case .quantized: try Self.unpackQuantized(&reader, into: &target)
+        }
+        let rest = try reader.readBytes(4 * (width - count))
+        try reader.finish()
+        return rest.isEmpty ? row : row + rest
+    }
+
+    /// Exact, and without a library call where the CPU's baseline has no such instruction.
+    @inline(always)
+    private static func number(ofHalf half: UInt32) -> Float {
+        let (sign, magnitude) = ((half & 0x8000) << 16, half & 0x7FFF)
+        let bits =
+            switch magnitude {
+            case ..<0x400: (Float(magnitude) * 0x1p-24).bitPattern
+            case ..<0x7C00: (magnitude << 13) + (112 << 23)
+            default: magnitude << 13 | 0x7F80_0000
+            }
+        return Float(bitPattern: sign | bits)
+    }
+
+    private static func unpackQ8(_ reader: inout ByteReader, into row: inout MutableSpan<UInt8>)
+        throws(WireError)
+    {
+        let count = row.count / 4
+        let body = try reader.readBytes(ActivationFormat.q8.byteCount(of: count))
+        var offset = 0
+        for first in stride(from: 0, to: count, by: ActivationFormat.blockSize) {
+            let bits = UInt32(body[offset]) << 16 | UInt32(body[offset + 1]) << 24
+            offset += 2
+            for index in first..<min(first + ActivationFormat.blockSize, count) {
+                let whole = Float(Int8(bitPattern: body[offset]))
+                row.setNumber(whole * Float(bitPattern: bits), at: index)
+                offset += 1
+            }
+        }
+    }
+
+    private static func unpackQuantized(
+        _ reader: inout ByteReader, into row: inout MutableSpan<UInt8>
+    ) throws(WireError) {
+        let factor = Float(bitPattern: try reader.readUInt32())
+        let layout = try reader.readUInt8()
+        let (bitCount, lowest) = (Int(layout & 15), Int(Int8(bitPattern: try reader.readUInt8())))
+        guard (1...8).contains(bitCount), layout < 64, row.count % 128 == 0 else { throw .invalid }
+        for group in 0..<row.count / 128 {
+            let first = Float(bitPattern: try reader.readUInt32())
+            let second = layout & 16 == 0 ? first : Float(bitPattern: try reader.readUInt32())
+            let minimum = layout & 32 == 0 ? 0 : Float(bitPattern: try reader.readUInt32())
+            var (pending, pendingCount) = (0, 0)
+            for index in 0..<32 {
+                if pendingCount < bitCount {
+                    pending |= Int(try reader.readUInt8()) << pendingCount
+                    pendingCount += 8
+                }
+                let quant = Float((pending & ((1 << bitCount) - 1)) + lowest)
+                (pending, pendingCount) = (pending >> bitCount, pendingCount - bitCount)
+                let number = (index < 16 ? first : second) * quant - minimum
+                row.setNumber(number * factor, at: 32 * group + index)
+            }
+        }
+    }
+}
+
+extension Span<UInt8> {
+    /// The little-endian Float32 with this index.
+    @inline(always)
+    fileprivate func number(at index: Int) -> Float {
+        var bits: UInt32 = 0
+        for byte in 0..<4 { bits |= UInt32(self[4 * index + byte]) << UInt32(8 * byte) }
+        return Float(bitPattern: bits)
+    }
+}
+
+extension MutableSpan<UInt8> {
+    @inline(always)
+    fileprivate mutating func setNumber(_ number: Float, at index: Int) {
+        for byte in 0..<4 {
+            self[4 * index + byte] = UInt8(truncatingIfNeeded: number.bitPattern >> (8 * byte))
+        }
+    }
+}

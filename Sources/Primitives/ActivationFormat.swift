@@ -1,0 +1,37 @@
+/// The precision of a request's residual stream (Protocol.md, "Activation formats").
+///
+/// The stream is rounded after every layer, not only between stages, so the output does not depend
+/// on how the layers are split. The raw value is what goes on the wire.
+public enum ActivationFormat: UInt8, Sendable, CaseIterable {
+    /// No rounding.
+    case f32 = 0
+    case bf16 = 1
+    /// 8-bit integers in blocks of 32, each block with a bfloat16 scale.
+    case q8 = 2
+
+    /// Numbers in a block of `q8`.
+    public static let blockSize = 32
+
+    /// As options and JSON spell it.
+    public var name: String {
+        switch self {
+        case .f32: "f32"
+        case .bf16: "bf16"
+        case .q8: "q8"
+        }
+    }
+
+    public init?(name: String) {
+        guard let format = Self.allCases.first(where: { $0.name == name }) else { return nil }
+        self = format
+    }
+
+    /// The size of a hidden state of so many numbers between two stages.
+    public func byteCount(of numberCount: Int) -> Int {
+        switch self {
+        case .f32: 4 * numberCount
+        case .bf16: 2 * numberCount
+        case .q8: numberCount + 2 * ((numberCount + Self.blockSize - 1) / Self.blockSize)
+        }
+    }
+}

@@ -1,0 +1,20 @@
+import CKernels
+public import Primitives
+
+extension PanelMatrix {
+    /// One row in the matrix's own precision. It expands to what `Kernels.copyRow` gives.
+    public func storedRow(_ row: Int) -> StoredEmbedding {
+        precondition(row >= 0 && row < outputCount)
+        // Each array has the length that the function writes.
+        guard format != .float16 else {
+            var halves = [UInt16](repeating: 0, count: inputCount)
+            unsafe bored_stored_halves(base, inputCount, row, &halves)
+            return .float16(halves)
+        }
+        var quants = [Int8](repeating: 0, count: inputCount)
+        var scales = [Float](repeating: 0, count: inputCount / 16)
+        var minimums = [Float](repeating: 0, count: inputCount / 32)
+        unsafe bored_stored_quants(format.code, base, inputCount, row, &quants, &scales, &minimums)
+        return .quantized(quants: quants, scales: scales, minimums: minimums)
+    }
+}
