@@ -8,6 +8,9 @@ enum SimulateInternetCommand {
         .init(
             "internet", .flag,
             "nodes in ten cities, behind routers, that come and go; also with --rest"),
+        .init(
+            "ideal-links", .flag,
+            "with --internet: no rate limits, queues, packet loss or outages on access links"),
         .init("coarse", .flag, "lookups alone, among up to two million nodes"),
     ]
 
@@ -24,7 +27,9 @@ enum SimulateInternetCommand {
                 let lookups = CoarseWorld(.init(nodeCount: nodeCount, seed: seed)).run()
                 sentences = [describe(lookups, in: &line)]
             } else {
-                let report = Internet(try SimulateCommand.worldSettings(settings, seed: seed)).run()
+                var world = try SimulateCommand.worldSettings(settings, seed: seed)
+                world.hasAccessLinks = !settings.flag("ideal-links")
+                let report = Internet(world).run()
                 sentences = [describe(report.lookups, in: &line)]
                 sentences += describe(report, in: &line)
                 if report.wrong != nil { exitCode = 3 }
@@ -54,6 +59,7 @@ enum SimulateInternetCommand {
         line.add("promptsFailed", report.promptsFailed)
         line.add("chainSecondsMedian", median.seconds)
         line.add("chainSeconds95", most.seconds)
+        line.add("outages", report.outageCount)
         line.add("falselyOpen", report.falselyOpenCount)
         line.add("gossipBytesPerNodeSecond", report.gossipBytesPerSecond)
         line.add("bytesPerNodeSecond", report.bytesPerSecond)
@@ -64,6 +70,7 @@ enum SimulateInternetCommand {
                 + "\(decimal(most.seconds, 2)) s",
             "a node: \(decimal(report.gossipBytesPerSecond, 0)) B/s of gossip sent, "
                 + "\(decimal(report.bytesPerSecond, 0)) B/s sent and received in all",
+            "outages of mobile links: \(report.outageCount)",
             "nodes that wrongly say that anybody can call them: \(report.falselyOpenCount)",
             "a city went dark: some layer had no holder for \(report.uncoveredSeconds) s",
         ]

@@ -15,6 +15,7 @@ enum SimulateRestCommand {
             rest.world.activeViewCount = world.activeViewCount
             rest.world.neighbourhoodCount = world.neighbourhoodCount
             rest.world.isInternet = settings.flag("internet")
+            rest.world.hasAccessLinks = !settings.flag("ideal-links")
             rest.meteredPercent = try settings.integer("metered", in: 0...100) ?? 25
             if !settings.wantsJSON {
                 Console.line(SimulateCommand.repeatCommand(settings, seed: world.seed))

@@ -4,7 +4,7 @@ internal import Pipelines
 public import Primitives
 internal import Wire
 
-/// What came of lookups for nodes that were up.
+/// What came of lookups between nodes that were up and online.
 public struct LookupFigures: Hashable, Sendable {
     public var count = 0
     public var foundCount = 0
@@ -25,6 +25,8 @@ public struct InternetReport: Hashable, Sendable {
     public var promptsFinished = 0
     /// Without those whose own computer was switched off.
     public var promptsFailed = 0
+    /// Handovers and tunnels of mobile links.
+    public var outageCount = 0
     /// Nodes that say that strangers can call them, and are wrong.
     public var falselyOpenCount = 0
     /// Of a node: messages of gossip that it sent, and all that it sent and received.
@@ -57,6 +59,7 @@ public final class Internet {
         let indices: [Int]
         let finishedCount: Int
         let hopCount: Int
+        let startedAt: Instant
     }
 
     private let world: World
@@ -127,6 +130,10 @@ public final class Internet {
     private func live(seconds: Int) {
         for _ in 0..<seconds where world.verdict == nil {
             for index in world.nodes.indices where world.nodes[index].isAlive {
+                if world.nodes[index].link?.drawOutage(at: world.now, random: &world.random) == true
+                {
+                    report.outageCount += 1
+                }
                 if world.random.below(Self.presenceSeconds) == 0 { drawPresence(of: index) }
                 guard world.random.below(Self.uptimeSeconds) == 0 else { continue }
                 world.stop(index)
@@ -171,7 +178,7 @@ public final class Internet {
             Search(
                 asker: asker, target: target, indices: indices,
                 finishedCount: asker.count("lookupsFinished", of: "kademlia"),
-                hopCount: asker.count("hopCount", of: "kademlia")))
+                hopCount: asker.count("hopCount", of: "kademlia"), startedAt: world.now))
         asker.node.lookUp(target.record.id, at: world.now, into: &world.outbox)
         world.performEffects(of: indices[0])
     }
@@ -179,7 +186,10 @@ public final class Internet {
     private func passSecond() {
         world.run(for: .seconds(1))
         searches = searches.filter { search in
-            guard search.indices.allSatisfy({ world.nodes[$0].isAlive }) else { return false }
+            let isOnline = search.indices.map { world.nodes[$0] }.allSatisfy {
+                $0.isAlive && $0.link?.up.downUntil ?? .origin <= search.startedAt
+            }
+            guard isOnline else { return false }
             let (asker, id) = (search.asker, search.target.record.id)
             guard !asker.isLookingUp(id) else { return true }
             report.lookups.count += 1

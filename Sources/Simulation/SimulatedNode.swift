@@ -14,6 +14,8 @@ final class SimulatedNode {
     /// The same on the internet, and what stands between it and the others there.
     var site: Site?
     var router: SimulatedRouter?
+    /// Nil where only distance delays its packets.
+    var link: AccessLink?
     /// Which side of a partition it is on.
     var side = 0
     /// While it is paused, what comes to it waits.

@@ -14,6 +14,8 @@ public final class World {
         case datagram([UInt8], from: PeerAddress, to: PeerAddress)
         /// The same in front of a router, which may let it in.
         case knock([UInt8], from: PeerAddress, to: PeerAddress)
+        /// The same in front of the access link of node `index`.
+        case downlink([UInt8], from: PeerAddress, to: PeerAddress, index: Int32)
         case wake(index: Int, life: Int)
         /// Indirect since it is rare and large: the others stay small.
         indirect case task(ShellAnswer, index: Int, life: Int)
@@ -91,10 +93,13 @@ public final class World {
                     lossPerMillion: settings.lossPerMillion)
         let suite: CryptoSuite = settings.usesRealCurves ? .sodium : .simulated
         let author = NodeKeys.seeded(settings.seed, suite: suite)
+        // Rows only need a size where links have a rate.
+        let hasLinks = settings.isInternet && settings.hasAccessLinks
         model =
             settings.size.map { SimulatedModel($0, hiddenSize: 4, keys: author) }
             ?? SimulatedModel(
-                layerCount: settings.layerCount, hiddenSize: 4, name: "simulated", keys: author)
+                layerCount: settings.layerCount, hiddenSize: hasLinks ? 1_024 : 4,
+                name: "simulated", keys: author)
         for index in 0..<settings.nodeCount {
             let keys = NodeKeys.seeded(settings.seed << 20 | UInt64(index), suite: suite)
             let memory = settings.memoryByteCounts
@@ -111,6 +116,9 @@ public final class World {
                 node.site = site
                 node.router = site.routerKind.map {
                     SimulatedRouter($0, host: Site.host(index, port: 1))
+                }
+                if hasLinks {
+                    node.link = AccessLink(isServer: site.routerKind == nil, random: &random)
                 }
                 wait = World.internetJoinTime * index / settings.nodeCount
             }
@@ -191,6 +199,10 @@ public final class World {
             let router = Site.number(at: to).flatMap { nodes[$0].router }
             guard let inner = router?.receiver(of: to, from: from, at: now) else { return }
             handle(.datagram(bytes, from: from, to: inner))
+        case .downlink(let bytes, let from, let to, let index):
+            guard let time = nodes[Int(index)].link?.receive(bytes.count, at: now, random: &random)
+            else { return }
+            queue.add(arrival(of: bytes, from: from, to: to, index: Int(index)), at: time)
         case .wake(let index, let life): wake(index, life: life)
         case .task(let task, let index, let life): finish(task, index: index, life: life)
         case .crash: crash()
@@ -247,15 +259,29 @@ extension World {
         }
         let from = nodes[source].router?.translate(from, to: to, at: now) ?? from
         guard nodes[target].side == nodes[source].side else { return }
+        var sentAt = now
+        if nodes[source].link != nil {
+            guard let time = nodes[source].link?.send(bytes.count, at: now, random: &random) else {
+                return
+            }
+            sentAt = time
+        }
         var bytes = bytes
         let copyCount = plan.link.copyCount(of: &bytes, random: &random)
         let link = link(from: source, to: target)
         for _ in 0..<copyCount {
             let event: Event =
-                nodes[target].router == nil
-                ? .datagram(bytes, from: from, to: to) : .knock(bytes, from: from, to: to)
-            queue.add(event, at: now + link.delay(random: &random))
+                nodes[target].link == nil
+                ? arrival(of: bytes, from: from, to: to, index: target)
+                : .downlink(bytes, from: from, to: to, index: Int32(target))
+            queue.add(event, at: sentAt + link.delay(random: &random))
         }
+    }
+
+    private func arrival(of bytes: [UInt8], from: PeerAddress, to: PeerAddress, index: Int) -> Event
+    {
+        nodes[index].router == nil
+            ? .datagram(bytes, from: from, to: to) : .knock(bytes, from: from, to: to)
     }
 
     /// Half a millisecond one way, and more with distance.
@@ -265,6 +291,8 @@ extension World {
         var link = plan.link
         if let here = nodes[source].site, let there = nodes[target].site {
             link.latency = here.latency(to: there)
+            // Access links add their own jitter, and keep the order of packets.
+            if nodes[source].link != nil { link.jitter = .zero }
             return link
         }
         link.latency =

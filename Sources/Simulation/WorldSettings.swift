@@ -36,6 +36,8 @@ public struct WorldSettings: Sendable {
     public var usesRealCurves: Bool
     /// Nodes stand in cities around the earth, most of them behind routers, and join one by one.
     public var isInternet = false
+    /// On the internet: whether access links have rates, queues, losses and outages.
+    public var hasAccessLinks = true
     /// How prompters check their results.
     public var trust = TrustSettings()
 
