@@ -137,6 +137,7 @@ ci: lint python build-tests
 	Scripts/check-python.sh
 	$(BIN)/bored-tidy --objects $(BIN) --binary $(BIN)/bored
 	$(MAKE) test
+	Scripts/measure-links.py $(BIN)/bored short
 	Scripts/check-arm64.sh
 
 clean:
