@@ -22,6 +22,8 @@ public enum DiscoverySettings {
     static let questionCount = 3
     /// So long after a question a node with peers takes answers; of later ones it has no need.
     static let answerTime = Interval.seconds(2)
+    /// How long a record is cached while the rest of its node's records are awaited.
+    static let recordCacheTime = Interval.seconds(5)
 
     /// For how long others keep what depends on the machine's address, and everything else (section
     /// 10), and plain DNS anything (section 6.7).

@@ -19,6 +19,9 @@ public struct LocalDiscovery: Sendable {
         /// When the node's records go to everybody; `never` where nobody wants them.
         var nextAnswer: Instant
         var earliestAnswer = Instant.origin
+        var resolver: ServiceResolver
+        /// When to query for the records that responses have left out.
+        var nextFollowUp = Instant.never
     }
 
     private struct Reply: Sendable {
@@ -58,7 +61,8 @@ public struct LocalDiscovery: Sendable {
 
     /// The machine is in these networks from now on, each by its own addresses there.
     public mutating func change(to networks: [[PeerAddress]], at now: Instant) {
-        links = networks.map { Link(addresses: $0, nextAnswer: now + delay()) }
+        let resolver = ServiceResolver(swarm: swarm, ownInstance: instance)
+        links = networks.map { Link(addresses: $0, nextAnswer: now + delay(), resolver: resolver) }
         replies = []
         askAnew(at: now)
     }
@@ -79,7 +83,7 @@ public struct LocalDiscovery: Sendable {
             return
         }
         if message.isAnswer {
-            take(message, from: source, own: links[link].addresses, at: now)
+            take(message, from: source, on: link, at: now)
         } else {
             answer(message, of: source, on: link, at: now)
         }
@@ -94,7 +98,7 @@ public struct LocalDiscovery: Sendable {
     // MARK: what to say
 
     public var nextDeadline: Instant {
-        let answers = links.map(\.nextAnswer).min() ?? .never
+        let answers = links.map { min($0.nextAnswer, $0.nextFollowUp) }.min() ?? .never
         return min(min(answers, replies.map(\.moment).min() ?? .never), nextQuestion)
     }
 
@@ -110,6 +114,14 @@ public struct LocalDiscovery: Sendable {
             links[index].announcementsLeft = max(0, links[index].announcementsLeft - 1)
             links[index].nextAnswer =
                 links[index].announcementsLeft > 0 ? links[index].earliestAnswer : .never
+        }
+        for index in links.indices where links[index].nextFollowUp <= now {
+            links[index].nextFollowUp = .never
+            var message = DNSMessage(isAnswer: false)
+            message.questions = links[index].resolver.takeQuestions(at: now)
+            if !message.questions.isEmpty {
+                due.append(Datagram(link: index, bytes: message.encoded))
+            }
         }
         if nextQuestion <= now { due += ask(at: now) }
         return due
@@ -153,10 +165,16 @@ public struct LocalDiscovery: Sendable {
     }
 
     private mutating func take(
-        _ message: DNSMessage, from source: PeerAddress, own: [PeerAddress], at now: Instant
+        _ message: DNSMessage, from source: PeerAddress, on link: Int, at now: Instant
     ) {
-        guard isAlone || now < lastQuestion + DiscoverySettings.answerTime else { return }
-        for node in swarm.nodes(in: message, from: source, own: own)
+        guard isAlone || now < lastQuestion + DiscoverySettings.answerTime,
+            LocalSwarm.isResponse(message, from: source), links[link].resolver.add(message, at: now)
+        else { return }
+        if links[link].nextFollowUp == .never { links[link].nextFollowUp = now + delay() }
+        let own = links[link].addresses
+        let complete = swarm.nodes(in: message, from: source, own: own)
+        let assembled = links[link].resolver.nodes(from: source, own: own)
+        for node in complete + assembled
         where node.instance != instance && !told.contains(node.address)
             && told.count < Limits.localNodeCount
         {

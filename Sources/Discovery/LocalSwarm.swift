@@ -38,7 +38,7 @@ public struct LocalSwarm: Hashable, Sendable {
     public func nodes(
         in message: DNSMessage, from source: PeerAddress, own: [PeerAddress]
     ) -> [Node] {
-        guard message.isAnswer else { return [] }
+        guard Self.isResponse(message, from: source) else { return [] }
         let records = message.answers + message.additions
         return records.prefix(Limits.localNodeCount * 8).compactMap { record in
             guard record.name == Self.service, record.seconds > 0,
@@ -62,6 +62,11 @@ public struct LocalSwarm: Hashable, Sendable {
             }
             return nil
         }
+    }
+
+    /// Responses from any other port than 5353 must be ignored (RFC 6762 section 6).
+    static func isResponse(_ message: DNSMessage, from source: PeerAddress) -> Bool {
+        message.isAnswer && source.port == port
     }
 
     /// The address to reach a node at: the one that it spoke from, or else one that it named and

@@ -7,6 +7,10 @@ extension Limits {
     /// Nodes of the local network that are handed to the node after one look round; more of them
     /// are passed by, since these know them.
     public static let localNodeCount = 16
+    /// Records cached per link while nodes' other records are awaited, and the queries for those
+    /// per second; more are dropped. So many queries fit into one Ethernet frame.
+    public static let localCachedRecordCount = 128
+    public static let localFollowUpCount = 16
     /// Networks that this machine is in, and its addresses in each; further ones are not used.
     public static let localLinkCount = 16
     public static let localLinkAddressCount = 4

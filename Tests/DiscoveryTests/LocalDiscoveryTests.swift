@@ -140,6 +140,71 @@ struct LocalDiscoveryTests {
         #expect(said.contains { $0.questions == LocalSwarm.question.questions })
     }
 
+    /// Everything that a node announces.
+    private func records(of node: LocalDiscovery) throws -> [DNSMessage.Record] {
+        var node = node
+        let sent = try node.fire(at: .origin + .seconds(1)).map {
+            try DNSMessage(decoding: $0.bytes)
+        }
+        return sent.filter(\.isAnswer).flatMap(\.answers)
+    }
+
+    /// Runs a node for two seconds beside a reflector that returns each cached record on its own,
+    /// and only when asked for it. Returns the node's questions.
+    private func query(_ node: inout LocalDiscovery, cache: [DNSMessage.Record]) throws
+        -> [DNSMessage.Question]
+    {
+        var asked: [DNSMessage.Question] = []
+        while node.nextDeadline < .origin + .seconds(2) {
+            let now = node.nextDeadline
+            let questions = try node.fire(at: now).flatMap {
+                try DNSMessage(decoding: $0.bytes).questions
+            }
+            asked += questions
+            for record in cache where questions.contains(where: { $0.name == record.name }) {
+                var response = DNSMessage(isAnswer: true)
+                response.answers = [record]
+                node.receive(response.encoded, from: place(254, port: 5_353), on: 0, at: now)
+            }
+        }
+        return asked
+    }
+
+    @Test func `a node behind a reflector is found from records that arrive one by one`() throws {
+        var asker = node(1)
+        _ = try query(&asker, cache: try records(of: node(2, port: 9)))
+        #expect(asker.takeFound() == [place(2, port: 9)])
+    }
+
+    @Test func `the address of another swarm's node is not asked for`() throws {
+        var asker = node(1)
+        let stranger = node(2, in: LocalSwarm(SwarmKey(name: "neighbours")))
+        let asked = try query(&asker, cache: try records(of: stranger))
+        #expect(asker.takeFound().isEmpty && !asked.contains { $0.kind == .address4 })
+    }
+
+    @Test func `hundreds of pointers that lead nowhere cause few queries`() throws {
+        var asker = node(1)
+        let pointers = (0..<500).map { number in
+            DNSMessage.Record(
+                LocalSwarm.service, isUnique: false, seconds: 100,
+                .pointer(LocalSwarm.service.child("ghost-\(number)")))
+        }
+        let followUps = try query(&asker, cache: pointers).count { $0.kind != .pointer }
+        #expect((1...2 * Limits.localFollowUpCount).contains(followUps))
+    }
+
+    @Test func `a response from another port than 5353 is ignored`() throws {
+        var asker = node(1)
+        var response = DNSMessage(isAnswer: true)
+        response.answers = try records(of: node(2))
+        asker.receive(response.encoded, from: place(2, port: 40_000), on: 0, at: .origin)
+        #expect(asker.takeFound().isEmpty)
+        #expect(swarm.nodes(in: response, from: place(2, port: 40_000), own: []).isEmpty)
+        asker.receive(response.encoded, from: place(2, port: 5_353), on: 0, at: .origin)
+        #expect(asker.takeFound() == [place(2, port: 7_777)])
+    }
+
     @Test func `a node that leaves takes back what it said`() throws {
         let bytes = try #require(node(1).farewell().first?.bytes)
         let message = try DNSMessage(decoding: bytes)
