@@ -450,7 +450,7 @@ extension SessionCore {
             let lasting = path.isBrief ? context.paths.lastingAddress(of: record.id) : nil
             sessions.entries[slot].search = PathSearch(
                 addresses: path.directAddresses + [lasting].compactMap { $0 },
-                token: context.entropy.nextUInt64(), dueAt: now)
+                challenges: PathChallenges(entropy: &context.entropy), dueAt: now)
         }
         if !address.isRelayed { context.paths.relayMoved(record.id, to: address) }
         sessions.entries[slot].transport.roundTrips.add(roundTrip, ackDelay: .zero)

@@ -1,6 +1,29 @@
 internal import Identity
 internal import Primitives
 
+/// The path challenges of one check or search. Each try has its own token, so a response measures
+/// the round trip even after retransmissions.
+struct PathChallenges {
+    private let firstToken: UInt64
+    /// By try; the check or search limits their number.
+    private var sendTimes: [Instant] = []
+
+    init(entropy: inout EntropyStream) { firstToken = entropy.nextUInt64() }
+
+    var count: Int { sendTimes.count }
+
+    mutating func nextToken(at now: Instant) -> UInt64 {
+        sendTimes.append(now)
+        return firstToken &+ UInt64(sendTimes.count - 1)
+    }
+
+    /// Nil if no challenge had this token.
+    func roundTrip(of token: UInt64, at now: Instant) -> Interval? {
+        let index = token &- firstToken
+        return index < sendTimes.count ? now.since(sendTimes[Int(index)]) : nil
+    }
+}
+
 /// The check whether a peer receives at an address that its packets came from (RFC 9000 section
 /// 8.2).
 struct PathCheck {
@@ -9,7 +32,7 @@ struct PathCheck {
     static let tryLimitAfterResponse = 5
 
     var address: PeerAddress
-    var token: UInt64
+    var challenges: PathChallenges
     var tryCount = 0
     /// Three challenges and a response are more than three times the shortest packet with a
     /// challenge: the third waits for another packet from there (RFC 9000 section 8.1).
@@ -24,6 +47,8 @@ struct PathCheck {
 /// its router for the other.
 struct PathSearch {
     static let tryLimit = 4
+    /// A new search keeps the relays of a running one that has made fewer tries than this.
+    static let mergeLimit = 4
     static let tryInterval = Interval.milliseconds(200)
     /// How long a relayed session waits for its next search, doubled each time.
     static let rest = Interval.seconds(20)
@@ -35,10 +60,9 @@ struct PathSearch {
     let addresses: [PeerAddress]
     /// The session's packet counter at the last try.
     var packetNumber: UInt64 = 0
-    let token: UInt64
+    var challenges: PathChallenges
     var tryCount = 0
     var roundCount = 0
-    var sentAt = Instant.origin
     var dueAt: Instant
 }
 
@@ -48,8 +72,16 @@ extension Session {
         _ addresses: [PeerAddress], at now: Instant, context: inout SessionContext,
         into outbox: inout Outbox
     ) {
-        search = PathSearch(
-            addresses: addresses, token: context.entropy.nextUInt64(), dueAt: now)
+        var (addresses, challenges) = (addresses, PathChallenges(entropy: &context.entropy))
+        // Several relays open their channels at about the same time, and any of them may be the
+        // one that works.
+        if let running = search, running.roundCount == 0,
+            running.challenges.count < PathSearch.mergeLimit
+        {
+            addresses += running.addresses.filter { $0.isRelayed && !addresses.contains($0) }
+            challenges = running.challenges
+        }
+        search = PathSearch(addresses: addresses, challenges: challenges, dueAt: now)
         trySearch(at: now, context: &context, into: &outbox)
     }
 
@@ -72,14 +104,14 @@ extension Session {
             return search = next
         }
         next.packetNumber = transport.sent.next
+        let token = next.challenges.nextToken(at: now)
         for target in next.addresses where target != address && context.mayCall(target, at: now) {
             context.noteCall(target, at: now)
             sendPathFrame(
-                FrameKind.pathChallenge, next.token, to: target, at: now, context: &context,
+                FrameKind.pathChallenge, token, to: target, at: now, context: &context,
                 into: &outbox)
         }
         next.tryCount += 1
-        next.sentAt = now
         next.dueAt = now + PathSearch.tryInterval
         search = next
     }
@@ -117,8 +149,14 @@ extension Session {
         if let check = path, check.address == source { path?.tryLimit = max(check.tryLimit, 3) }
         guard source != address, isNewest, path == nil, now >= pathBlockedUntil else { return }
         // A way that works is not left for a relay, on which a peer's search may have come.
-        guard !source.isRelayed || isBetter(source, context.paths) else { return }
-        path = PathCheck(address: source, token: context.entropy.nextUInt64(), dueAt: now)
+        guard !source.isRelayed || isBetter(source, context.paths) else {
+            // The peer may be searching because it does not hear this end. Acknowledgements alone
+            // would never reveal that, so test the path in use.
+            if pathReply?.address == source, transport.isQuiet { transport.wantsPing = true }
+            return
+        }
+        path = PathCheck(
+            address: source, challenges: PathChallenges(entropy: &context.entropy), dueAt: now)
         tryPath(at: now, context: &context, into: &outbox)
     }
 
@@ -130,7 +168,7 @@ extension Session {
     ) {
         isAddressProven = isElsewhere
         path = PathCheck(
-            address: source, token: context.entropy.nextUInt64(),
+            address: source, challenges: PathChallenges(entropy: &context.entropy),
             tryLimit: PathCheck.tryLimitAfterResponse, dueAt: now)
         tryPath(at: now, context: &context, into: &outbox)
     }
@@ -139,29 +177,34 @@ extension Session {
     mutating func tryPath(
         at now: Instant, context: inout SessionContext, into outbox: inout Outbox
     ) {
-        guard let check = path, check.dueAt <= now else { return }
+        guard var check = path, check.dueAt <= now else { return }
         guard check.tryCount < check.tryLimit else {
             path = nil
             pathBlockedUntil = now + .seconds(5)
             return
         }
         sendPathFrame(
-            FrameKind.pathChallenge, check.token, to: check.address, at: now, context: &context,
-            into: &outbox)
-        path?.tryCount += 1
-        path?.dueAt = now + max(transport.roundTrips.probeTimeout * 2, .milliseconds(250))
+            FrameKind.pathChallenge, check.challenges.nextToken(at: now), to: check.address,
+            at: now, context: &context, into: &outbox)
+        check.tryCount += 1
+        check.dueAt = now + max(transport.roundTrips.probeTimeout * 2, .milliseconds(250))
+        path = check
     }
 
     mutating func receivePathResponse(
         _ token: UInt64, from source: PeerAddress, at now: Instant, context: inout SessionContext
     ) {
-        if let search, search.token == token, search.addresses.contains(source) {
+        if let search, search.addresses.contains(source),
+            let roundTrip = search.challenges.roundTrip(of: token, at: now)
+        {
             guard source != address, isBetter(source, context.paths) else { return }
             if !source.isRelayed { self.search = nil }
-            move(to: source, roundTrip: now.since(search.sentAt), at: now, context: &context)
+            move(to: source, roundTrip: roundTrip, at: now, context: &context)
             return
         }
-        guard let check = path, check.token == token, check.address == source else {
+        guard let check = path, check.address == source,
+            let roundTrip = check.challenges.roundTrip(of: token, at: now)
+        else {
             context.counters.droppedUnasked += 1
             return
         }
@@ -169,12 +212,12 @@ extension Session {
         isAddressProven = true
         context.calls.answered(at: source, now: now)
         guard source != address else { return }
-        move(to: source, roundTrip: nil, at: now, context: &context)
+        move(to: source, roundTrip: roundTrip, at: now, context: &context)
     }
 
     /// The peer has answered at another address: all that follows goes there.
     private mutating func move(
-        to source: PeerAddress, roundTrip: Interval?, at now: Instant,
+        to source: PeerAddress, roundTrip: Interval, at now: Instant,
         context: inout SessionContext
     ) {
         let wasStalled = isStalled
@@ -186,7 +229,7 @@ extension Session {
         // flight still count.
         transport.congestion.restart()
         transport.roundTrips = RoundTrips()
-        if let roundTrip { transport.roundTrips.add(roundTrip, ackDelay: .zero) }
+        transport.roundTrips.add(roundTrip, ackDelay: .zero)
         transport.wantsAddress = true
         if wasStalled { transport.beginAnew(at: now) }
         if !source.isRelayed { context.paths.relayMoved(id, to: source) }
