@@ -14,14 +14,16 @@ enum ClientNode {
     ///   - identity: the keys to ask with.
     ///   - neighbourhoodLimit: how many nodes' states it keeps; by default as many as any node.
     ///   - runsOwnLayers: whether it runs itself what nobody else can, for its own prompts.
+    ///   - isObserver: whether it reports on the mesh, and so keeps the states of quiet nodes.
     static func start(
         _ settings: Settings, store: ModelStore?, contacts: [PeerAddress],
         identity: borrowing ClientIdentity = ClientIdentity(), neighbourhoodLimit: Int? = nil,
-        runsOwnLayers: Bool = false
+        runsOwnLayers: Bool = false, isObserver: Bool = false
     ) throws -> NodeLoop {
         var node = NodeSettings(
             swarm: SwarmKey(name: try settings.swarmName()), firstSequence: identity.firstSequence)
         node.flags = [.transient]
+        node.isObserver = isObserver
         node.allowsPrefixCache = identity.isLasting
         if let neighbourhoodLimit { node.neighbourhoodLimit = neighbourhoodLimit }
         if settings.isSet("wait") { node.outagePatience = .zero }

@@ -144,7 +144,7 @@ enum DoctorCommand: Command {
         let own = names.isEmpty ? here.running?.swarm : nil
         let asked = try own ?? settings.swarmName()
         let client = try Settings.visiting(asked, from: settings.string("data"))
-        var loop = try ClientNode.start(client, store: nil, contacts: contacts)
+        var loop = try ClientNode.start(client, store: nil, contacts: contacts, isObserver: true)
         let report = try HealthCommand.look(&loop, patience: try settings.seconds("wait"))
         if let report {
             mesh.answers = true

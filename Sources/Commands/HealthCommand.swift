@@ -28,8 +28,8 @@ enum HealthCommand: Command {
         let contacts = try ClientNode.contacts(settings, directory)
         let isSurvey = settings.flag("all")
         var loop = try ClientNode.start(
-            settings, store: nil, contacts: contacts,
-            neighbourhoodLimit: isSurvey ? Limits.surveyNodeCount : nil)
+            settings, store: nil, contacts: contacts.addresses,
+            neighbourhoodLimit: isSurvey ? Limits.surveyNodeCount : nil, isObserver: true)
         let patience = try settings.seconds("wait")
         repeat {
             guard let report = try look(&loop, patience: patience, isSurvey: isSurvey) else {
@@ -80,15 +80,15 @@ enum HealthCommand: Command {
         -> HealthReport?
     {
         let deadline = SystemClock.now() + patience
-        var hasAnswer = false
+        var answered: [NodeID] = []
         ask(&loop)
-        while !hasAnswer {
+        while answered.isEmpty {
             guard SystemClock.now() < deadline, !loop.isSignalled else { return nil }
             for effect in try loop.turn(until: deadline) {
-                if case .statesArrived = effect { hasAnswer = true }
+                if case .statesArrived(let peer, _) = effect { answered.append(peer) }
             }
         }
-        var survey = Survey()
+        var survey = Survey(answered: answered)
         if isSurvey { try survey.run(&loop, until: SystemClock.now() + Limits.surveyTime) }
         let ids = loop.node.knownStates.map(\.state.id)
         for id in ids.prefix(Limits.healthReachCount) {
@@ -123,7 +123,7 @@ enum HealthCommand: Command {
 struct Survey {
     private enum Progress {
         /// Found, but there is no session yet.
-        case connecting(until: Instant)
+        case connecting(until: Instant, nextDial: Instant)
         case asked(until: Instant)
         case done
     }
@@ -131,6 +131,12 @@ struct Survey {
     /// The newest known state of each node.
     private(set) var states = OrderedTable<NodeID, SignedState>()
     private var progress = OrderedTable<NodeID, Progress>()
+
+    /// - Parameter answered: peers that have just sent their states, and would ignore a second
+    ///   request so soon.
+    init(answered: [NodeID]) {
+        for peer in answered { progress[peer] = .done }
+    }
 
     /// Runs until every node was asked, or until `deadline`.
     mutating func run(_ loop: inout NodeLoop, until deadline: Instant) throws {
@@ -162,18 +168,24 @@ struct Survey {
             guard let step = progress[id] else { continue }
             switch step {
             case .done: continue
-            case .connecting(let end) where loop.node.hasPeer(id):
+            case .connecting(let end, _) where loop.node.hasPeer(id):
                 loop.with { node, now, outbox in node.askStates(of: id, at: now, into: &outbox) }
                 progress[id] = .asked(until: end)
                 openCount += 1
-            case .connecting(let end), .asked(let end):
+            case .connecting(let end, let nextDial) where nextDial <= now && now < end:
+                // Relays drop requests beyond their rate limit, which a survey can reach.
+                loop.with { node, now, outbox in node.reach(id, at: now, into: &outbox) }
+                progress[id] = .connecting(until: end, nextDial: now + Limits.surveyDialInterval)
+                openCount += 1
+            case .connecting(let end, _), .asked(let end):
                 // A node that does not answer in time is shown as others know it.
                 if end <= now { progress[id] = .done } else { openCount += 1 }
             }
         }
         for signed in states.values where openCount < Limits.surveyAskCount {
             guard progress[signed.state.id] == nil else { continue }
-            progress[signed.state.id] = .connecting(until: now + Limits.surveyAnswerTime)
+            progress[signed.state.id] = .connecting(
+                until: now + Limits.surveyAnswerTime, nextDial: now + Limits.surveyDialInterval)
             let record = signed.record
             loop.with { node, now, outbox in node.meet([record], at: now, into: &outbox) }
             openCount += 1

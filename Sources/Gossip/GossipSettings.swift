@@ -81,6 +81,9 @@ public struct GossipSettings: Sendable {
     /// The same between patient nodes. Of a death they hear sooner: whoever misses a neighbour has
     /// others ask it, and who gets no answer forgets it.
     public var patientStateExpiry = Interval.minutes(10)
+    /// For a client that reports on the mesh. Idle patient nodes go unheard for far longer than
+    /// `stateExpiry`, so it counts their states as fresh whenever a peer sends them.
+    public var isObserver = false
     /// A state vanishes without a newer signature after this long, whatever others report.
     public var signedExpiry = Interval.minutes(15)
     /// The same between patient nodes.

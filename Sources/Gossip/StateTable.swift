@@ -291,8 +291,7 @@ struct StateTable: Sendable {
             context.counters.stale += 1
             return false
         }
-        let heardAt = self.heardAt(
-            age: item.age, isDirect: owner == peer, at: now, context.settings)
+        let heardAt = self.heardAt(item, from: peer, at: now, context.settings)
         if let entry = known[owner], state.sequence <= entry.state.sequence {
             context.counters.stale += 1
             guard state.sequence == entry.state.sequence else { return false }
@@ -356,8 +355,7 @@ struct StateTable: Sendable {
         // A peer that speaks for itself may be about to become a link.
         guard old != nil || makeRoom(for: owner, hopCount: owner == peer ? 1 : hopCount, &context)
         else { return false }
-        let heardAt = self.heardAt(
-            age: item.age, isDirect: owner == peer, at: now, context.settings)
+        let heardAt = self.heardAt(item, from: peer, at: now, context.settings)
         known[owner] = KnownState(
             signed: item.signed, heardAt: max(heardAt, old?.heardAt ?? .origin),
             hopCount: min(hopCount, old?.hopCount ?? 3), roundTrip: old?.roundTrip, signedAt: now,
@@ -666,6 +664,15 @@ struct StateTable: Sendable {
 
     private func age(of entry: KnownState, at now: Instant) -> UInt8 {
         Age.byte(of: now.since(entry.heardAt))
+    }
+
+    /// When the owner of a state counts as last heard.
+    private func heardAt(
+        _ item: StateItem, from peer: NodeID, at now: Instant, _ settings: GossipSettings
+    ) -> Instant {
+        let record = item.signed.record
+        if settings.isObserver, record.isPatient { return now }
+        return heardAt(age: item.age, isDirect: record.id == peer, at: now, settings)
     }
 
     /// When an owner was heard that somebody heard so long ago.

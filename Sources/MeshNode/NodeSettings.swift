@@ -51,6 +51,12 @@ public struct NodeSettings: Sendable {
         set { gossip.neighbourhoodLimit = newValue }
     }
 
+    /// Whether a client keeps every state that its peers still hold, to report on the mesh.
+    public var isObserver: Bool {
+        get { gossip.isObserver }
+        set { gossip.isObserver = newValue }
+    }
+
     /// What each buffer for rows and messages may take (`Limits.bufferByteCount`).
     public var bufferByteLimit: Int {
         get { sessions.bufferByteLimit }

@@ -357,6 +357,8 @@ public enum Limits {
     public static let surveyAskCount = 32
     public static let surveyAnswerTime = Interval.seconds(3)
     public static let surveyTime = Interval.seconds(60)
+    /// How often it asks relays again for a node that has not answered yet.
+    public static let surveyDialInterval = Interval.milliseconds(750)
 
     /// Datagrams of one system call; more wait in the kernel for the next.
     public static let datagramBatchCount = 64
