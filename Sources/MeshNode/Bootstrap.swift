@@ -9,6 +9,8 @@ struct Bootstrap: Sendable {
         var address: PeerAddress
         var nextTry: Instant
         var tryCount = 0
+        /// Whether its last inquiry timed out.
+        var isSilent = false
     }
 
     private var contacts: [Contact] = []
@@ -39,6 +41,21 @@ struct Bootstrap: Sendable {
             !contacts.contains(where: { $0.address == address })
         else { return }
         contacts.append(Contact(address: address, nextTry: now))
+    }
+
+    mutating func note(isSilent: Bool, at address: PeerAddress) {
+        guard let index = contacts.firstIndex(where: { $0.address == address }) else { return }
+        contacts[index].isSilent = isSilent
+    }
+
+    /// Whether there are bootstrap peers on the internet, and all of them have timed out.
+    var isInternetSilent: Bool {
+        var hasPublicContact = false
+        for contact in contacts where !contact.address.isPrivate {
+            guard contact.isSilent else { return false }
+            hasPublicContact = true
+        }
+        return hasPublicContact
     }
 
     mutating func remove(_ address: PeerAddress) { contacts.removeAll { $0.address == address } }

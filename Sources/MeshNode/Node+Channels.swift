@@ -16,9 +16,9 @@ extension Node {
     /// Each channel costs all three some packets, so several are asked at once only where somebody
     /// may be waiting, or where one has not been enough.
     mutating func askForChannel(to record: NodeRecord, at now: Instant, into outbox: inout Outbox) {
-        guard let reach = record.reach, !reach.isOpen, record.id != id, !isLeaving else { return }
-        // A busy neighbour is late, too: nobody else knows a better way to it.
-        guard record.isHidden || record.addresses.contains(where: { !$0.isPrivate }) else { return }
+        guard let reach = record.reach, record.id != id, !isLeaving, needsChannel(to: record) else {
+            return
+        }
         let isRepeated = reachability.isWanted(record.id, at: now)
         let isUrgent =
             isTransient || stageCount > 0 || !requests.isEmpty || kademlia.hasUrgentLookup
@@ -40,20 +40,48 @@ extension Node {
         }
     }
 
-    /// Peers that may have a session with the owner of a record: its anchors, then who has links to
-    /// many. Of a peer that may be open, only those on the internet can know more than this node.
+    /// Whether a relay may help with a peer that is being dialled or has gone silent.
+    ///
+    /// A public node or one on the LAN is usually just far away or busy, so it gets two direct
+    /// tries first. After those it may have lost its port mapping, have no IP version in common
+    /// with this node, or be behind a host firewall or a container's NAT.
+    private func needsChannel(to record: NodeRecord) -> Bool {
+        if record.isHidden { return true }
+        let hasPublicAddress = record.addresses.contains { !$0.isPrivate }
+        if hasPublicAddress, record.reach?.isOpen != true { return true }
+        guard record.addresses.contains(where: { !$0.isLoopback }) else { return false }
+        return sessions.dialTryCount(to: record.id) > NodeSettings.directTryCount
+            || sessions.hasRelayedPath(to: record.id)
+    }
+
+    /// Starts a handshake unless there is a session, through a relay at once if one is needed.
+    mutating func dial(_ record: NodeRecord, at now: Instant, into outbox: inout Outbox) {
+        sessions.connect(to: record, address: nil, at: now, into: &outbox)
+        if record.isHidden, !sessions.isEstablished(record.id) {
+            askForChannel(to: record, at: now, into: &outbox)
+        }
+    }
+
+    /// Peers that may have a session with the owner of a record: its anchors, then links, then
+    /// those that relay without a tight limit. While a peer may still answer directly, only those
+    /// on the internet can know more than this node.
     private func helpers(to record: NodeRecord) -> [NodeID] {
         let anchors = record.reach?.anchors ?? []
+        let asksLAN =
+            record.isHidden || sessions.dialTryCount(to: record.id) > NodeSettings.directTryCount
+            || sessions.hasRelayedPath(to: record.id)
         let known = sessions.establishedPeers.filter { peer in
             guard peer != record.id, let address = sessions.directAddress(of: peer),
                 let other = sessions.record(of: peer), other.reach != nil, !other.isTransient
             else { return false }
-            return record.isHidden || !address.isPrivate || address.isLoopback
+            return asksLAN || !address.isPrivate || address.isLoopback
         }
         let links = gossip.activePeers
         func rank(_ peer: NodeID) -> Int {
             if anchors.contains(where: { $0.isOf(peer) }) { return 0 }
-            return links.contains(peer) ? 1 : 2
+            if links.contains(peer) { return 1 }
+            let isOnLAN = sessions.directAddress(of: peer)?.isPrivate == true
+            return isOnLAN || sessions.record(of: peer)?.reach?.isRelay == true ? 2 : 3
         }
         let ranked = known.map { (rank($0), $0) }.sorted { $0 < $1 }
         return ranked.prefix(Limits.channelHelperCount).map(\.1)
@@ -122,6 +150,9 @@ extension Node {
                 || end.record.isAuthentic(
                     suite: settings.suite, puzzleBitCount: settings.puzzleBitCount)
         else { return }
+        if !end.wasAsked, !sessions.isKnown(end.record.id) {
+            reachability.missedDial(by: end.record.id, from: end.address, through: relay, at: now)
+        }
         let isNear = end.address.isPrivate || sessions.address(of: relay)?.isPrivate == true
         sessions.use(
             RelayedPath(
@@ -146,19 +177,31 @@ extension Node {
                 let record = sessions.record(of: peer), !record.isTransient, !record.isMetered,
                 let reach = record.reach, !reach.isHidden
             else { return nil }
-            return AnchorCandidate(
-                id: peer, address: address, isOpen: reach.isOpen, isLink: links.contains(peer))
+            return AnchorCandidate(record, at: address, isLink: links.contains(peer))
         }
         let count = isLineSpared ? NodeSettings.meteredAnchorCount : Limits.anchorCount
         reachability.chooseAnchors(among: candidates, count: count)
         tellAddresses(at: now)
-        guard record.isHidden else { return }
+        guard record.isHidden || record.reach?.anchors.isEmpty == false else { return }
         for anchor in reachability.anchorIDs {
             let heardAt = sessions.heardAt(from: anchor) ?? now
-            guard now.since(heardAt) >= reachability.mappingLife.keepAliveInterval else { continue }
+            guard now.since(heardAt) >= reachability.keepAliveInterval else { continue }
             outgoing.send(.keepAlive, to: anchor)
         }
+        // Probes pass an open port whatever the NAT's timeout is.
+        guard record.isHidden else { return }
+        // A metered node serves nobody, so frequent keep-alives would only cost its owner.
+        if !isLineSpared { probeShortTimeout(at: now) }
         measureMappingLife(with: candidates, at: now)
+    }
+
+    private mutating func probeShortTimeout(at now: Instant) {
+        guard let anchor = reachability.shortTimeout.anchor ?? reachability.anchorIDs.first,
+            let wait = reachability.shortTimeout.advance(
+                anchor: anchor, heardAt: sessions.heardAt(from: anchor),
+                longestSilence: sessions.longestSilence(before: anchor), at: now)
+        else { return }
+        outgoing.send(.askKnock(seconds: UInt8(wait.seconds)), to: anchor)
     }
 
     /// An anchor or a link can't help: the way to them has to stay open meanwhile.
@@ -192,7 +235,7 @@ extension Node {
     /// Whether what is sent to a peer goes through a third node.
     public func isRelayed(_ peer: NodeID) -> Bool { sessions.isRelayed(peer) }
     /// After what silence an anchor gets a packet: what this node's router was found to allow.
-    public var keepAliveInterval: Interval { reachability.mappingLife.keepAliveInterval }
+    public var keepAliveInterval: Interval { reachability.keepAliveInterval }
     /// Where a peer is, as far as there is a session with it.
     public func address(of peer: NodeID) -> PeerAddress? { sessions.address(of: peer) }
 }

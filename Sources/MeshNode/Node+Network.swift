@@ -32,6 +32,17 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
+    /// Rises whenever peers give reason to think that the router has lost or moved the port
+    /// mapping. The shell then renews it.
+    public var portMappingDoubtCount: Int { reachability.portMappingDoubtCount }
+
+    /// Whether the node has bootstrap peers on the internet, but hears from nobody there. A
+    /// firewall that drops UDP looks like this.
+    public var isCutOffFromInternet: Bool {
+        bootstrap.isInternetSilent
+            && !sessions.establishedPeers.contains { sessions.address(of: $0)?.isPrivate == false }
+    }
+
     /// A peer says how it sees this node.
     mutating func observed(_ address: PeerAddress, by voter: NodeID, at now: Instant) {
         // A relayed peer only repeats what the relay sees.

@@ -35,7 +35,7 @@ extension Node {
         }
         for record in records.prefix(Limits.seedCount) where record.id != id && isGood(record) {
             book.add(record)
-            sessions.connect(to: record, address: nil, at: now, into: &outbox)
+            dial(record, at: now, into: &outbox)
         }
         settle(at: now, into: &outbox)
     }
@@ -66,9 +66,7 @@ extension Node {
 
     /// Makes a session with a node that is known by its state, to measure the way to it.
     public mutating func reach(_ peer: NodeID, at now: Instant, into outbox: inout Outbox) {
-        if let record = knownRecord(of: peer) {
-            sessions.connect(to: record, address: nil, at: now, into: &outbox)
-        }
+        if let record = knownRecord(of: peer) { dial(record, at: now, into: &outbox) }
         settle(at: now, into: &outbox)
     }
 
@@ -214,8 +212,7 @@ extension Node {
             if message.module == .kademlia, unreachable.isResting(record, at: now) {
                 return kademlia.peerUnreachable(peer, at: now, into: &outgoing)
             }
-            sessions.connect(to: record, address: nil, at: now, into: &outbox)
-            if record.isHidden { askForChannel(to: record, at: now, into: &outbox) }
+            dial(record, at: now, into: &outbox)
         }
         let verdict = sessions.send(
             message.bytes, to: peer, priority: message.priority, isUrgent: message.isUrgent,
@@ -259,9 +256,12 @@ extension Node {
             if let record = knownRecord(of: peer) { unreachable.add(record, at: now) }
             peerUnreachable(peer, at: now)
         case .introduced(let record, let address):
+            bootstrap.note(isSilent: false, at: address)
             book.add(record)
             sessions.connect(to: record, address: address, at: now, into: &outbox)
-        case .silent(let address): note(ofPeer: .bootstrapSilent(address), at: now)
+        case .silent(let address):
+            bootstrap.note(isSilent: true, at: address)
+            note(ofPeer: .bootstrapSilent(address), at: now)
         case .reachedSelf(let address): bootstrap.remove(address)
         case .keyUsed(let address): findings.keyUsedElsewhere(at: address)
         case .observed(let address, let voter): observed(address, by: voter, at: now)

@@ -73,6 +73,9 @@ extension NodeSettings {
     static let reconnectTime = Interval.seconds(2)
     /// A peer that was silent for so long will probably stay so while the router is measured.
     static let helperSilence = Interval.seconds(10)
+    /// Unanswered handshake tries after which a peer that should be reachable is dialled through a
+    /// relay. The second one goes to all of its addresses.
+    static let directTryCount = 2
     /// Anchors of a node that pays for each byte.
     static let meteredAnchorCount = 2
     /// The round trip that is assumed before one was measured.

@@ -46,6 +46,11 @@ public struct PeerAddress: Hashable, Comparable, Sendable, CustomStringConvertib
     /// The /24 of an IPv4 address or the /48 of an IPv6 one: hosts that may have one owner.
     public var prefix: UInt64 { isIPv4 ? low >> 8 : high >> 16 | 1 << 63 }
 
+    /// Compares the IP addresses without their ports.
+    public func hasSameHost(as other: PeerAddress) -> Bool {
+        high == other.high && low == other.low
+    }
+
     public static func < (left: PeerAddress, right: PeerAddress) -> Bool {
         if left.high != right.high { return left.high < right.high }
         if left.low != right.low { return left.low < right.low }

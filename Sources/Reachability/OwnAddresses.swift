@@ -15,7 +15,7 @@ struct OwnAddresses: Sendable {
     /// None of the machine's, but peers agree on them: outside of a router. Newest first.
     private var outside: [PeerAddress] = []
     /// What the router forwards, as it was asked to.
-    private var mapped: PeerAddress?
+    private(set) var mapped: PeerAddress?
 
     init(local: [PeerAddress], advertised: [PeerAddress]) {
         self.local = local

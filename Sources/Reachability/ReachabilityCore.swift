@@ -9,12 +9,19 @@ public struct AnchorCandidate: Sendable {
     public var isOpen: Bool
     /// Whether there is a link with it anyway.
     public var isLink: Bool
+    /// Where it is publicly reachable in the other IP version than that of `address`.
+    public var otherFamilyAddress: PeerAddress?
 
-    public init(id: NodeID, address: PeerAddress, isOpen: Bool, isLink: Bool) {
-        self.id = id
+    /// - Parameter address: of the session with the record's owner.
+    public init(_ record: NodeRecord, at address: PeerAddress, isLink: Bool) {
+        id = record.id
         self.address = address
-        self.isOpen = isOpen
+        isOpen = record.reach?.isOpen == true
         self.isLink = isLink
+        guard (address.isIPv4 ? record.reach?.ipv6 : record.reach?.ipv4) == .open else { return }
+        otherFamilyAddress = record.addresses.first {
+            $0.isIPv4 != address.isIPv4 && !$0.isPrivate
+        }
     }
 }
 
@@ -46,6 +53,11 @@ public struct ReachabilityCore: Sendable {
     private var asked = ExpiringSet<NodeID>(limit: Limits.channelMarkCount)
     private var askers = OrderedTable<NodeID, TokenBucket>()
     public var mappingLife = MappingLife()
+    public var shortTimeout = ShortTimeoutProbe()
+    /// Peers that needed a relay since the last unsolicited handshake, although a port seemed open.
+    private var failedDiallers: [NodeID] = []
+    /// Rises whenever the router seems to have lost or moved the port mapping.
+    public private(set) var portMappingDoubtCount = 0
     /// Peers that measure their routers, until they are to be knocked at.
     private var knocks = ExpiringSet<NodeID>(limit: Limits.channelMarkCount)
 
@@ -65,12 +77,15 @@ public struct ReachabilityCore: Sendable {
     /// The machine has other addresses: what peers saw before is no longer so.
     public mutating func networkChanged(to addresses: [PeerAddress]) {
         guard own.change(to: addresses) else { return }
-        (votes, mappingLife) = (AddressVotes(), MappingLife())
+        (votes, mappingLife, shortTimeout) = (AddressVotes(), MappingLife(), ShortTimeoutProbe())
         (mappings, anchors, calledAt, outsideSince) = ([], [], (nil, nil), nil)
     }
 
     /// The router forwards an address to this node, or no longer does.
-    public mutating func map(to address: PeerAddress?) { own.map(to: address) }
+    public mutating func map(to address: PeerAddress?) {
+        if address == nil, own.mapped != nil { calledAt.ipv4 = nil }
+        own.map(to: address)
+    }
 
     /// A peer says how it sees this node. One word is enough for an address that the machine has,
     /// and for one at which a stranger has reached it; of others outside several must agree, and
@@ -104,6 +119,29 @@ public struct ReachabilityCore: Sendable {
         strangers.insert(peer, until: now + .seconds(10))
         guard !origin.isPrivate else { return }
         if origin.isIPv4 { calledAt.ipv4 = now } else { calledAt.ipv6 = now }
+        failedDiallers = []
+    }
+
+    /// A relay introduces a peer whose own handshake has not arrived. If the port that it dialled
+    /// was open, it may have closed: routers reboot, and owners remove forwards.
+    public mutating func missedDial(
+        by peer: NodeID, from origin: PeerAddress, through relay: NodeID, at now: Instant
+    ) {
+        // Behind the same NAT, a dial fails merely for lack of hairpinning.
+        guard !origin.isPrivate, !isBehindSameNAT(origin), anchorIDs.contains(relay) else { return }
+        if origin.isIPv4, own.mapped != nil, reach.ipv4 == .open { portMappingDoubtCount += 1 }
+        guard let called = origin.isIPv4 ? calledAt.ipv4 : calledAt.ipv6,
+            now.since(called) >= ReachabilitySettings.failedDialGrace,
+            !failedDiallers.contains(peer)
+        else { return }
+        failedDiallers.append(peer)
+        guard failedDiallers.count == ReachabilitySettings.failedDialCount else { return }
+        failedDiallers = []
+        if origin.isIPv4 { calledAt.ipv4 = nil } else { calledAt.ipv6 = nil }
+    }
+
+    private func isBehindSameNAT(_ address: PeerAddress) -> Bool {
+        mappings.contains { $0.address.hasSameHost(as: address) }
     }
 
     /// Notes the port that a peer on the internet sees; the last word of each counts.
@@ -112,6 +150,9 @@ public struct ReachabilityCore: Sendable {
     ) {
         guard !origin.isPrivate, !address.isUnspecified else { return }
         outsideSince = outsideSince ?? now
+        if let mapped = own.mapped, address.isIPv4, !mapped.hasSameHost(as: address) {
+            portMappingDoubtCount += 1
+        }
         mappings.removeAll { $0.voter == voter && $0.address.isIPv4 == address.isIPv4 }
         if mappings.count >= Limits.mappingCount { mappings.removeFirst() }
         mappings.append(Mapping(voter: voter, address: address, isOwn: own.isLocal(address)))
@@ -138,7 +179,10 @@ public struct ReachabilityCore: Sendable {
         var next = Reach(
             ipv4: access(isIPv4: true, at: now), ipv6: access(isIPv4: false, at: now))
         next.isRelay = isVolunteer && next.isOpen
-        if next.isHidden { next.anchors = anchors.map { Reach.Anchor($0.id, at: $0.address) } }
+        // A port behind NAT can close unnoticed, and an open IPv6 port is no use to IPv4 peers.
+        let hasPublicIPv4 =
+            next.ipv4 == .open && mappings.allSatisfy { $0.isOwn || !$0.address.isIPv4 }
+        if next.isHidden || (next.isOpen && !hasPublicIPv4) { next.anchors = announcedAnchors }
         let isUrgent =
             next.isHidden != reach.isHidden || next.isOpen != reach.isOpen
             || (next.isHidden && reach.anchors.allSatisfy { !next.anchors.contains($0) })
@@ -162,6 +206,28 @@ public struct ReachabilityCore: Sendable {
         let open = (kept + others).filter(\.isOpen)
         anchors = Array(
             (open.isEmpty ? kept + others : open).prefix(min(count, Limits.anchorCount)))
+        // One dual-stack anchor lets peers of either IP version in.
+        guard !anchors.isEmpty, !anchors.contains(where: { $0.otherFamilyAddress != nil }),
+            let dualStack = open.first(where: { $0.otherFamilyAddress != nil })
+        else { return }
+        anchors[anchors.count - 1] = dualStack
+    }
+
+    /// The anchors as the record lists them, with an address of each IP version if possible.
+    private var announcedAnchors: [Reach.Anchor] {
+        var listed = anchors.map { Reach.Anchor($0.id, at: $0.address) }
+        guard let index = anchors.lastIndex(where: { $0.otherFamilyAddress != nil }),
+            let address = anchors[index].otherFamilyAddress,
+            !anchors.contains(where: { $0.address.isIPv4 == address.isIPv4 })
+        else { return listed }
+        if listed.count == Limits.anchorCount { listed.remove(at: index) }
+        return listed + [Reach.Anchor(anchors[index].id, at: address)]
+    }
+
+    /// The idle time after which an anchor gets a keep-alive.
+    public var keepAliveInterval: Interval {
+        shortTimeout.isTimeoutShort
+            ? ReachabilitySettings.shortKeepAliveInterval : mappingLife.keepAliveInterval
     }
 
     public var anchorIDs: [NodeID] { anchors.map(\.id) }
@@ -213,12 +279,7 @@ public struct ReachabilityCore: Sendable {
     /// Where a peer may be reached without a relay: where the relay sees it, and what its record
     /// says. Private addresses only where both are seen at one address, and so in one network.
     public func directAddresses(of end: ChannelEnd) -> [PeerAddress] {
-        let isNear =
-            end.address.isPrivate
-            || mappings.contains {
-                $0.address.high == end.address.high
-                    && $0.address.low == end.address.low
-            }
+        let isNear = end.address.isPrivate || isBehindSameNAT(end.address)
         let told = end.record.addresses.filter { $0.isPrivate ? isNear : true }
         var direct: [PeerAddress] = []
         for address in [end.address] + told

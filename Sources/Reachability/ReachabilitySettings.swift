@@ -22,6 +22,17 @@ enum ReachabilitySettings {
     /// and a session is idle after 180.
     static let trialWaits = [Interval.seconds(55), .seconds(110)]
     static let trialCount = 2
+    /// Some carrier-grade NATs drop idle flows after 10 s. The silence that tests for one fits
+    /// between two probes of an idle link; if it fails, anchors get a packet this often.
+    static let shortTrialWait = Interval.seconds(11)
+    static let shortKeepAliveInterval = Interval.seconds(7)
+    /// The pause after a first miss, or after so many trials that other traffic interrupted.
+    static let shortTrialRest = Interval.hours(1)
+    static let shortTrialLimit = 16
+    /// So many peers that needed a relay show that a port has closed, if no unsolicited handshake
+    /// arrived for this long.
+    static let failedDialCount = 2
+    static let failedDialGrace = Interval.minutes(1)
     /// For the way of a packet, and for a helper that looks at its clock every 2 s.
     static let trialSlack = Interval.seconds(2)
     /// The pause after a trial that has shown nothing, and after the last one.

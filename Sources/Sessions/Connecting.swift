@@ -48,13 +48,11 @@ extension SessionCore {
         into outbox: inout Outbox
     ) {
         let isNewer = record.sequence > sessions.entries[slot].record?.sequence ?? 0
-        let isSameLife = record.sequence &- (sessions.entries[slot].record?.sequence ?? 0) < 16
         switch sessions.entries[slot].phase {
         case .connecting:
             let told = [address].compactMap { $0 } + (isNewer ? record.places : [])
             redirect(slot, record: isNewer ? record : nil, to: told, at: now, into: &outbox)
-        // Behind a router records change often, by one each time; a restart leaves a gap.
-        case .established where isNewer && !(record.isHidden && isSameLife):
+        case .established where isNewer && !isRoutineUpdate(record, slot: slot):
             askAgain(slot, record: record, at: now, into: &outbox)
         case .established, .answering, .vacant: return
         }
@@ -79,7 +77,9 @@ extension SessionCore {
     mutating func callThroughRelay(
         _ slot: Int, at address: PeerAddress, now: Instant, into outbox: inout Outbox
     ) {
-        let known = sessions.entries[slot].candidates.filter { $0 != address }
+        let known = sessions.entries[slot].candidates
+        // Each unanswered try asks the relay again; starting over each time would never end.
+        guard !known.contains(address) else { return }
         guard sessions.entries[slot].handshake != nil, known.first?.isRelayed != true else {
             sessions.entries[slot].candidates = known + [address]
             return
@@ -87,12 +87,33 @@ extension SessionCore {
         beginHandshake(slot, with: [address] + known, at: now, into: &outbox)
     }
 
+    /// The tries made so far by the handshake that dials a peer; 0 if there is none.
+    public func dialTryCount(to peer: NodeID) -> Int {
+        guard let slot = sessions.slot(of: peer), sessions.entries[slot].phase == .connecting
+        else { return 0 }
+        return sessions.entries[slot].handshake?.tryCount ?? 0
+    }
+
+    /// Whether a volunteer relay has recently connected this node with a peer.
+    public func hasRelayedPath(to peer: NodeID) -> Bool {
+        context.paths.lastingAddress(of: peer) != nil
+    }
+
+    /// Whether a newer record says nothing about the session. Behind NAT records change often, by
+    /// one each time, and need not name the session's address; a restart leaves a gap.
+    private func isRoutineUpdate(_ record: NodeRecord, slot: Int) -> Bool {
+        let known = sessions.entries[slot].record?.sequence ?? 0
+        let isBehindNAT = record.isHidden || record.reach?.anchors.isEmpty == false
+        return record.sequence &- known < 16
+            && (isBehindNAT || sessions.entries[slot].address.isRelayed)
+    }
+
     /// Whether a newer record no longer names the address of the peer's session.
     private func hasMoved(_ slot: Int, by record: NodeRecord) -> Bool {
         let session = sessions.entries[slot]
         return session.phase == .established && record.sequence > session.record?.sequence ?? 0
             && !record.isHidden && !record.places.isEmpty
-            && !record.places.contains(session.address)
+            && !record.places.contains(session.address) && !isRoutineUpdate(record, slot: slot)
     }
 
     /// Restarts a handshake that is under way where there are new addresses to try.

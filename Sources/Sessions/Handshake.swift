@@ -291,7 +291,7 @@ extension SessionCore {
         let peer = request.record.id
         let isStranger =
             sessions.slot(of: peer) == nil && !address.isRelayed
-            && !context.calledHosts.contains(address, at: now)
+            && !context.calledHosts.contains(address, at: now) && !hasSession(onHostOf: address)
         if let slot = sessions.slot(of: peer) {
             sessions.entries[slot].lastInitiation = request.mark
             if sessions.entries[slot].handshake != nil, keys.id < peer {
@@ -336,6 +336,16 @@ extension SessionCore {
         }
         if isStranger { context.events.append(.reachedByStranger(peer, from: address)) }
         sessions.setDeadline(slot, sessions.entries[slot].nextDeadline(context.settings))
+    }
+
+    /// An address-restricted NAT admits every port of a host that this node is talking to, however
+    /// long ago the session was dialled.
+    private func hasSession(onHostOf address: PeerAddress) -> Bool {
+        !address.isPrivate
+            && sessions.slots.contains {
+                sessions.entries[$0].phase == .established
+                    && sessions.entries[$0].address.hasSameHost(as: address)
+            }
     }
 
     /// Two initiations crossed: the lower id's stands. It goes out again to where the other came

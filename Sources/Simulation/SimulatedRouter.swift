@@ -29,6 +29,10 @@ public final class SimulatedRouter {
     public private(set) var host: PeerAddress
     /// How long it remembers what was not used.
     public var lifetime = Interval.seconds(30)
+    /// Whether it admits every port of a host that was called (an address-restricted cone).
+    public var filtersByHostOnly = false
+    /// A port forward: what arrives at this port of its outer host goes to an inner address.
+    public var forward: (port: UInt16, inner: PeerAddress)?
     private var mappings: [Mapping] = []
     private var nextPort: UInt16 = 20_000
 
@@ -48,6 +52,9 @@ public final class SimulatedRouter {
     public func translate(_ inner: PeerAddress, to peer: PeerAddress, at now: Instant)
         -> PeerAddress
     {
+        if let forward, forward.inner == inner {
+            return PeerAddress(high: host.high, low: host.low, port: forward.port)
+        }
         mappings.removeAll { now.since($0.usedAt) > lifetime }
         let wanted = kind == .symmetric ? peer : nil
         let known = mappings.firstIndex { $0.inner == inner && $0.peer == wanted }
@@ -61,7 +68,7 @@ public final class SimulatedRouter {
                     inner: inner, peer: wanted, outer: kind == .firewall ? inner : outer,
                     usedAt: now))
         }
-        mappings[index].called[peer] = now
+        mappings[index].called[filterKey(peer)] = now
         mappings[index].usedAt = now
         return mappings[index].outer
     }
@@ -70,6 +77,8 @@ public final class SimulatedRouter {
     public func receiver(of outer: PeerAddress, from peer: PeerAddress, at now: Instant)
         -> PeerAddress?
     {
+        if let forward, forward.port == outer.port { return forward.inner }
+        let peer = filterKey(peer)
         mappings.removeAll { now.since($0.usedAt) > lifetime }
         guard let index = mappings.firstIndex(where: { $0.outer == outer }) else { return nil }
         if kind != .fullCone {
@@ -79,5 +88,9 @@ public final class SimulatedRouter {
         }
         mappings[index].usedAt = now
         return mappings[index].inner
+    }
+
+    private func filterKey(_ peer: PeerAddress) -> PeerAddress {
+        filtersByHostOnly ? PeerAddress(high: peer.high, low: peer.low, port: 0) : peer
     }
 }

@@ -1,3 +1,4 @@
+import Identity
 import MeshNode
 import Primitives
 import Simulation
@@ -8,6 +9,8 @@ final class HomeNetwork {
     let network = NodeNetwork()
     private var routers: [(router: SimulatedRouter, inside: Set<PeerAddress>)] = []
     private var homeCount: UInt8 = 0
+    /// Of the nodes added from now on.
+    var flags: RecordFlags = []
 
     init() {
         let log = network.filter
@@ -61,6 +64,23 @@ final class HomeNetwork {
         return (add(number, at: address, meeting: others, layers: layers), router)
     }
 
+    /// An observing client on a public host, which has received the states that `peer` knows.
+    func addClient(_ number: UInt8, at address: PeerAddress? = nil, meeting peer: Peer) -> Peer {
+        let client = network.add(number, flags: .transient, isSilentOnAddress: true) {
+            $0.isObserver = true
+        }
+        client.address = address ?? PeerAddress(203, 0, number, 1, port: 50_000)
+        network.with(client) { $0.meet([peer.address], at: network.now, into: &$1) }
+        network.run(for: .seconds(1)) { client.knows(peer) }
+        return client
+    }
+
+    /// Whether a dial leads to a session in time.
+    func dials(_ peer: Peer, from client: Peer, within time: Interval) -> Bool {
+        network.with(client) { $0.reach(peer.id, at: network.now, into: &$1) }
+        return network.run(for: time) { client.has(peer) }
+    }
+
     /// One more node behind a router.
     func addRoommate(_ number: UInt8, of peer: Peer, meeting others: [Peer] = []) -> Peer {
         var address = peer.address
@@ -75,7 +95,7 @@ final class HomeNetwork {
         _ number: UInt8, at address: PeerAddress, meeting others: [Peer], layers: Int? = nil
     ) -> Peer {
         let peer = network.add(
-            number, layers: layers, isSilentOnAddress: true)
+            number, flags: flags, layers: layers, isSilentOnAddress: true)
         peer.address = address
         network.with(peer) {
             $0.networkChanged(to: [address], at: self.network.now, into: &$1)

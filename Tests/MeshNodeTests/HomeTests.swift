@@ -107,7 +107,13 @@ struct HomeTests {
     @Test func `one relay connects more pairs than a home has neighbours`() {
         let open = homes.addOpen(1)
         let peers = (0..<20).map { homes.addHome(UInt8(20 + $0), .symmetric, meeting: [open]).0 }
-        #expect(network.run(for: .seconds(20)) { peers.allSatisfy { $0.node.peerCount >= 16 } })
+        network.run(for: .seconds(15))
+        for one in peers {
+            for other in peers where other !== one {
+                network.with(one) { $0.reach(other.id, at: network.now, into: &$1) }
+            }
+        }
+        #expect(network.run(for: .seconds(5)) { peers.allSatisfy { $0.node.peerCount == 20 } })
     }
 
     @Test func `a home that has called hundreds does not take an answer for a stranger's call`() {

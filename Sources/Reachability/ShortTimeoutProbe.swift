@@ -1,0 +1,74 @@
+public import Primitives
+
+/// Detects a NAT that drops idle flows sooner than the default keep-alive interval assumes
+/// (Protocol.md, "Reachability").
+///
+/// A packet from an anchor that ends a long silence proves the timeout long enough. Once the
+/// session with an anchor becomes quiet, the anchor is asked to send such a packet.
+public struct ShortTimeoutProbe: Sendable {
+    private enum State: Sendable {
+        /// The session with the anchor has been too busy for a trial.
+        case waitingForSilence
+        /// The session is quiet; a trial starts right after its next exchange.
+        case armed
+        case running(anchor: NodeID, since: Instant)
+        case decided(until: Instant)
+    }
+
+    private var state = State.waitingForSilence
+    private var trialCount = 0
+    private var hasMissedBefore = false
+    /// Whether the NAT dropped the last probe.
+    public private(set) var isTimeoutShort = false
+
+    /// The anchor of the running trial.
+    public var anchor: NodeID? { if case .running(let anchor, _) = state { anchor } else { nil } }
+
+    /// Advances the probe by what the session with an anchor shows.
+    ///
+    /// - Parameters:
+    ///   - heardAt: when the anchor's last packet arrived; nil if the session has ended.
+    ///   - longestSilence: the longest idle time after which one of its packets arrived.
+    /// - Returns: the delay after which to ask the anchor for a packet, when a trial starts.
+    public mutating func advance(
+        anchor: NodeID, heardAt: Instant?, longestSilence: Interval, at now: Instant
+    ) -> Interval? {
+        let (wait, slack) = (ReachabilitySettings.shortTrialWait, ReachabilitySettings.trialSlack)
+        let silence = heardAt.map { now.since($0) } ?? .zero
+        switch state {
+        case .decided(let end):
+            // Frequent keep-alives would prevent the next measurement.
+            if end <= now { (state, trialCount, isTimeoutShort) = (.waitingForSilence, 0, false) }
+            return nil
+        case _ where longestSilence >= wait:
+            hasMissedBefore = false
+            state = .decided(until: now + ReachabilitySettings.measuringInterval)
+        case .waitingForSilence where silence > wait / 2: state = .armed
+        case .running(_, let start):
+            let end = start + wait + slack
+            if heardAt.map({ $0 > start + slack && $0 <= end }) ?? (now <= end) {
+                // Other traffic refreshed the mapping, or the anchor left: nothing was measured.
+                let isExhausted = trialCount >= ReachabilitySettings.shortTrialLimit
+                state =
+                    isExhausted
+                    ? .decided(until: now + ReachabilitySettings.shortTrialRest) : .armed
+            } else if now > end + slack {
+                noteMiss(at: now)
+            }
+        case .waitingForSilence, .armed: break
+        }
+        guard case .armed = state, heardAt != nil, silence <= slack else { return nil }
+        trialCount += 1
+        state = .running(anchor: anchor, since: now)
+        return wait
+    }
+
+    /// A first miss may be ordinary packet loss, so it is checked again soon.
+    private mutating func noteMiss(at now: Instant) {
+        let rest =
+            hasMissedBefore
+            ? ReachabilitySettings.measuringInterval : ReachabilitySettings.shortTrialRest
+        (isTimeoutShort, hasMissedBefore) = (true, true)
+        state = .decided(until: now + rest)
+    }
+}
