@@ -1,3 +1,4 @@
+import Identity
 import Primitives
 import Runtime
 
@@ -46,6 +47,9 @@ struct MeshCondition: Hashable, Sendable {
     var reachedCount = 0
     /// Where peers are told to reach the node here.
     var addresses: [PeerAddress] = []
+    var reach: Reach?
+    /// Whether none of its bootstrap peers on the internet responds.
+    var isCutOff = false
     /// Models of which some layers have no idle holder.
     var modelCount = 0
     var incompleteModelCount = 0
@@ -158,7 +162,11 @@ enum Diagnosis {
         }
         guard mesh.answers else { return [silence(mesh)] }
         var findings = [Finding("node", .good, "It answers.")]
-        if !mesh.addresses.isEmpty { findings.append(addresses(mesh.addresses)) }
+        if let reach = mesh.reach, reach.isHidden {
+            findings.append(behindNAT(reach))
+        } else if !mesh.addresses.isEmpty {
+            findings.append(addresses(mesh.addresses))
+        }
         findings.append(neighbours(mesh))
         if mesh.incompleteModelCount > 0 {
             findings.append(
@@ -213,6 +221,13 @@ enum Diagnosis {
     }
 
     private static func neighbours(_ mesh: MeshCondition) -> Finding {
+        if mesh.isCutOff {
+            return Finding(
+                "other nodes", mesh.otherCount == 0 ? .fault : .hint,
+                "No bootstrap peer on the internet responds.",
+                "Check that one is running, in the same swarm, and that this network allows "
+                    + "outbound UDP. There is no fallback to TCP.")
+        }
         if mesh.otherCount == 0 {
             return Finding(
                 "other nodes", .hint, "It knows none.",
@@ -222,6 +237,23 @@ enum Diagnosis {
         guard mesh.reachedCount == 0 else { return Finding("other nodes", .good, sentence) }
         return Finding(
             "other nodes", .fault, sentence, "Let UDP out of this computer and its network.")
+    }
+
+    private static func behindNAT(_ reach: Reach) -> Finding {
+        let remedy = "Enable UPnP or NAT-PMP in the router, or forward the node's UDP port."
+        if reach.anchors.isEmpty {
+            return Finding(
+                "network", .hint,
+                "It is behind NAT or a firewall, and knows no public node to relay for it.", remedy)
+        }
+        if reach.ipv4 == .hard {
+            return Finding(
+                "network", .hint,
+                "It is behind a symmetric NAT: traffic with other nodes behind NAT is relayed.",
+                remedy)
+        }
+        return Finding(
+            "network", .good, "It is behind NAT or a firewall: peers reach it by hole punching.")
     }
 
     private static func addresses(_ addresses: [PeerAddress]) -> Finding {

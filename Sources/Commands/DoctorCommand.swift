@@ -39,7 +39,10 @@ enum DoctorCommand: Command {
         let running = here.node.flatMap { $0.askPresence() }
         let report = try running ?? measured(settings, here)
         if let report { findings += Diagnosis.presence(report, isRunning: mesh.place != .none) }
-        if let running { mesh.isHeld = running.presence != Presence.idle.word }
+        if let running {
+            mesh.isHeld = running.presence != Presence.idle.word
+            mesh.isCutOff = running.signals.contains(PresenceReport.cutOffSignal)
+        }
         findings += Diagnosis.mesh(mesh)
         findings.append(Diagnosis.gateway(gateway, isInstalled: MeantFolder.isServiceHere))
         if let store = here.store { findings.append(Diagnosis.store(store.models())) }
@@ -170,7 +173,9 @@ enum DoctorCommand: Command {
         mesh.reachedCount = others.count { $0.roundTrip != nil }
         mesh.modelCount = report.models.count
         mesh.incompleteModelCount = report.models.count { !$0.missing.isEmpty }
-        mesh.addresses = states.first { $0.state.id == own }?.record.addresses ?? []
+        let record = states.first { $0.state.id == own }?.record
+        mesh.addresses = record?.addresses ?? []
+        mesh.reach = record?.reach
         // Numbers of states begin at the clock of whoever signs them, and never run ahead of it.
         let times = states.filter { $0.state.id != own }.map(\.state.sequence).sorted()
         let (median, wall) = (times.isEmpty ? 0 : times[times.count / 2], wallMilliseconds())

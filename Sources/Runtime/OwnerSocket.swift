@@ -328,6 +328,7 @@ public final class CounterBoard: Sendable {
     private struct Latest {
         var node: NodeMetrics?
         var reach: Reach?
+        var isCutOff = false
         var socket = DatagramSocket.Counters()
         var engine = EngineCounters()
         var next = Instant.origin
@@ -345,14 +346,17 @@ public final class CounterBoard: Sendable {
         latest.withLock { latest in
             guard latest.next <= now else { return }
             latest = Latest(
-                node: node.metrics, reach: node.record.reach, socket: socket,
-                engine: engine.counters,
+                node: node.metrics, reach: node.record.reach, isCutOff: node.isCutOffFromInternet,
+                socket: socket, engine: engine.counters,
                 next: now + RuntimeSettings.metricsInterval)
         }
     }
 
     /// How others reach the node.
     var reach: Reach? { latest.withLock { $0.reach } }
+
+    /// Whether no peer on the internet responds to the node.
+    var isCutOff: Bool { latest.withLock { $0.isCutOff } }
 
     /// Positions that went through the layers loaded here.
     var positions: UInt64 { latest.withLock { $0.engine.rowsRun } }

@@ -152,6 +152,7 @@ struct PresenceMonitor: ~Copyable {
             case .presence:
                 var report = PresenceReport(core, sensors, at: SystemClock.now())
                 report.add(board.reach)
+                if board.isCutOff { report.signals.append(PresenceReport.cutOffSignal) }
                 return report.json
             case .counters:
                 let modules = board.modules
@@ -256,6 +257,10 @@ public struct PresenceReport: Hashable, Sendable {
 
     /// The name of the signal that says how others reach the node.
     public static let reachSignal = "calls from outside"
+
+    /// Present while none of the node's bootstrap peers on the internet responds.
+    public static let cutOffSignal = SignalReading(
+        name: "bootstrap peers", value: "no response", source: "peers")
 
     /// How others reach the node is no reason to rest, but its owner wants to know.
     mutating func add(_ reach: Reach?) {
