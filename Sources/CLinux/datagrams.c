@@ -89,6 +89,10 @@ int bored_udp_open(const bored_address *address, int buffer_bytes) {
     setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &buffer_bytes, sizeof buffer_bytes);
     if (!ipv4 && setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &off, sizeof off) < 0)
         return close_with_error(fd);
+    // Datagrams have a fixed maximum size, so path MTU discovery could not shrink them. Without the
+    // DF bit a narrower IPv4 tunnel fragments them, even where ICMP is filtered.
+    int fragmentable = IP_PMTUDISC_DONT;
+    setsockopt(fd, IPPROTO_IP, IP_MTU_DISCOVER, &fragmentable, sizeof fragmentable);
     // Kernels before 5.0 don't know it, and then give each datagram alone.
     setsockopt(fd, IPPROTO_UDP, udp_group, &on, sizeof on);
     // Behind a wildcard the kernel would choose the source of an answer: not always what was asked.
@@ -305,9 +309,31 @@ static int kind_of(const struct ifaddrs *entry) {
     return is_bridge(entry->ifa_name) ? bored_interface_bridge : bored_interface_other;
 }
 
+// The source address of packets to the internet, or zeros. Connecting a UDP socket sends nothing,
+// but applies metrics, policy rules and a VPN's split default route.
+static bored_address preferred_source(int ipv4) {
+    // Documentation addresses (RFC 5737, RFC 3849), which no host has a specific route to.
+    bored_address target = ipv4 ? (bored_address){0, UINT64_C(0xFFFFC0000201), 9}
+                                : (bored_address){UINT64_C(0x20010DB8FFFF0000), 1, 9};
+    bored_address source = {0};
+    struct sockaddr_storage name;
+    socklen_t length = to_socket(&target, ipv4, &name);
+    int fd = socket(name.ss_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    if (fd < 0) return source;
+    if (connect(fd, (struct sockaddr *)&name, length) == 0) bored_udp_name(fd, &source);
+    close(fd);
+    return source;
+}
+
+int bored_has_uplink(int ipv4) {
+    bored_address source = preferred_source(ipv4);
+    return !is_unspecified(&source);
+}
+
 int bored_interfaces(uint16_t port, bored_address *addresses, uint8_t *kinds, int capacity) {
     struct ifaddrs *list;
     if (getifaddrs(&list) < 0) return -errno;
+    const bored_address sources[] = {preferred_source(0), preferred_source(1)};
     int count = 0;
     for (struct ifaddrs *entry = list; entry && count < capacity; entry = entry->ifa_next) {
         if (!entry->ifa_addr || !(entry->ifa_flags & IFF_UP)) continue;
@@ -316,7 +342,10 @@ int bored_interfaces(uint16_t port, bored_address *addresses, uint8_t *kinds, in
         if (!from_socket(entry->ifa_addr, &addresses[count])) continue;
         // A link-local address means nothing without its interface.
         if (addresses[count].high >> 54 == 0xFE80 >> 6) continue;
-        kinds[count] = (uint8_t)kind_of(entry);
+        const bored_address *source = &sources[is_ipv4(&addresses[count])];
+        int is_preferred = !(entry->ifa_flags & IFF_LOOPBACK)
+            && source->high == addresses[count].high && source->low == addresses[count].low;
+        kinds[count] = (uint8_t)(is_preferred ? bored_interface_preferred : kind_of(entry));
         addresses[count++].port = port;
     }
     freeifaddrs(list);
@@ -328,16 +357,33 @@ int bored_interfaces_watch(void) {
     if (fd < 0) return -errno;
     struct sockaddr_nl name = {
         .nl_family = AF_NETLINK,
-        .nl_groups = RTMGRP_LINK | RTMGRP_IPV4_IFADDR | RTMGRP_IPV6_IFADDR,
+        .nl_groups = RTMGRP_LINK | RTMGRP_IPV4_IFADDR | RTMGRP_IPV6_IFADDR | RTMGRP_IPV4_ROUTE
+            | RTMGRP_IPV6_ROUTE | RTMGRP_IPV4_RULE,
     };
     if (bind(fd, (struct sockaddr *)&name, sizeof name) < 0) return close_with_error(fd);
     return fd;
 }
 
-void bored_interfaces_clear(int fd) {
-    char news[8192];
-    ssize_t got;
-    // What it says is read anew from the interfaces; too much at once (ENOBUFS) says the same.
-    do got = recv(fd, news, sizeof news, 0);
-    while (got > 0 || (got < 0 && errno == ENOBUFS));
+// Routers and container hosts change such routes all the time. VPNs override the default route
+// with prefixes of one to three bits.
+static int is_specific_route(const struct nlmsghdr *message) {
+    return (message->nlmsg_type == RTM_NEWROUTE || message->nlmsg_type == RTM_DELROUTE)
+        && message->nlmsg_len >= NLMSG_LENGTH(sizeof(struct rtmsg))
+        && ((const struct rtmsg *)NLMSG_DATA(message))->rtm_dst_len > 3;
+}
+
+int bored_interfaces_changed(int fd) {
+    union {
+        char bytes[8192];
+        struct nlmsghdr first;
+    } news;
+    int has_changed = 0;
+    for (;;) {
+        ssize_t left = recv(fd, &news, sizeof news, 0);
+        if (left <= 0 && (left == 0 || errno != ENOBUFS)) return has_changed;
+        // After an overflow (ENOBUFS) or a truncated message anything may have changed.
+        has_changed |= left < 0 || left == sizeof news;
+        for (struct nlmsghdr *m = &news.first; NLMSG_OK(m, left); m = NLMSG_NEXT(m, left))
+            has_changed |= !is_specific_route(m);
+    }
 }

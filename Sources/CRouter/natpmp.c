@@ -58,33 +58,45 @@ static int answer(natpmp_t *session, int *patience, natpmpresp_t *response) {
     }
 }
 
-static int ask(
-    bored_route route, uint16_t inner, uint16_t outer, uint32_t seconds, bored_opening *opening) {
+typedef struct {
+    uint16_t inner, outer;
+    uint32_t seconds;
+} mapping;
+
+// Requests a mapping, or the public address if `wanted` is NULL. A slow router also answers the
+// retransmissions, and libnatpmp accepts a response of any type, so each request gets a new socket.
+static int exchange(bored_route route, const mapping *wanted, natpmpresp_t *response) {
     natpmp_t session;
     if (initnatpmp(&session, 1, htonl(route.router)) != 0) {
         if (session.s >= 0) closenatpmp(&session);
         return bored_router_silent;
     }
     int patience = patience_milliseconds;
-    natpmpresp_t response = {0};
-    sendnewportmappingrequest(&session, NATPMP_PROTOCOL_UDP, inner, outer, seconds);
-    int status = answer(&session, &patience, &response);
-    if (status == bored_router_agreed && opening) {
-        opening->port = response.pnu.newportmapping.mappedpublicport;
-        opening->seconds = response.pnu.newportmapping.lifetime;
+    if (wanted) {
+        sendnewportmappingrequest(
+            &session, NATPMP_PROTOCOL_UDP, wanted->inner, wanted->outer, wanted->seconds);
+    } else {
         sendpublicaddressrequest(&session);
-        status = answer(&session, &patience, &response);
-        opening->address = ntohl(response.pnu.publicaddress.addr.s_addr);
     }
+    int status = answer(&session, &patience, response);
     closenatpmp(&session);
-    return status;
+    int type = wanted ? NATPMP_RESPTYPE_UDPPORTMAPPING : NATPMP_RESPTYPE_PUBLICADDRESS;
+    return status == bored_router_agreed && response->type != type ? bored_router_silent : status;
 }
 
 int bored_natpmp_open(
     bored_route route, uint16_t inner, uint16_t outer, uint32_t seconds, bored_opening *opening) {
-    return ask(route, inner, outer, seconds, opening);
+    natpmpresp_t response = {0};
+    int status = exchange(route, &(mapping){inner, outer, seconds}, &response);
+    if (status != bored_router_agreed) return status;
+    opening->port = response.pnu.newportmapping.mappedpublicport;
+    opening->seconds = response.pnu.newportmapping.lifetime;
+    status = exchange(route, NULL, &response);
+    opening->address = ntohl(response.pnu.publicaddress.addr.s_addr);
+    return status;
 }
 
 int bored_natpmp_close(bored_route route, uint16_t inner) {
-    return ask(route, inner, 0, 0, NULL);
+    natpmpresp_t response = {0};
+    return exchange(route, &(mapping){inner, 0, 0}, &response);
 }

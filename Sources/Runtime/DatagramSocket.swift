@@ -1,10 +1,12 @@
 import CLinux
+import Discovery
 import Glibc
 public import Primitives
 
 /// A non-blocking UDP socket that receives and sends in batches (recvmmsg, sendmmsg). Datagrams of
 /// one size from or to one peer pass the kernel as a group if it can do that (udp(7): UDP_GRO,
-/// UDP_SEGMENT). Bound to every address, it answers from the one that was asked.
+/// UDP_SEGMENT). Bound to every address, it answers from the one that was asked. On an
+/// IPv6-only network it reaches IPv4 addresses through NAT64, which its caller does not see.
 ///
 /// Errors of the network are counted instead of thrown: a datagram may be lost anyway.
 public struct DatagramSocket: ~Copyable {
@@ -49,6 +51,8 @@ public struct DatagramSocket: ~Copyable {
     private var sending: DatagramBatch
     /// Where each peer reaches this machine; empty where the socket has one address.
     private var answers = AnswerAddresses()
+    /// Nil for a socket that cannot send to the IPv6 internet.
+    private let nat64: NAT64Discovery?
 
     /// Binds; port 0 takes a free one. `[::]` also carries IPv4, and nothing else where the machine
     /// has no IPv6.
@@ -75,6 +79,8 @@ public struct DatagramSocket: ~Copyable {
         self.address = PeerAddress(name)
         received = Arrivals()
         sending = DatagramBatch()
+        nat64 = address.isIPv4 || address.isLoopback ? nil : NAT64Discovery()
+        nat64?.refresh()
     }
 
     /// Calls `body` with waiting datagrams, at most `Limits.datagramBatchCount`. Returns whether
@@ -107,6 +113,7 @@ public struct DatagramSocket: ~Copyable {
             }
         }
         var givenCount = 0
+        let prefix = nat64?.prefix
         while givenCount < Limits.datagramBatchCount, let datagram = received.next() {
             givenCount += 1
             guard datagram.range.count <= Limits.datagramByteCount, !datagram.isCut else {
@@ -119,7 +126,8 @@ public struct DatagramSocket: ~Copyable {
             headerByteCount += datagram.source.headerByteCount
             if isSilent(to: datagram.source) { continue }
             if let own = datagram.own { answers.note(own, askedBy: datagram.source) }
-            let isOpen = body(received.slab.span.extracting(datagram.range), datagram.source)
+            let source = prefix?.extract(datagram.source) ?? datagram.source
+            let isOpen = body(received.slab.span.extracting(datagram.range), source)
             guard isOpen else { break }
         }
         return true
@@ -143,7 +151,9 @@ public struct DatagramSocket: ~Copyable {
 
     /// Sends and removes everything in `outbox`.
     public mutating func send(_ outbox: inout Outbox) {
-        outbox.drain { bytes, address in
+        let prefix = nat64?.prefix
+        outbox.drain { bytes, target in
+            let address = prefix?.synthesize(target) ?? target
             if sending.count == Limits.datagramBatchCount { flush() }
             if isSilent(to: address) { return }
             sending.append(bytes, to: address, from: answers[address])
@@ -151,12 +161,17 @@ public struct DatagramSocket: ~Copyable {
         flush()
     }
 
-    /// The machine has other addresses or ways than before: the kernel chooses until peers ask.
-    public mutating func forgetAnswerAddresses() { answers = AnswerAddresses() }
+    /// The machine's addresses or routes have changed. The kernel chooses source addresses until
+    /// peers send again.
+    public mutating func networkChanged() {
+        answers = AnswerAddresses()
+        nat64?.refresh()
+    }
 
     /// Sends one datagram at once.
-    public mutating func send(_ bytes: [UInt8], to address: PeerAddress) {
+    public mutating func send(_ bytes: [UInt8], to target: PeerAddress) {
         precondition(bytes.count <= Limits.datagramByteCount)
+        let address = nat64?.prefix?.synthesize(target) ?? target
         sending.append(bytes.span, to: address, from: answers[address])
         flush()
     }

@@ -1,8 +1,9 @@
 import CLinux
 public import Primitives
 
-/// The addresses of this machine's interfaces, with `port`: first those with a default route, then
-/// others, bridges to the machine's own guests, and loopback.
+/// The addresses of this machine's interfaces, with `port`: first the source addresses of packets
+/// to the internet, then those with a default route, others, bridges to the machine's own guests,
+/// and loopback.
 public func interfaceAddresses(port: UInt16) throws(SystemError) -> [PeerAddress] {
     var list = [bored_address](repeating: bored_address(), count: Limits.interfaceAddressCount)
     var kinds = [UInt8](repeating: 0, count: list.count)
@@ -13,6 +14,9 @@ public func interfaceAddresses(port: UInt16) throws(SystemError) -> [PeerAddress
         .sorted { ($0.element.0, $0.offset) < ($1.element.0, $1.offset) }
         .map(\.element.1)
 }
+
+/// Whether this machine has a route to the IPv6 internet, and none to the IPv4 internet.
+func hasOnlyIPv6Uplink() -> Bool { bored_has_uplink(1) == 0 && bored_has_uplink(0) != 0 }
 
 /// The addresses at which peers can reach a socket: its own, or, if it is bound to every address,
 /// those of the interfaces, the likeliest first.
@@ -25,7 +29,8 @@ func reachableAddresses(of bound: PeerAddress) -> [PeerAddress] {
     return outward.isEmpty ? own : outward
 }
 
-/// Tells when this machine has other addresses than before: another Wi-Fi, a new lease, a VPN.
+/// Reports when this machine's addresses or its uplink change: another Wi-Fi, a new lease, a VPN,
+/// failover to a mobile modem.
 struct InterfaceWatch: ~Copyable {
     /// Readable when something has changed (rtnetlink(7)).
     let descriptor: Descriptor
@@ -44,7 +49,7 @@ struct InterfaceWatch: ~Copyable {
 
     /// Something has changed.
     mutating func wake(at now: Instant) {
-        bored_interfaces_clear(descriptor.number)
+        guard bored_interfaces_changed(descriptor.number) != 0 else { return }
         nextLook = now
         looksLeft = 2
     }

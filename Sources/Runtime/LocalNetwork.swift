@@ -143,7 +143,7 @@ public final class LocalNetwork: Sendable {
                 switch token {
                 case Self.bellToken: shared.bell.clear()
                 case Self.watchToken:
-                    bored_interfaces_clear(shared.watch.number)
+                    guard bored_interfaces_changed(shared.watch.number) != 0 else { continue }
                     nextLook = now + Self.settleTime
                 default:
                     let index = Int(token - Self.firstSocketToken)

@@ -117,7 +117,7 @@ public struct NodeLoop: ~Copyable {
         let disk = try WorkerThread(name: "bored-disk", isBackground: isBackground)
         let routerPort =
             settings.asksRouter
-            ? try RouterPort(of: socket.address) { answers.post(.routerPort($0)) } : nil
+            ? try RouterPort(of: socket.address, keys: keys) { answers.post(.routerPort($0)) } : nil
         let board = CounterBoard()
         watch = try settings.presence.map { presence throws(SystemError) in
             try PresenceWatch(
@@ -204,6 +204,7 @@ public struct NodeLoop: ~Copyable {
         watch?.note(
             isWorking: node.isWorkingForOthers, trafficByteCount: socket.trafficByteCount)
         if watch != nil { board.update(node, socket.counters, engine, at: now) }
+        routerPort?.note(doubtCount: node.portMappingDoubtCount)
         tellPieceBudget(at: now)
         return takeRemaining()
     }
@@ -212,7 +213,7 @@ public struct NodeLoop: ~Copyable {
     private mutating func lookAtInterfaces(hasNews: Bool, at now: Instant) {
         if hasNews { interfaces?.wake(at: now) }
         guard let addresses = interfaces?.look(at: now) else { return }
-        socket.forgetAnswerAddresses()
+        socket.networkChanged()
         node.networkChanged(to: addresses, at: now, into: &outbox)
     }
 

@@ -12,8 +12,13 @@ public enum PortMappingSettings {
     static let longestPause = Interval.hours(4)
     /// Other outer ports that are tried where a neighbour has one.
     static let portChoiceCount = 5
-    /// What others see may change several times in a row.
-    static let hurryInterval = Interval.seconds(10)
+    /// The least time between a request and an early renewal. It doubles while early renewals keep
+    /// coming, because peers can prompt them, and starts over after a quiet period.
+    static let hurryIntervals = Interval.seconds(10)...Interval.minutes(5)
+    static let hurryMemory = Interval.minutes(10)
+    /// All clients hear a router's announcement at once, so each waits a random part of this
+    /// (RFC 6886 section 3.7).
+    static let announcementSpread = Interval.seconds(5)
     /// How long a program that ends waits for its port to be given back.
     static let farewellTime = Interval.seconds(2)
 }
@@ -36,6 +41,8 @@ public struct PortMappingPlan: Sendable {
     public private(set) var nextAsk: Instant
     private var end = Instant.never
     private var lastAsk = Instant.origin
+    private var hurryInterval = PortMappingSettings.hurryIntervals.lowerBound
+    private var lastHurry = Instant.origin
     private var pause = PortMappingSettings.firstPause
     private var choicesLeft = PortMappingSettings.portChoiceCount
     private var random: SeededRandom
@@ -86,11 +93,27 @@ public struct PortMappingPlan: Sendable {
         nextAsk = .never
     }
 
-    /// Others see the machine elsewhere: its router may have restarted.
+    /// The router may have lost the mapping: renews it early.
     public mutating func hurry(at now: Instant) {
         guard nextAsk != .never else { return }
+        let intervals = PortMappingSettings.hurryIntervals
+        if now > lastHurry + PortMappingSettings.hurryMemory {
+            hurryInterval = intervals.lowerBound
+        }
+        lastHurry = now
         pause = PortMappingSettings.firstPause
-        nextAsk = min(nextAsk, max(now, lastAsk + PortMappingSettings.hurryInterval))
+        let earliest = max(now, lastAsk + hurryInterval)
+        guard earliest < nextAsk else { return }
+        nextAsk = earliest
+        hurryInterval = min(hurryInterval * 2, intervals.upperBound)
+    }
+
+    /// The router has announced a restart or a new address. Renewing repairs either, so the epoch
+    /// in the announcement is not needed.
+    public mutating func routerAnnounced(at now: Instant) {
+        // A router repeats its announcement; one renewal serves all that precede it.
+        guard nextAsk > now + PortMappingSettings.announcementSpread else { return }
+        hurry(at: now + random.interval(.zero, PortMappingSettings.announcementSpread))
     }
 
     /// Nothing was granted. What was before lasts until its end.

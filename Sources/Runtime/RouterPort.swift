@@ -1,14 +1,15 @@
 import CLinux
 import CRouter
 import Glibc
+public import Identity
 import Mailboxes
 public import Primitives
 import Synchronization
 
 /// Keeps a port of this machine's router open for a node, so that others reach it from outside.
 ///
-/// The router of the default route is asked, and no other machine. Its answers can take seconds, so
-/// a thread of its own waits for them.
+/// Only the default gateway gets requests. Its responses can take seconds, so a thread of its own
+/// waits for them.
 public final class RouterPort: Sendable {
     private let orders: Orders
 
@@ -18,8 +19,11 @@ public final class RouterPort: Sendable {
         /// Rung when the port was given back.
         let farewell: Doorbell
         let changes: Descriptor
+        /// A descriptor; negative if another program has the port to itself.
+        let announcements: CInt
         let isEnding = Atomic(false)
         let isHurried = Atomic(false)
+        let doubtCount = Atomic(0)
 
         init() throws(SystemError) {
             changes = try Descriptor(bored_interfaces_watch(), "netlink")
@@ -29,52 +33,66 @@ public final class RouterPort: Sendable {
             } catch {
                 throw SystemError(code: error.code, call: "eventfd")
             }
+            announcements = bored_announcements_open()
         }
 
-        /// Until there is an order, the machine's addresses change, or `end` comes. True where they
-        /// have changed.
-        func wait(until end: Instant) -> Bool {
-            var wanted = [bell.descriptor, changes.number].map {
+        deinit { if announcements >= 0 { close(announcements) } }
+
+        /// Sleeps until there is an order or the asker's next step, and passes news of the network
+        /// to the asker.
+        func wait(for asker: inout RouterAsker) {
+            // poll(2) ignores a negative descriptor.
+            var wanted = [bell.descriptor, changes.number, announcements].map {
                 pollfd(fd: $0, events: Int16(POLLIN), revents: 0)
             }
-            let left = end.since(SystemClock.now())
+            let left = asker.nextStep.since(SystemClock.now())
             // The array's own size is passed. A day is as good as for ever.
             let limit = min(left.milliseconds + 1, 86_400_000)
-            guard unsafe poll(&wanted, 2, Int32(limit)) > 0 else { return false }
+            guard unsafe poll(&wanted, nfds_t(wanted.count), Int32(limit)) > 0 else { return }
             if wanted[0].revents != 0 { bell.clear() }
-            guard wanted[1].revents != 0 else { return false }
-            bored_interfaces_clear(changes.number)
-            return true
+            if wanted[1].revents != 0, bored_interfaces_changed(changes.number) != 0 {
+                asker.networkChanged()
+            }
+            if wanted[2].revents != 0 { asker.readAnnouncements(from: wanted[2].fd) }
         }
     }
 
     /// Starts asking for the port of a socket; nil where no router could lead to it: it is bound to
     /// loopback, or to one address of IPv6.
     ///
-    /// - Parameter tell: gets the address at which the machine is reached from now on, or nil when
-    ///   that has ended. The thread that asks calls it.
+    /// - Parameters:
+    ///   - keys: the node's, which let it reclaim its PCP mapping after a crash.
+    ///   - tell: gets the address at which the machine is reached from now on, or nil when that has
+    ///     ended. The thread that asks calls it.
     public init?(
-        of bound: PeerAddress, tell: @escaping @Sendable (PeerAddress?) -> Void
+        of bound: PeerAddress, keys: NodeKeys, tell: @escaping @Sendable (PeerAddress?) -> Void
     ) throws(SystemError) {
         guard !bound.isLoopback, bound.isWildcard || bound.isIPv4 else { return nil }
         let orders = try Orders()
         self.orders = orders
+        // A live mapping is refused to any other nonce (RFC 6887 section 11.3). Ed25519 signatures
+        // are deterministic, and this one is never published, so it is stable and unguessable.
+        let nonce = Array(
+            keys.sign(Array("bored pcp nonce".utf8)).bytes.prefix(bored_pcp_nonce_size))
         _ = try PlainThread(name: "bored-router") {
-            var asker = RouterAsker(bound: bound, tell: tell)
+            var asker = RouterAsker(bound: bound, nonce: nonce, tell: tell)
             while !orders.isEnding.load(ordering: .sequentiallyConsistent) {
                 if orders.isHurried.exchange(false, ordering: .sequentiallyConsistent) {
                     asker.hurry()
                 }
                 asker.advance()
-                if orders.wait(until: asker.nextStep) { asker.networkChanged() }
+                orders.wait(for: &asker)
             }
             asker.giveBack()
             orders.farewell.ring()
         }
     }
 
-    /// Others see this machine at another address than before: its router may have restarted.
-    public func hurry() {
+    /// Renews the mapping early whenever `Node.portMappingDoubtCount` has changed.
+    public func note(doubtCount: Int) {
+        guard orders.doubtCount.exchange(doubtCount, ordering: .relaxed) != doubtCount else {
+            return
+        }
         orders.isHurried.store(true, ordering: .sequentiallyConsistent)
         orders.bell.ring()
     }
@@ -101,11 +119,12 @@ private struct RouterAsker {
     private var nextLook: Instant
     /// The one that the router answered last comes first.
     private var dialects = [Dialect.natPMP, .pcp, .upnp]
-    private let nonce = SystemEntropy.bytes(bored_pcp_nonce_size)
+    private let nonce: [UInt8]
     private var place = bored_upnp_place()
 
-    init(bound: PeerAddress, tell: @escaping @Sendable (PeerAddress?) -> Void) {
+    init(bound: PeerAddress, nonce: [UInt8], tell: @escaping @Sendable (PeerAddress?) -> Void) {
         self.bound = bound
+        self.nonce = nonce
         self.tell = tell
         let now = SystemClock.now()
         plan = PortMappingPlan(port: bound.port, seed: SystemEntropy.seed(), at: now)
@@ -117,6 +136,11 @@ private struct RouterAsker {
     var nextStep: Instant { min(plan.nextAsk, nextLook) }
 
     mutating func hurry() { plan.hurry(at: SystemClock.now()) }
+
+    mutating func readAnnouncements(from descriptor: CInt) {
+        guard bored_announcements_read(descriptor, route) != 0 else { return }
+        plan.routerAnnounced(at: SystemClock.now())
+    }
 
     /// Routes are there a moment after the addresses.
     mutating func networkChanged() { nextLook = SystemClock.now() + .seconds(1) }

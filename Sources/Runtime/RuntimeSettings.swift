@@ -51,6 +51,8 @@ public enum RuntimeSettings {
     /// Readings of energy counters further apart say nothing: the machine slept, or a counter went
     /// round more than once. The time between them isn't counted.
     static let energyReadingGap = Interval.seconds(30)
+    /// Pauses between queries for the NAT64 prefix while the resolver does not respond.
+    static let nat64RetrySeconds: [UInt32] = [1, 2, 4, 8, 16, 32]
     /// How often energy counters are read.
     static let energyReadingInterval = Interval.seconds(1)
 }

@@ -126,6 +126,9 @@ public final class PlainThread: Sendable {
         precondition(status == 0, "a thread is joined once, and not by itself")
     }
 
+    /// Frees the thread when its body returns. Called instead of `join`.
+    public func detach() { pthread_detach(handle) }
+
     /// Lets other threads run on this core first.
     public static func yield() { sched_yield() }
 }

@@ -1,4 +1,5 @@
 import Glibc
+import Identity
 import Primitives
 import Runtime
 import Synchronization
@@ -62,7 +63,9 @@ struct RouterPortTests {
         #expect(provider.next() == nil)
         anna.port.finish()
         meet.port.finish()
-        #expect(try RouterPort(of: PeerAddress(127, 0, 0, 1, port: 7_777)) { _ in } == nil)
+        #expect(
+            try RouterPort(of: PeerAddress(127, 0, 0, 1, port: 7_777), keys: .seeded(1)) { _ in }
+                == nil)
     }
 }
 
@@ -76,7 +79,7 @@ private struct Visited {
         letterbox = try machines.inside(name) { try Letterbox(port: 7_777) }
         port = try machines.inside(name) { [news] in
             let everywhere = PeerAddress(0, 0, 0, 0, port: 7_777)
-            return try #require(try RouterPort(of: everywhere) { news.add($0) })
+            return try #require(try RouterPort(of: everywhere, keys: .seeded(1)) { news.add($0) })
         }
     }
 }

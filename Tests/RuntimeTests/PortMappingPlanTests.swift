@@ -92,6 +92,31 @@ struct PortMappingPlanTests {
         #expect(plan.nextAsk == .never)
     }
 
+    @Test func `a router's announcement brings the renewal forward to the next five seconds`() {
+        var plan = plan()
+        plan.take(.granted(outer, .hours(1)), at: start)
+        let now = start + .minutes(5)
+        plan.routerAnnounced(at: now)
+        let renewal = plan.nextAsk
+        #expect(now <= renewal && renewal <= now + .seconds(5))
+        plan.routerAnnounced(at: now + .milliseconds(250))
+        #expect(plan.nextAsk == renewal)
+    }
+
+    @Test func `constant doubts make a router be asked every five minutes at most`() {
+        var plan = plan()
+        var asks: [Instant] = []
+        for second in 0..<3_600 {
+            let now = start + .seconds(second)
+            plan.hurry(at: now)
+            guard plan.nextAsk <= now else { continue }
+            plan.take(.granted(outer, .hours(1)), at: now)
+            asks.append(now)
+        }
+        let gaps = zip(asks, asks.dropFirst()).map { $1.since($0).milliseconds / 1_000 }
+        #expect(gaps.prefix(7) == [10, 20, 40, 80, 160, 300, 300] && gaps.last == 300)
+    }
+
     @Test func `a router that may have restarted is asked soon, but not again and again`() {
         var plan = plan()
         plan.take(.granted(outer, .hours(1)), at: start)

@@ -53,20 +53,24 @@ int bored_resolve(const char *host, uint16_t port, bored_address *addresses, int
 
 // What an interface is for.
 enum {
+    // The address that the kernel chooses as the source of packets to the internet.
+    bored_interface_preferred = 0,
     // A default route leads over it.
-    bored_interface_outward = 0,
-    bored_interface_other = 1,
+    bored_interface_outward = 1,
+    bored_interface_other = 2,
     // To guests of this machine.
-    bored_interface_bridge = 2,
-    bored_interface_loopback = 3,
+    bored_interface_bridge = 3,
+    bored_interface_loopback = 4,
 };
 
 // Addresses of the interfaces that are up, and what kind each one's interface is.
 int bored_interfaces(uint16_t port, bored_address *addresses, uint8_t *kinds, int capacity);
-// A descriptor that is readable when interfaces or their addresses have changed, and how to make it
-// silent again.
+// Whether there is a route to the internet, by IPv4 or by IPv6.
+int bored_has_uplink(int ipv4);
+// A descriptor that is readable when interfaces, addresses or routing have changed.
 int bored_interfaces_watch(void);
-void bored_interfaces_clear(int fd);
+// Drains it. Returns 0 if only routes to specific networks changed, otherwise 1.
+int bored_interfaces_changed(int fd);
 
 // MARK: waiting
 

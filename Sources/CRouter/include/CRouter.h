@@ -54,4 +54,9 @@ int bored_upnp_open(
 int bored_natpmp_close(bored_route route, uint16_t inner);
 int bored_upnp_close(bored_upnp_place *place, bored_route route, uint16_t outer);
 
+// A non-blocking socket that receives routers' restart announcements, or a negated errno.
+int bored_announcements_open(void);
+// Reads what has arrived; 1 if it included an announcement from the route's router.
+int bored_announcements_read(int descriptor, bored_route route);
+
 #endif

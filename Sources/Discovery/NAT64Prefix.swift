@@ -1,0 +1,59 @@
+public import Primitives
+
+/// The IPv6 prefix under which a network's NAT64 gateway represents IPv4 hosts (RFC 6052).
+public struct NAT64Prefix: Hashable, Sendable {
+    /// A DNS64 resolver synthesises AAAA records for this IPv4-only name (RFC 7050).
+    public static let discoveryName = "ipv4only.arpa"
+    /// Its A records, 192.0.0.170 and 192.0.0.171.
+    private static let wellKnownHosts: [UInt32] = [0xC000_00AA, 0xC000_00AB]
+    private static let bitCounts = [96, 64, 56, 48, 40, 32]
+
+    private let bits: UInt128
+    private let bitCount: Int
+
+    /// Extracts the prefix from an address of `discoveryName`; nil if it was not synthesised.
+    public init?(synthesized address: PeerAddress) {
+        guard !address.isIPv4 else { return nil }
+        let found = Self.bitCounts.map { NAT64Prefix(of: address, bitCount: $0) }.first {
+            Self.wellKnownHosts.contains($0.embeddedHost(in: address.bits))
+        }
+        guard let found else { return nil }
+        self = found
+    }
+
+    private init(of address: PeerAddress, bitCount: Int) {
+        bits = address.bits & ~(UInt128.max >> bitCount)
+        self.bitCount = bitCount
+    }
+
+    /// Where to send what is meant for `address`. Only public IPv4 addresses are translated.
+    public func synthesize(_ address: PeerAddress) -> PeerAddress {
+        guard address.isIPv4, !address.isPrivate else { return address }
+        var bits = bits
+        for (index, shift) in byteShifts.enumerated() {
+            bits |= UInt128(address.low >> (24 - 8 * index) & 0xFF) << shift
+        }
+        return PeerAddress(
+            high: UInt64(bits >> 64), low: UInt64(truncatingIfNeeded: bits), port: address.port)
+    }
+
+    /// The inverse of `synthesize`: who sent what came from `address`.
+    public func extract(_ address: PeerAddress) -> PeerAddress {
+        let host = UInt64(embeddedHost(in: address.bits))
+        let ipv4 = PeerAddress(high: 0, low: 0xFFFF << 32 | host, port: address.port)
+        return synthesize(ipv4) == address ? ipv4 : address
+    }
+
+    private func embeddedHost(in bits: UInt128) -> UInt32 {
+        byteShifts.reduce(0) { $0 << 8 | UInt32(bits >> $1 & 0xFF) }
+    }
+
+    /// The IPv4 address follows the prefix, but skips the ninth byte (RFC 6052 section 2.2).
+    private var byteShifts: some Sequence<Int> {
+        (bitCount / 8..<16).lazy.filter { $0 != 8 }.prefix(4).map { 120 - 8 * $0 }
+    }
+}
+
+extension PeerAddress {
+    fileprivate var bits: UInt128 { UInt128(high) << 64 | UInt128(low) }
+}

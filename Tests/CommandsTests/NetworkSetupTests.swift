@@ -1,0 +1,33 @@
+import Runtime
+import Testing
+
+/// The setups of `Scripts/network-setups.py` that check the socket, the routing table or a router's
+/// protocol, which tests in virtual time cannot.
+@Suite(.enabled(if: Machines.canHaveRouters, "needs root, iproute2, nftables and Python"))
+struct NetworkSetupTests {
+    private static let script =
+        "/" + #filePath.split(separator: "/").dropLast(3).joined(separator: "/")
+        + "/Scripts/network-setups.py"
+
+    @Test(arguments: [
+        "slow-natpmp", "router-announces-restart", "pcp-after-crash", "nat64", "mtu-1100",
+        "uplink-failover", "udp-blocked", "published-container-port", "public-on-ipv6-only",
+    ])
+    func `nodes work on a network as people have it`(setup: String) throws {
+        try run(setup)
+    }
+
+    @Test(.enabled(if: Machines.canOpenPorts, "needs miniupnpd"))
+    func `a port mapping follows the router to its new address`() throws {
+        try run("mapped-address-changes")
+    }
+
+    private func run(_ setup: String) throws {
+        let directory = try TemporaryDirectory(prefix: "bored-setup")
+        let log = directory.path + "/log"
+        let arguments = [try BuiltProgram("bored").path, setup]
+        let status = try ChildProcess(path: Self.script, arguments: arguments, log: log).wait()
+        let output = String(decoding: try FileBytes.read(log), as: UTF8.self)
+        #expect(status == 0, "\(output)")
+    }
+}
