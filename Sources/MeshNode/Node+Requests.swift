@@ -170,9 +170,7 @@ extension Node {
             book.add(record)
             // The handshake, and any hole punching, overlap with opening the chain. A session with
             // the peer's earlier life is replaced.
-            let isNew = !sessions.isKnown(record.id)
-            sessions.connect(to: record, address: nil, at: now, into: &outbox)
-            if isNew, record.isHidden { askForChannel(to: record, at: now, into: &outbox) }
+            dial(record, at: now, into: &outbox)
         case .layersWanted(let model, let layers): layersWanted(model, layers, at: now)
         }
     }
