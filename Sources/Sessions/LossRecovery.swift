@@ -33,6 +33,8 @@ struct Transport {
     /// Packets that may leave although the window is full, and probe timeouts in a row.
     var probeAllowance = 0
     var probeCount = 0
+    /// A probe restarts the timer even if nothing can be sent, as with expired keys.
+    private var probedAt = Instant.origin
     var lossAt = Instant.never
     var paceAt = Instant.never
     /// When something was last acknowledged, or first sent after everything was.
@@ -60,7 +62,7 @@ struct Transport {
         guard sent.waitingCount > 0 else { return .never }
         let base = roundTrips.probeTimeout
         let doubled = base * (1 << min(probeCount, 10))
-        return sent.lastSentAt + min(doubled, max(base, .milliseconds(500)))
+        return max(sent.lastSentAt, probedAt) + min(doubled, max(base, .milliseconds(500)))
     }
 
     func lostPeerAt(_ lossTimeout: Interval) -> Instant {
@@ -182,7 +184,8 @@ struct Transport {
     }
 
     /// Section 6.2.4: the oldest two packets go again, whatever the window says.
-    mutating func probe() {
+    mutating func probe(at now: Instant) {
+        probedAt = now
         probeCount += 1
         probeAllowance = 2
         for _ in 0..<2 {
@@ -194,7 +197,7 @@ struct Transport {
 
     /// The peer is reached on another path: what was lost on the old one goes at once.
     mutating func beginAnew(at now: Instant) {
-        probe()
+        probe(at: now)
         (probeCount, progressAt) = (0, now)
     }
 

@@ -496,7 +496,7 @@ public struct SessionCore: ~Copyable, Core {
             sessions.entries[slot].transport.detectLosses(uplink: &context.uplink, at: now)
             context.counters.packetsLost += sessions.entries[slot].transport.lossCount - lossCount
         } else if sessions.entries[slot].transport.probeAt <= now {
-            sessions.entries[slot].transport.probe()
+            sessions.entries[slot].transport.probe(at: now)
             context.counters.probes += 1
             let progressAt = sessions.entries[slot].transport.progressAt
             if sessions.entries[slot].transport.probeCount >= 2,

@@ -24,6 +24,8 @@ final class SimulatedNode {
     var life = 0
     /// The wake that is scheduled, so that each deadline is scheduled once.
     var nextWake = Instant.never
+    /// The latest wake, and how many there were at that same instant.
+    var lastWake = (at: Instant.origin, count: 0)
     var startedAt = Instant.origin
     /// Its owner pays for each byte, and so it works for nobody.
     var isMetered = false

@@ -319,6 +319,9 @@ extension World {
         // A wake that an earlier one has replaced is void: otherwise each would breed another.
         guard node.life == life, node.isAlive, !node.isPaused, node.nextWake == now else { return }
         node.nextWake = .never
+        node.lastWake = (now, node.lastWake.at == now ? node.lastWake.count + 1 : 1)
+        // In a real process this would be a busy loop.
+        precondition(node.lastWake.count < 10_000, "a timer of node \(index) does not advance")
         // Each core looks for itself whether it is due.
         node.machine?.node.fire(at: now, into: &outbox)
         performEffects(of: index)

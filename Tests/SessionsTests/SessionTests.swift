@@ -173,6 +173,30 @@ struct SessionTests {
         #expect(a.closed.isEmpty && b.closed.isEmpty)
     }
 
+    @Test func `the probe timer advances while expired keys allow no packet`() throws {
+        let network = SessionNetwork(seed: 1)
+        network.areSessionsNeeded = true
+        let (a, b) = network.pair()
+        network.run(for: .seconds(100))
+        for _ in 0..<24 { network.send(network.noise(100_000), from: a, to: b, .bulk) }
+        network.run(for: .seconds(5))
+        // Timers are fired by hand from here on, so that a stuck one cannot hang the test.
+        (a.isUp, b.isUp) = (false, false)
+        network.run(for: .seconds(73))
+        network.send([7], from: a, to: b)
+        network.run(for: .seconds(3))
+        let probeCount = a.core.counters.probes
+        for _ in 0..<4 {
+            network.fire(a)
+            try #require(a.core.nextDeadline > network.now)
+            network.run(for: a.core.nextDeadline.since(network.now))
+        }
+        #expect(a.core.counters.probes >= probeCount + 2)
+        (a.isUp, b.isUp) = (true, true)
+        network.run(for: .seconds(3))
+        #expect(b.messages.last?.bytes == [7] && a.closed.isEmpty)
+    }
+
     @Test func `a quiet session keeps its keys`() {
         let network = SessionNetwork(seed: 1)
         let (a, b) = network.pair()
