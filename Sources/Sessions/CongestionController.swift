@@ -74,6 +74,8 @@ struct Congestion<Controller: CongestionController> {
         model.sent(at: now)
     }
 
+    mutating func ranOutOfData() { model.ranOutOfData() }
+
     /// - Returns: the round trip that this acknowledgement ended, if any.
     mutating func acknowledged(_ sample: AckSample, share: UplinkShare, at now: Instant) -> Round? {
         inFlight -= sample.byteCount

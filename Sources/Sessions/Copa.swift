@@ -92,7 +92,12 @@ struct Copa: CongestionController {
     /// A window grows only as far as the sender has shown that it can use it.
     private func usableWindow(_ round: Round) -> Int {
         let paced = round.deliveryRate.map { (round.roundTrip + targetDelay).byteCount(at: $0) }
-        return max(steadyWindow, 2 * round.byteCount + Self.packet, (paced ?? 0) * 9 / 8)
+        let delivered = max(steadyWindow, (paced ?? 0) * 9 / 8)
+        // Bursts with pauses between them leave no standing queue, however large the window is.
+        // If they queue up, the window already sends them faster than the link does.
+        let areBurstsQueued = round.isApplicationLimited && round.peakQueueDelay > targetDelay * 2
+        if areBurstsQueued, !isInSlowStart, paced != nil { return delivered }
+        return max(delivered, 2 * round.byteCount + Self.packet)
     }
 
     /// Doubles the window until it covers the rate at which its bursts arrive. Waiting for the

@@ -9,9 +9,13 @@ struct Round {
     /// aggregation: what remains is the standing queue.
     var roundTrip = Interval.hours(1)
     var queueDelay = Interval.hours(1)
+    /// The highest queueing delay of the round, which also shows the queue of a short burst.
+    var peakQueueDelay = Interval.zero
     /// The rate at which the round's packets arrived, in bytes per second; nil if there were too
     /// few to tell. A burst arrives at the bottleneck's rate even if the path is mostly idle.
     var deliveryRate: Int?
+    /// Whether the sender ran out of data while the round's packets were sent or in flight.
+    var isApplicationLimited = false
 
     /// Whether the bottleneck, and not the sender, limited the delivery rate.
     var isSaturated: Bool { queueDelay >= CongestionSettings.saturationDelay }
@@ -29,6 +33,7 @@ struct PathModel {
     private var round = Round()
     private var roundStartedAt = Instant.origin
     private var train = Train()
+    private var applicationLimitedRoundCount = 0
 
     /// The packets of a round that arrived after its first acknowledged one.
     private struct Train {
@@ -54,6 +59,9 @@ struct PathModel {
         if startedAt == .never { (startedAt, roundStartedAt) = (now, now) }
     }
 
+    /// What is sent next is acknowledged in the next round, so the pause marks that one too.
+    mutating func ranOutOfData() { applicationLimitedRoundCount = 2 }
+
     mutating func lost(sentAt: Instant) {
         if sentAt >= startedAt { loss.add(lostCount: 1) }
     }
@@ -66,6 +74,7 @@ struct PathModel {
         let delay = queueDelay(of: timing, at: now)
         round.roundTrip = min(round.roundTrip, timing.roundTrip)
         round.queueDelay = min(round.queueDelay, delay)
+        round.peakQueueDelay = max(round.peakQueueDelay, delay)
         let arrivedAt = timing.receivedAt ?? timing.sentAt + timing.roundTrip
         let usesPeerClock = timing.receivedAt != nil
         guard timing.sentAt >= roundStartedAt else {
@@ -79,6 +88,8 @@ struct PathModel {
         }
         var ended = exchange(&round, with: Round())
         ended.deliveryRate = train.rate
+        ended.isApplicationLimited = applicationLimitedRoundCount > 0
+        if ended.isApplicationLimited { applicationLimitedRoundCount -= 1 }
         if let rate = ended.deliveryRate { capacity.add(rate, isSaturated: ended.isSaturated) }
         roundStartedAt = now
         train = Train(first: arrivedAt, usesPeerClock: usesPeerClock)

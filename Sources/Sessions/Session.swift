@@ -205,7 +205,10 @@ struct Session {
 
     private mutating func maySendData(uplink: Uplink, at now: Instant) -> Bool {
         transport.paceAt = .never
-        guard let priority = transport.nextPriority else { return false }
+        guard let priority = transport.nextPriority else {
+            transport.congestion.ranOutOfData()
+            return false
+        }
         if transport.probeAllowance > 0 { return true }
         var sendTime = transport.congestion.sendTime(
             isControl: priority == .control, smoothedRoundTrip: transport.roundTrips.smoothed,

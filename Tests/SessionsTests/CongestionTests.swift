@@ -39,6 +39,21 @@ struct CongestionTests {
         #expect((75...115).contains(estimate))
     }
 
+    /// A stage that waits for a slower one sends each step into an empty queue.
+    @Test(arguments: [AccessLink.dsl, .cable], [80, 120, 250])
+    func `steps that almost fill the link keep the queue short`(link: AccessLink, period: Int) {
+        let (sender, receivers) = network.home(behind: link)
+        let step = network.noise(link.goodput * period / 1_000 * 9 / 10)
+        network.every(ms(period)) { [unowned network] in
+            network.send(step, from: sender, to: receivers[0], .activation)
+        }
+        network.run(for: .seconds(15))
+        let queue = measure([], at: sender, link, seconds: 5).queue
+        show("\(link), a step every \(period) ms: queue \(queue.milliseconds) ms")
+        #expect(queue < ms(25))
+        #expect(receivers[0].messages.count >= 19_500 / period)
+    }
+
     @Test func `a peer without the extensions gets the whole link too`() {
         let (sender, receivers) = network.home(behind: .mobile, flags: [])
         let upload = Upload(from: receivers[0], to: sender, .activation, in: network)
