@@ -21,7 +21,7 @@ struct RoutedRequest: Sendable {
     var avoided: [NodeID] = []
     /// It has no chain yet, or has lost stages, and nobody was chosen for them.
     var needsStages = true
-    /// Nodes that were lost or refused, left out until then. One that was started anew since has a
+    /// Nodes that were lost or refused, left out until then. One that has restarted since has a
     /// record of a higher sequence, and is not left out.
     var resting: [(node: NodeID, sequence: UInt64, until: Instant)] = []
     /// Losses since the last step that came back, and the last one of them. A stage that has no
@@ -129,7 +129,7 @@ struct RoutedRequest: Sendable {
         nextSearch = now + .milliseconds(Int(time) * (256 + chance) / 256)
     }
 
-    /// Does without a node for a while, as long as it is not started anew.
+    /// Does without a node for a while, as long as it does not restart.
     mutating func rest(
         _ node: NodeID, sequence: UInt64, after cause: LossCause, at now: Instant
     ) {
