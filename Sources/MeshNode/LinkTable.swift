@@ -139,7 +139,10 @@ extension Node {
         guard let request = requests[id], !pipelines.client.prefixCacheUse(of: id).isHashing,
             let hop = slowestHop(of: request, includesEntry: true, at: now)
         else { return .max }
-        let byteCount = NodeSettings.stepUploadTime.byteCount(at: hop.bytesPerSecond)
+        // A record may understate an uplink. Only so many steps are in flight, so steps that are
+        // too small would then leave it idle.
+        let measured = pipelines.client.rowsPerSecond(of: id) * request.rowByteCount
+        let byteCount = NodeSettings.stepUploadTime.byteCount(at: max(hop.bytesPerSecond, measured))
         let pass = Limits.promptPassRowCount
         return max(1, byteCount / request.rowByteCount / pass) * pass
     }

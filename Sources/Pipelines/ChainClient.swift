@@ -82,7 +82,8 @@ public struct ChainClient: ~Copyable {
         request.inFlight.append(
             .init(
                 index: step.index, position: position, rowCount: rowCount,
-                resultCount: resultCount, sentAt: now, isDisturbed: request.phase != .running))
+                resultCount: resultCount, sentAt: now, isDisturbed: request.phase != .running,
+                rowsInFlight: request.inFlight.reduce(rowCount) { $0 + $1.rowCount }))
         request.nextStepIndex += 1
         request.nextPosition = step.end
         request.idleDeadline = .never
@@ -102,6 +103,9 @@ public struct ChainClient: ~Copyable {
     public func prefixCacheUse(of id: RequestID) -> (isHashing: Bool, rowCount: Int) {
         senders[id.number].map { ($0.isHashing, $0.cachedRowCount) } ?? (false, 0)
     }
+
+    /// The latest measured throughput of a request's chain; 0 before its first step completes.
+    public func rowsPerSecond(of id: RequestID) -> Int { requests[id.number]?.rowsPerSecond ?? 0 }
 
     /// Ends a request in order; each stage answers with a report of its hop, and its receipt.
     public mutating func close(
@@ -235,7 +239,10 @@ public struct ChainClient: ~Copyable {
         {
             request.inFlight.removeFirst()
             request.lastDone = (oldest.index, oldest.position)
-            if !oldest.isDisturbed { request.timeout.add(now.since(oldest.sentAt)) }
+            if !oldest.isDisturbed {
+                request.timeout.add(now.since(oldest.sentAt))
+                request.rowsPerSecond = now.since(oldest.sentAt).rate(of: oldest.rowsInFlight)
+            }
             emit(.stepDone(done))
         }
         request.proveAlive(by: step.index, at: now)
@@ -448,6 +455,8 @@ struct ClientRequest: Sendable {
     /// Results that came before an earlier step's.
     var arrived = OrderedTable<Int, Step>()
     var timeout = StepTimeout()
+    /// The chain's throughput while the latest completed step was in flight.
+    var rowsPerSecond = 0
     /// Of stages that leave, by their seats: when they are gone, and who gets their KV caches.
     var leaving = OrderedTable<Int, Instant>()
     var successors = OrderedTable<Int, AssignedStage>()
@@ -464,6 +473,8 @@ struct ClientRequest: Sendable {
         var sentAt: Instant
         /// Sent again, or sent into a broken chain: its round trip is no sample.
         var isDisturbed: Bool
+        /// The rows of this step and of those that were ahead of it when it was sent.
+        var rowsInFlight: Int
 
         /// Whether these are the step's results, all that were wanted and no others.
         func isAnswered(by step: Step, hiddenSize: Int) -> Bool {

@@ -148,4 +148,18 @@ struct SlowLinkTests {
         let rowLimit = entry.node.stepRowLimit(of: id, at: network.now)
         #expect((48...200).contains(rowLimit))
     }
+
+    @Test(arguments: [(1_000, 6...6), (20_000, 48...200)])
+    func `steps grow when an uplink is faster than its record says`(
+        rate: Int, rowLimit: ClosedRange<Int>
+    ) {
+        let (entry, holders) = mesh(uplinks: [1_000, 1_000])
+        for holder in holders {
+            holder.uplink = SimulatedBottleneck(kilobitsPerSecond: rate, queue: .milliseconds(400))
+        }
+        let id = open(entry)
+        #expect(entry.node.stepRowLimit(of: id, at: network.now) == 6)
+        run(id, at: entry, steps: Array(repeating: 6, count: 100))
+        #expect(rowLimit.contains(entry.node.stepRowLimit(of: id, at: network.now)))
+    }
 }
