@@ -46,10 +46,8 @@ import Testing
             $0.code == 0 && $0.field("nodeCount") == "12"
         }
         #expect(joined.code == 0 && joined.field("nodeCount") == "12", "\(joined.output)")
-        let survey = try mesh.run([
-            "health", "--all", "--json", "--peer", newcomer.description, "--swarm", mesh.swarm,
-            "--data", mesh.clientData,
-        ])
+        // A survey counts the killed node until the last of its peers has noticed.
+        let survey = try mesh.health(of: newcomer, ["--all"]) { $0.field("nodeCount") == "12" }
         #expect(survey.code == 0 && survey.field("nodeCount") == "12", "\(survey.output)")
         let answer = try mesh.prompt("Hello!", through: newcomer, ["--seed", "5"])
         #expect(answer.code == 0, "\(answer.output)")

@@ -161,18 +161,20 @@ final class ProcessMesh {
             ["prompt", text, "--json", "--data", clientData, "--max-tokens", "40"] + way + extra)
     }
 
-    func health(of peer: PeerAddress, swarm other: String? = nil) throws -> Run {
-        try run([
-            "health", "--json", "--peer", peer.description, "--swarm", other ?? swarm, "--data",
-            clientData,
-        ])
+    func health(of peer: PeerAddress, swarm other: String? = nil, _ extra: [String] = []) throws
+        -> Run
+    {
+        let mesh = ["--peer", peer.description, "--swarm", other ?? swarm, "--data", clientData]
+        return try run(["health", "--json"] + mesh + extra)
     }
 
     /// Asks for the mesh's health until it is as wanted; the last answer when it never is.
-    func health(of peer: PeerAddress, until isWanted: (Run) -> Bool) throws -> Run {
+    func health(of peer: PeerAddress, _ extra: [String] = [], until isWanted: (Run) -> Bool) throws
+        -> Run
+    {
         let deadline = SystemClock.now() + .seconds(30)
         while true {
-            let run = try health(of: peer)
+            let run = try health(of: peer, extra)
             if isWanted(run) || SystemClock.now() > deadline { return run }
             usleep(100_000)
         }

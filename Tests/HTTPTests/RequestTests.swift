@@ -215,7 +215,9 @@ import Testing
         }
         // The last one is too much, and whoever has sent most by then goes.
         #expect(try clients[1].read().hasPrefix("HTTP/1.1 503 Service Unavailable\r\n"))
-        clients[2].leave()
+        // Its bytes count until the server has seen the end of its connection.
+        clients[2].closeHalf()
+        try clients[2].read()
         try clients[0].send([UInt8](repeating: 97, count: 500_000))
         #expect(try site.request().body.count == 900_000)
     }
