@@ -14,17 +14,37 @@ let settings: [SwiftSetting] = [
     .treatAllWarnings(as: .error),
 ]
 
-/// A Swift module: a folder in Sources.
-func module(_ name: String, _ imports: [Target.Dependency] = []) -> Target {
-    .target(name: name, dependencies: imports, swiftSettings: settings)
+/// A Swift module in Sources. `path` is its group and its name: "Protocols/Gossip".
+func module(_ path: String, _ imports: [Target.Dependency] = []) -> Target {
+    let name = String(path.split(separator: "/")[1])
+    return .target(
+        name: name, dependencies: imports, path: "Sources/" + path, swiftSettings: settings)
 }
 
-/// An executable with nothing in it but `main`.
+/// An executable in Sources/Programs.
 func program(_ name: String, _ imports: [Target.Dependency]) -> Target {
-    .executableTarget(name: name, dependencies: imports, swiftSettings: settings)
+    .executableTarget(
+        name: name, dependencies: imports, path: "Sources/Programs/" + name,
+        swiftSettings: settings)
 }
 
-/// What tests of several modules share; no product has it.
+/// Our own C code, in Sources/C.
+func cModule(
+    _ name: String, _ imports: [Target.Dependency] = [], settings: [CSetting] = [],
+    links: [String] = []
+) -> Target {
+    .target(
+        name: name, dependencies: imports, path: "Sources/C/" + name, cSettings: settings,
+        linkerSettings: links.map { .linkedLibrary($0) })
+}
+
+/// A system library, with its module map in Sources/C.
+func library(_ name: String, package: String? = nil, debian: String) -> Target {
+    .systemLibrary(
+        name: name, path: "Sources/C/" + name, pkgConfig: package, providers: [.apt([debian])])
+}
+
+/// Code that several test targets share. No product includes it.
 func support(_ name: String, _ imports: [Target.Dependency]) -> Target {
     .target(name: name, dependencies: imports, path: "Tests/" + name, swiftSettings: settings)
 }
@@ -35,11 +55,6 @@ func tests(_ name: String, _ imports: [Target.Dependency]) -> Target {
         name: name + "Tests", dependencies: imports + ["TestFigures"], swiftSettings: settings)
 }
 
-/// A C library of the system, wrapped for one module.
-func library(_ name: String, package: String, debian: String) -> Target {
-    .systemLibrary(name: name, pkgConfig: package, providers: [.apt([debian])])
-}
-
 let package = Package(
     name: "BoredMesh",
     products: [
@@ -48,102 +63,76 @@ let package = Package(
         .executable(name: "bored-tidy", targets: ["bored-tidy"]),
     ],
     targets: [
-        // MARK: base
-        library("CSodium", package: "libsodium", debian: "libsodium-dev"),
-        library("CLZ4", package: "liblz4", debian: "liblz4-dev"),
-        library("CPCRE2", package: "libpcre2-8", debian: "libpcre2-dev"),
-        // Without its pkg-config file, which has a flag that the package manager warns of.
-        .systemLibrary(name: "CUTF8Proc", providers: [.apt(["libutf8proc-dev"])]),
-        library("CEvent", package: "libevent", debian: "libevent-dev"),
-        // Loaded when it is needed: linked in, it would make every start a millisecond slower.
-        .systemLibrary(name: "CEdit", providers: [.apt(["libedit-dev"])]),
-        // Loaded when it is needed, too.
-        .systemLibrary(name: "CQRCode", providers: [.apt(["libqrencode-dev"])]),
-        module("Primitives"),
+        // MARK: Base: the types that everything else shares
+        module("Base/Primitives"),
+        module("Base/Identity", ["Primitives", "CSodium"]),
+        module("Base/Wire", ["Primitives", "Identity", "CLZ4"]),
+        module("Base/JSON", ["Primitives"]),
 
-        // MARK: vocabulary
-        module("Identity", ["Primitives", "CSodium"]),
-        module("Wire", ["Primitives", "Identity", "CLZ4"]),
+        // MARK: Protocols: sans-I/O state machines that import only Base
+        module("Protocols/Discovery", ["Primitives", "Identity"]),
+        module("Protocols/Sessions", ["Primitives", "Identity", "Wire"]),
+        module("Protocols/Reachability", ["Primitives", "Identity", "Wire"]),
+        module("Protocols/Kademlia", ["Primitives", "Identity", "Wire"]),
+        module("Protocols/Gossip", ["Primitives", "Identity", "Wire"]),
+        module("Protocols/Presence", ["Primitives", "Wire"]),
+        module("Protocols/Placement", ["Primitives", "Identity", "Wire"]),
+        module("Protocols/Pieces", ["Primitives", "Identity", "Wire"]),
+        module("Protocols/Pipelines", ["Primitives", "Identity", "Wire"]),
+        module("Protocols/Trust", ["Primitives", "Wire"]),
 
-        // MARK: protocols (each imports only the vocabulary)
-        module("Discovery", ["Primitives", "Identity"]),
-        module("Sessions", ["Primitives", "Identity", "Wire"]),
-        module("Reachability", ["Primitives", "Identity", "Wire"]),
-        module("Kademlia", ["Primitives", "Identity", "Wire"]),
-        module("Gossip", ["Primitives", "Identity", "Wire"]),
-        module("Presence", ["Primitives", "Wire"]),
-        module("Placement", ["Primitives", "Identity", "Wire"]),
-        module("Pieces", ["Primitives", "Identity", "Wire"]),
-        module("Pipelines", ["Primitives", "Identity", "Wire"]),
-        module("Trust", ["Primitives", "Wire"]),
-
-        // MARK: composite
+        // MARK: Node: the protocols wired together, and the simulator that runs them
         module(
-            "MeshNode",
+            "Node/MeshNode",
             [
                 "Primitives", "Identity", "Wire", "Sessions", "Reachability", "Kademlia", "Gossip",
                 "Placement", "Pieces", "Pipelines", "Trust",
             ]),
         module(
-            "Simulation",
+            "Node/Simulation",
             [
                 "Primitives", "Identity", "Wire", "Sessions", "Kademlia", "Gossip", "Pipelines",
                 "Trust", "MeshNode",
             ]),
 
-        // MARK: maths
-        .target(
-            name: "CKernels",
-            cSettings: [.unsafeFlags(["-O3"], .when(configuration: .debug))],
-            // fma, where a CPU's own instruction is not sure to be there.
-            linkerSettings: [.linkedLibrary("m")]),
-        .target(name: "CModel"),
-        module("Tensors", ["Primitives", "CKernels"]),
-        module("JSON", ["Primitives"]),
-        module("Checkpoints", ["Primitives", "JSON"]),
-        module("Templates", ["Primitives", "JSON"]),
+        // MARK: Inference: from model files to tokens, without I/O
+        module("Inference/Tensors", ["Primitives", "CKernels"]),
+        module("Inference/Checkpoints", ["Primitives", "JSON"]),
+        module("Inference/Templates", ["Primitives", "JSON"]),
         module(
-            "Tokenizers",
+            "Inference/Tokenizers",
             ["Primitives", "JSON", "Checkpoints", "Templates", "CSodium", "CPCRE2", "CUTF8Proc"]),
-        module("Grammars", ["Primitives", "JSON"]),
-        module("Transformers", ["Primitives", "Tensors", "Checkpoints", "Tokenizers", "Grammars"]),
-        .target(name: "CPage"),
-        module("Gateway", ["Primitives", "JSON", "Grammars", "Transformers", "CPage"]),
-
-        // MARK: shells
-        .target(name: "CLinux", cSettings: [.define("_GNU_SOURCE")]),
-        .target(
-            name: "CMulticast", dependencies: ["CLinux"], cSettings: [.define("_GNU_SOURCE")]),
-        // How threads tell each other something.
-        module("Mailboxes", ["Primitives", "CLinux"]),
-        // libcurl, loaded when it is needed: linked in, it would double the time of every start.
-        .target(name: "CCurl"),
-        // What a home's router offers, by libnatpmp and libminiupnpc.
-        .target(
-            name: "CRouter",
-            linkerSettings: [.linkedLibrary("natpmp"), .linkedLibrary("miniupnpc")]),
-        module("Downloads", ["Primitives", "JSON", "Checkpoints", "CCurl"]),
+        module("Inference/Grammars", ["Primitives", "JSON"]),
         module(
-            "Runtime",
+            "Inference/Transformers",
+            ["Primitives", "Tensors", "Checkpoints", "Tokenizers", "Grammars"]),
+
+        // MARK: Host: sockets, files, threads and sensors
+        module("Host/Mailboxes", ["Primitives", "CLinux"]),
+        module(
+            "Host/Runtime",
             [
                 "Primitives", "Identity", "Wire", "Presence", "Pieces", "Pipelines", "MeshNode",
                 "Transformers", "Tensors", "JSON", "Checkpoints", "Templates", "Tokenizers",
                 "Grammars", "Trust", "Mailboxes", "Discovery", "CLinux", "CMulticast", "CModel",
                 "CRouter",
             ]),
-        // libOpenCL, loaded by a process of its own where somebody wants a graphics card.
-        .target(name: "CDevice", cSettings: [.define("_GNU_SOURCE")]),
-        module("Devices", ["Primitives", "Tensors", "Transformers", "Runtime", "CDevice"]),
-        module("HTTP", ["Primitives", "Mailboxes", "CEvent"]),
+        module("Host/Devices", ["Primitives", "Tensors", "Transformers", "Runtime", "CDevice"]),
+        module("Host/Downloads", ["Primitives", "JSON", "Checkpoints", "CCurl"]),
+
+        // MARK: Frontends: the HTTP APIs, the web UI and the CLI
+        .target(name: "CPage", path: "Sources/Frontends/WebUI"),
+        module("Frontends/Gateway", ["Primitives", "JSON", "Grammars", "Transformers", "CPage"]),
+        module("Frontends/HTTP", ["Primitives", "Mailboxes", "CEvent"]),
         module(
-            "Service",
+            "Frontends/Service",
             [
                 "Primitives", "Identity", "Wire", "Pieces", "Pipelines", "MeshNode", "JSON",
                 "Tensors", "Templates", "Tokenizers", "Grammars", "Transformers", "Gateway",
                 "Mailboxes", "HTTP", "Runtime",
             ]),
         module(
-            "Commands",
+            "Frontends/Commands",
             [
                 "Primitives", "Identity", "Wire", "Sessions", "Presence", "Pieces", "Pipelines",
                 "MeshNode", "Simulation", "Mailboxes", "Runtime", "Transformers", "Tensors",
@@ -152,9 +141,7 @@ let package = Package(
                 "Service", "Devices", "CEdit", "CQRCode", "CUTF8Proc",
             ]),
 
-        // MARK: executables
-        // Counts what is allocated: its malloc takes the place of the C library's.
-        .target(name: "CAllocations"),
+        // MARK: Programs
         program("bored", ["Commands"]),
         program(
             "bored-bench",
@@ -165,7 +152,33 @@ let package = Package(
             ]),
         program("bored-tidy", []),
 
-        // MARK: tests
+        // MARK: C: kernels, shims and system libraries
+        // libm supplies fma on CPUs without that instruction.
+        cModule(
+            "CKernels", settings: [.unsafeFlags(["-O3"], .when(configuration: .debug))],
+            links: ["m"]),
+        cModule("CModel"),
+        cModule("CLinux", settings: [.define("_GNU_SOURCE")]),
+        cModule("CMulticast", ["CLinux"], settings: [.define("_GNU_SOURCE")]),
+        // Port mapping with NAT-PMP and UPnP.
+        cModule("CRouter", links: ["natpmp", "miniupnpc"]),
+        // Loads libcurl on demand: linking it would double the startup time.
+        cModule("CCurl"),
+        // Loads libOpenCL in a child process when a GPU is requested.
+        cModule("CDevice", settings: [.define("_GNU_SOURCE")]),
+        // Replaces malloc to count allocations in tests and benchmarks.
+        cModule("CAllocations"),
+        library("CSodium", package: "libsodium", debian: "libsodium-dev"),
+        library("CLZ4", package: "liblz4", debian: "liblz4-dev"),
+        library("CPCRE2", package: "libpcre2-8", debian: "libpcre2-dev"),
+        library("CEvent", package: "libevent", debian: "libevent-dev"),
+        // Its pkg-config file has a flag that SwiftPM warns about.
+        library("CUTF8Proc", debian: "libutf8proc-dev"),
+        // These two are loaded on demand, which saves a millisecond at every start.
+        library("CEdit", debian: "libedit-dev"),
+        library("CQRCode", debian: "libqrencode-dev"),
+
+        // MARK: Tests
         support("TestFigures", []),
         support("TestNetwork", ["Primitives", "Identity"]),
         support("ModelFiles", ["Checkpoints"]),

@@ -13,12 +13,12 @@ done
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 cd "$work"
-set -- "$root"/Sources/CKernels/*.c "$root/Scripts/compare-levels.c"
+set -- "$root"/Sources/C/CKernels/*.c "$root/Scripts/compare-levels.c"
 clang --target=aarch64-linux-gnu --sysroot=/usr/aarch64-linux-gnu \
     -isystem /usr/aarch64-linux-gnu/include -O3 -Wall -Wextra -Werror \
-    -I"$root/Sources/CKernels/include" -c "$@"
+    -I"$root/Sources/C/CKernels/include" -c "$@"
 aarch64-linux-gnu-gcc -static -o arm64 ./*.o -lm
-clang -O3 -I"$root/Sources/CKernels/include" "$@" -o native -lm
+clang -O3 -I"$root/Sources/C/CKernels/include" "$@" -o native -lm
 ./native >native.txt
 qemu-aarch64 ./arm64 >arm64.txt
 cat arm64.txt

@@ -8,7 +8,7 @@ build=$2
 root=$(cd "$(dirname "$0")/.." && pwd)
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
-clang -O3 -I"$root/Sources/CKernels/include" -I"$source/ggml/include" \
-    "$root"/Sources/CKernels/*.c "$root/Scripts/compare-kernels.c" -o "$work/compare" \
+clang -O3 -I"$root/Sources/C/CKernels/include" -I"$source/ggml/include" \
+    "$root"/Sources/C/CKernels/*.c "$root/Scripts/compare-kernels.c" -o "$work/compare" \
     -L"$build/bin" -lggml-cpu -lggml-base -lggml -lm -Wl,-rpath,"$build/bin"
 "$work/compare" "${3:-native}"

@@ -2,7 +2,7 @@
 PYTHON ?= python3
 MINUTES ?= 70
 THREADS ?= 1
-MODEL = ../Sources/CModel/model/boredling.gguf
+MODEL = ../Sources/C/CModel/model/boredling.gguf
 
 all: train export check
 

@@ -9,9 +9,8 @@ private let sources =
 private func usePage() throws -> [String: String] {
     let client = "\(sources)/../Tests/Clients/use_page.py"
     // The command is this file's own text.
-    guard let program = unsafe popen("python3 '\(client)' '\(sources)/CPage/page' 2>&1", "r") else {
-        return [:]
-    }
+    let command = "python3 '\(client)' '\(sources)/Frontends/WebUI/page' 2>&1"
+    guard let program = unsafe popen(command, "r") else { return [:] }
     defer { unsafe pclose(program) }
     var text: [UInt8] = []
     while case let byte = unsafe getc(program), byte != EOF { text.append(UInt8(byte)) }

@@ -39,8 +39,9 @@ struct Tree {
     var texts: [String] {
         let endings = ["swift", "c", "h", "md", "sh", "py", "yml", "Makefile", "Dockerfile", "run"]
         return paths.filter { path in
-            endings.contains(Self.ending(path)) && !path.hasPrefix("Sources/bored-tidy/")
-                && !path.hasPrefix("Sources/CModel/")
+            endings.contains(Self.ending(path))
+                && !path.hasPrefix("Sources/Programs/bored-tidy/")
+                && !path.hasPrefix("Sources/C/CModel/")
         }
     }
 
@@ -78,7 +79,7 @@ struct Source {
     /// The module that the file belongs to, or nil outside of Sources.
     var module: String? {
         let parts = path.split(separator: "/")
-        return parts.count > 2 && parts[0] == "Sources" ? String(parts[1]) : nil
+        return parts.count > 3 && parts[0] == "Sources" ? String(parts[2]) : nil
     }
 
     var isSwift: Bool { path.hasSuffix(".swift") }
