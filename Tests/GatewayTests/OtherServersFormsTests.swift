@@ -18,7 +18,7 @@ import Testing
 
     @Test(arguments: paths) func `is kept where it is a schema`(path: String) throws {
         let schema = #"{"type":"object"}"#
-        let wanted = AnswerForm.schema(try JSONValue(parsing: Array(schema.utf8)))
+        let wanted = ResponseFormat.schema(try JSONValue(parsing: Array(schema.utf8)))
         for field in [
             #""guided_json":\#(schema)"#, #""json_schema":\#(schema)"#,
             #""structured_outputs":{"json":\#(schema),"disable_any_whitespace":true}"#,

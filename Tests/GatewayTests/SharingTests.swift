@@ -140,7 +140,7 @@ import Transformers
     }
 }
 
-@Suite struct SamplingWishesTests {
+@Suite struct SamplingOverridesTests {
     @Test func `what the makers advise holds where the client says nothing`() throws {
         var model = ModelTraits.test()
         (model.advisedSampling.temperature, model.advisedSampling.topK) = (0.25, 20)

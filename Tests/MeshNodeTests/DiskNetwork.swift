@@ -51,7 +51,7 @@ final class DiskNode: NetworkNode<PeerAddress> {
     /// Chunks of pieces that are not whole, and how many were ever written.
     var chunks: [Digest: Set<Int>] = [:]
     var writtenChunkCount = 0
-    var notes: [NodeNote] = []
+    var notes: [NodeLogEntry] = []
     var loaded: [Digest: LayerRange] = [:]
     /// Whether the disk has room for pieces.
     var hasDiskRoom = true

@@ -83,7 +83,9 @@ import Wire
             node.findModel(.digest(digest), isServed: true, at: now, into: &outbox)
         }
         network.run(for: .seconds(60))
-        func isFull(_ note: NodeNote) -> Bool { if case .diskFull = note { true } else { false } }
+        func isFull(_ note: NodeLogEntry) -> Bool {
+            if case .diskFull = note { true } else { false }
+        }
         let count = taker.notes.count(where: isFull)
         #expect((1...8).contains(count), "\(count) lines in a minute")
         #expect(taker.loaded[digest] == nil)

@@ -15,16 +15,17 @@ struct FleetTests {
 
     private func door(
         _ number: UInt8, region: String = "", until: UInt64 = 1_000, signer: NodeKeys? = nil
-    ) -> FleetDoor {
+    ) -> FleetAdmission {
         let keys = NodeKeys.seeded(UInt64(number), suite: .simulated)
-        return FleetDoor(
+        return FleetAdmission(
             Fleet(key: holder.signingKey),
             certificate: Certificate(
                 member: keys.id, region: region, until: until, fleet: signer ?? holder),
             member: keys, bearer: keys.id, calendarSeconds: 1)
     }
 
-    private func add(_ number: UInt8, _ door: FleetDoor?, meeting others: [Peer] = []) -> Peer {
+    private func add(_ number: UInt8, _ door: FleetAdmission?, meeting others: [Peer] = []) -> Peer
+    {
         network.add(number, meeting: others.map(\.address), flags: [.patient]) {
             $0.sessions.door = door
         }
@@ -42,7 +43,7 @@ struct FleetTests {
         )
         let certificate = Certificate(
             member: member.id, region: "eu", until: 1_798_761_600, fleet: fleet)
-        let door = FleetDoor(
+        let door = FleetAdmission(
             Fleet(key: fleet.signingKey), certificate: certificate, member: member,
             bearer: NodeID(seeds[2]), calendarSeconds: 1)
         let list = Revocations(sequence: 7, members: [member.id], fleet: fleet)

@@ -16,7 +16,7 @@ final class Peer: NetworkNode<PeerAddress> {
     /// How many KV caches fit into its memory.
     var cacheCountMaximum = Int.max
     var caches: Set<RequestID> = []
-    var notes: [NodeNote] = []
+    var notes: [NodeLogEntry] = []
     var opened: [RequestID: [StageAssignment]] = [:]
     var failed: [RequestID: RequestEnd] = [:]
     var waiting: [RequestID: RequestEnd] = [:]

@@ -95,7 +95,7 @@ private struct Stage: ~Copyable {
         stage.receive(try vector("hashedStep"))
         let replies = stage.receive([0x57] + stage.request + [1])
         #expect(try replies == [vector("testimony")])
-        let testimony = try Testimony(decoding: vector("testimony"))
+        let testimony = try Attestation(decoding: vector("testimony"))
         var step = Step(
             request: testimony.request, index: 0, position: 0, rowCount: 3, resultCount: 1,
             rows: try vector("givenRows"))

@@ -14,16 +14,16 @@ struct AnchorTests {
     }
 
     /// A public peer with which there is a session over IPv6.
-    private func candidate(_ number: UInt8, isDualStack: Bool) -> AnchorCandidate {
+    private func candidate(_ number: UInt8, isDualStack: Bool) -> RelayCandidate {
         let record = NodeRecord(
             keys: .seeded(UInt64(number), suite: .simulated), sequence: 1,
             addresses: isDualStack ? [ipv4(number), ipv6(number)] : [ipv6(number)],
             reach: Reach(ipv4: isDualStack ? .open : .unknown, ipv6: .open))
-        return AnchorCandidate(record, at: ipv6(number), isLink: !isDualStack)
+        return RelayCandidate(record, at: ipv6(number), isLink: !isDualStack)
     }
 
     /// The anchors of a node that is public at `address`.
-    private func anchors(at address: PeerAddress, among peers: [AnchorCandidate]) -> [PeerAddress] {
+    private func anchors(at address: PeerAddress, among peers: [RelayCandidate]) -> [PeerAddress] {
         var core = ReachabilityCore(local: [address], advertised: [])
         let origin = address.isIPv4 ? ipv4(9) : ipv6(9)
         core.called(by: client, from: origin, at: now)

@@ -36,7 +36,7 @@ final class EngineChain {
 
     static let model = Digest(Bytes32(Array(repeating: 7, count: 32)))
     let shape: ModelShape
-    private let ends: Ends
+    private let ends: EmbeddingAndHead
     /// The entry, the three stages, and whoever else holds what they hold.
     let members: [Member]
     private var letters: [(bytes: [UInt8], from: Int, to: NodeID)] = []
@@ -53,7 +53,7 @@ final class EngineChain {
     private var inFlight: [Generation.Rows] = []
     private var waiting: Generation.Rows?
     private var hidden: FloatBuffer
-    private var scratch: EndsScratch
+    private var scratch: HeadScratch
 
     /// - Parameter holderCount: how many nodes hold each third of the layers.
     init(
@@ -83,7 +83,7 @@ final class EngineChain {
             promptIDs: [1], settings: GenerationSettings(), vocabularySize: shape.vocabularySize,
             contextLength: shape.contextLength)
         hidden = FloatBuffer(count: Limits.promptStepRowCount * shape.rowSize)
-        scratch = EndsScratch(shape: shape, rowCountMaximum: Limits.shortStepRowCount)
+        scratch = HeadScratch(shape: shape, rowCountMaximum: Limits.shortStepRowCount)
     }
 
     /// Rows that stages took from earlier requests.

@@ -51,10 +51,10 @@ struct MachineMemoryTests {
 struct MachineProcessorTests {
     private let machine = FakeMachine()
 
-    private var count: Int { MachineProcessors.count(root: machine.root) }
+    private var count: Int { MachineCPUs.count(root: machine.root) }
 
     @Test func `as many threads as the process may use run by default`() {
-        #expect(MachineProcessors.count >= 1)
+        #expect(MachineCPUs.count >= 1)
         machine.write("0-7\n", to: "sys/devices/system/cpu/online")
         #expect(count == 8)
         // Processors that could be added later are in the mask of every process.

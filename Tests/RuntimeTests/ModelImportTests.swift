@@ -83,7 +83,7 @@ struct ModelImportTests {
         let digest = try add(plain)
         #expect(store.advisedSampling(of: digest).isEmpty)
         #expect(try add(advised) == digest)
-        let advice = AdvisedSampling(temperature: 0.5, topK: 40)
+        let advice = SamplingDefaults(temperature: 0.5, topK: 40)
         #expect(store.advisedSampling(of: digest) == advice)
         let stored = try #require(store.model(digest))
         #expect(try TextModel(stored.manifest, store: store).advisedSampling == advice)

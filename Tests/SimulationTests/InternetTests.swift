@@ -18,7 +18,7 @@ import Testing
     }
 
     @Test func `routers keep nobody busy at rest`() {
-        var settings = RestSettings(nodeCount: 24, seed: 1)
+        var settings = IdleSettings(nodeCount: 24, seed: 1)
         settings.world.isInternet = true
         settings.measureFor = .minutes(20)
         let report = World.rest(settings)

@@ -6,7 +6,7 @@ import Testing
 /// Whole nodes, with everything on, to which nothing happens.
 @Suite struct RestTests {
     @Test func `a node at rest says and hears little, and less where each byte costs`() {
-        var settings = RestSettings(nodeCount: 12, seed: 1)
+        var settings = IdleSettings(nodeCount: 12, seed: 1)
         settings.measureFor = .minutes(30)
         let report = World.rest(settings)
         show(

@@ -21,7 +21,7 @@ import Transformers
     }
 
     private func isAccepted(ends bytes: [UInt8]) -> Bool {
-        (try? Ends(WeightBytes(copying: bytes), shape: shape)) != nil
+        (try? EmbeddingAndHead(WeightBytes(copying: bytes), shape: shape)) != nil
     }
 
     @Test func `of another size is refused`() {
@@ -54,7 +54,9 @@ import Transformers
         #expect(throws: ModelError.self) {
             try LayerWeights(WeightBytes(copying: layer), layer: 0, shape: other)
         }
-        #expect(throws: ModelError.self) { try Ends(WeightBytes(copying: ends), shape: other) }
+        #expect(throws: ModelError.self) {
+            try EmbeddingAndHead(WeightBytes(copying: ends), shape: other)
+        }
         #expect(throws: ModelError.self) {
             try LocalModel(shape: shape, pieces: [WeightBytes(copying: ends)])
         }

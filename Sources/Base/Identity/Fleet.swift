@@ -99,7 +99,7 @@ public struct Revocations: Hashable, Sendable {
 ///
 /// Prompts have new keys each time. So a pass is a certificate together with its member's word
 /// for the node that bears it.
-public struct FleetDoor: Sendable {
+public struct FleetAdmission: Sendable {
     public static let passByteCount = Certificate.byteCount + 32 + 8 + 64
     private static let purpose = Array("bored bearer".utf8)
 

@@ -218,7 +218,7 @@ struct AnswerLoop: ~Copyable {
                 let isHere = settings.loop.node.runsOwnLayers
                 var usual =
                     isHere
-                    ? UsualModel(here: settings.store, node: settings.findNode()) : UsualModel()
+                    ? DefaultModel(here: settings.store, node: settings.findNode()) : DefaultModel()
                 usual.around = around
                 messages.require { [name = usual.name] in $0.want(name, for: id) }
             }
@@ -299,7 +299,7 @@ struct AnswerLoop: ~Copyable {
                 added.generation.avoidedNodes = request.asked.avoidedNodes
                 if case .chat = request.asked.prompts.first, !request.asked.stopStrings.isEmpty {
                     let end = model.text.tokenizer.decode(prompt.ids.suffix(16), skipSpecial: false)
-                    added.generation.stops = SpokenStops(
+                    added.generation.stops = ResponseStops(
                         request.asked.stopStrings, model.traits, promptEnd: end)
                 }
                 request.answers.append(added)

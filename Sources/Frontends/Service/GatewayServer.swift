@@ -408,7 +408,7 @@ extension ModelStore {
             let tokens = try? TextModel.tokenizerModel(of: stored.manifest, store: self)
         else { return model }
         var traits = ModelTraits(stored.manifest, chatTemplate: tokens.chatTemplate)
-        traits.advisedSampling = SamplingWishes(advisedSampling(of: stored.manifest.digest))
+        traits.advisedSampling = SamplingOverrides(advisedSampling(of: stored.manifest.digest))
         return traits
     }
 }

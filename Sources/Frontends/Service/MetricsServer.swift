@@ -18,11 +18,11 @@ public final class MetricsServer: Sendable {
         let server: Mutex<HTTPServer>
         let doorbell: Doorbell
         let isEnding = Atomic(false)
-        let node: OwnersNode
+        let node: ControlClient
         let price: Double?
         let mesh = Mutex<(health: HealthReport, next: Instant)?>(nil)
 
-        init(_ server: consuming sending HTTPServer, _ node: OwnersNode, price: Double?) {
+        init(_ server: consuming sending HTTPServer, _ node: ControlClient, price: Double?) {
             doorbell = server.doorbell
             self.server = Mutex(server)
             self.node = node
@@ -33,7 +33,7 @@ public final class MetricsServer: Sendable {
     /// - Parameters:
     ///   - node: has the counters.
     ///   - price: of a kilowatt hour.
-    public init(at address: PeerAddress, of node: OwnersNode, price: Double?) throws {
+    public init(at address: PeerAddress, of node: ControlClient, price: Double?) throws {
         var settings = HTTPSettings()
         settings.connectionCount = Limits.metricsConnectionCount
         settings.bodyByteCount = 0

@@ -13,10 +13,10 @@ struct ModelCache {
 
     /// The buffers of a model's ends; a class, since they can't be copied.
     final class Buffers {
-        var ends: EndsBuffers
+        var ends: HeadBuffers
 
         init(_ model: OpenedModel, _ kernels: Kernels) {
-            ends = EndsBuffers(
+            ends = HeadBuffers(
                 model.text, kernels: kernels, rowCountMaximum: Limits.endsBatchRowCount)
         }
     }

@@ -22,7 +22,7 @@ public struct OpenedModel: Sendable {
         pieces = store.statuses(of: stored.manifest)
         text = try TextModel(stored.manifest, store: store)
         var traits = ModelTraits(stored.manifest, chatTemplate: text.tokenizer.model.chatTemplate)
-        traits.advisedSampling = SamplingWishes(text.advisedSampling)
+        traits.advisedSampling = SamplingOverrides(text.advisedSampling)
         self.traits = traits
         grammars = ModelGrammars(text)
     }

@@ -15,7 +15,7 @@ public struct ServiceSettings: Sendable {
     /// Whom to ask first. It is called again and again while no peer answers, on a thread that may
     /// wait for names.
     public var findContacts: @Sendable () -> [PeerAddress] = { [] }
-    /// What a request gets that names no model; nil for the usual one (`UsualModel`).
+    /// What a request gets that names no model; nil for the usual one (`DefaultModel`).
     public var modelName: String?
     /// The node that runs on this computer now. It may read a file.
     public var findNode: @Sendable () -> RunningNode? = { nil }

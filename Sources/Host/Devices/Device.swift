@@ -37,7 +37,7 @@ public final class Device: ComputeDevice {
     private let state = Mutex(State())
     private let shared = Mutex(Shared())
     /// Nil while it is tried.
-    private let trial = Mutex<DeviceTrial?>(nil)
+    private let trial = Mutex<DeviceSelfTest?>(nil)
     private let takesAll: Bool
     private let level: KernelLevel
     private let warn: @Sendable (String) -> Void
@@ -60,7 +60,7 @@ public final class Device: ComputeDevice {
             }
             (state.process, state.isPrepared) = (process, true)
         }
-        let passed = try DeviceTrial(of: self, beside: level, pool: pool)
+        let passed = try DeviceSelfTest(of: self, beside: level, pool: pool)
         trial.withLock { $0 = passed }
         sweep()
         shared.withLock { ($0.productCount, $0.blockCount) = (0, 0) }

@@ -7,7 +7,7 @@ struct DeviceWork {
     let process: DeviceProcess
     let pool: any ParallelFor
     /// Nil while the device is tried.
-    let trial: DeviceTrial?
+    let trial: DeviceSelfTest?
 
     /// Rows in the device's working memory, counted in floats.
     struct Rows {

@@ -30,7 +30,7 @@ enum ControlGroups {
 }
 
 /// The processors that this process may use.
-public enum MachineProcessors {
+public enum MachineCPUs {
     /// How many threads may run at once; at least 1.
     public static var count: Int { count(root: "") }
 

@@ -12,7 +12,7 @@ public import Primitives
 ///     joined         the invitation by which its node joined a swarm
 ///     node.json      how to reach the running node; absent if none runs
 ///     lock           locked by the running node
-///     presence.sock  the running node's socket: see OwnerSocket
+///     presence.sock  the running node's socket: see ControlSocket
 ///     pause          `until resumed`, or `until SECONDS` since 1970; absent if not paused
 ///     traffic        `DAY BYTES`: the local day since 1970, and the bytes sent and received in it
 ///     models/        see ModelStore

@@ -50,7 +50,7 @@ public struct DatagramSocket: ~Copyable {
     private var received: Arrivals
     private var sending: DatagramBatch
     /// Where each peer reaches this machine; empty where the socket has one address.
-    private var answers = AnswerAddresses()
+    private var answers = ReplySourceAddresses()
     /// Nil for a socket that cannot send to the IPv6 internet.
     private let nat64: NAT64Discovery?
 
@@ -164,7 +164,7 @@ public struct DatagramSocket: ~Copyable {
     /// The machine's addresses or routes have changed. The kernel chooses source addresses until
     /// peers send again.
     public mutating func networkChanged() {
-        answers = AnswerAddresses()
+        answers = ReplySourceAddresses()
         nat64?.refresh()
     }
 
@@ -312,7 +312,7 @@ private struct Arrivals: ~Copyable {
 
 /// At which of this machine's addresses each peer reached it last. Answers leave from there: from
 /// another address the peer, or the firewall before it, would not take them for answers.
-struct AnswerAddresses {
+struct ReplySourceAddresses {
     /// Newest notes, and those before them: at the limit the older half is forgotten.
     private var recent: [PeerAddress: PeerAddress] = [:]
     private var earlier: [PeerAddress: PeerAddress] = [:]

@@ -147,7 +147,7 @@ public struct DistributedGeneration {
     /// Takes an effect of the node, and returns rows that wait for their logits. Effects of other
     /// requests are passed over.
     public mutating func take(
-        _ effect: NodeEffect, on loop: inout NodeLoop, _ buffers: inout EndsBuffers
+        _ effect: NodeEffect, on loop: inout NodeLoop, _ buffers: inout HeadBuffers
     ) throws(AnswerError) -> ReturnedRows? {
         switch effect {
         case .requestOpened(request, let stages):
@@ -218,7 +218,7 @@ public struct DistributedGeneration {
     }
 
     /// Sends as many rows as the chain takes: a long prompt keeps all stages busy.
-    public mutating func goOn(on loop: inout NodeLoop, _ buffers: inout EndsBuffers) {
+    public mutating func goOn(on loop: inout NodeLoop, _ buffers: inout HeadBuffers) {
         guard !isFinished, !isHeld, let request else { return }
         guard generation.cachePositionCount == openedPositionCount else {
             // The text has outgrown its KV caches: it is computed again in larger ones.
@@ -307,7 +307,7 @@ extension DistributedGeneration {
         on loop: inout NodeLoop, watch: (NodeEffect) -> Void,
         waits: (RequestEnd) -> Void = { _ in }
     ) throws(AnswerError) -> Answer {
-        var buffers = EndsBuffers(model, kernels: loop.engine.kernels)
+        var buffers = HeadBuffers(model, kernels: loop.engine.kernels)
         begin(on: &loop)
         while !isFinished {
             for effect in try turn(&loop, isResting ? nextAt : .never) {
@@ -333,7 +333,7 @@ extension DistributedGeneration {
     }
 
     private mutating func follow(
-        _ effect: NodeEffect, on loop: inout NodeLoop, _ buffers: inout EndsBuffers
+        _ effect: NodeEffect, on loop: inout NodeLoop, _ buffers: inout HeadBuffers
     ) throws(AnswerError) {
         guard let returned = try take(effect, on: &loop, &buffers) else { return }
         buffers.withLogits(of: returned) { logits in accept(returned, logits: logits) }

@@ -59,7 +59,7 @@ extension ModelStore {
                 of: checkpoint, name: name, shape: builder.shape, pieces: entries)
             let signed = SignedManifest(manifest, keys: keys)
             try add(signed, isDurable: isDurable)
-            try keep(AdvisedSampling(checkpoint), of: manifest.digest)
+            try keep(SamplingDefaults(checkpoint), of: manifest.digest)
             try markKept(manifest.digest, source)
             _ = consume lock
             return signed

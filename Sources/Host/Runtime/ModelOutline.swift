@@ -14,7 +14,7 @@ public struct ModelOutline: Sendable {
     public let mtpByteCount: Int
     /// As its files name it, or empty.
     public let license: String
-    public let advisedSampling: AdvisedSampling
+    public let advisedSampling: SamplingDefaults
 
     /// Of a stored model. Missing pieces are taken to be Float16.
     public init(_ model: StoredModel, store: ModelStore) throws(DataError) {
@@ -53,7 +53,7 @@ public struct ModelOutline: Sendable {
         layouts = all.filter { $0.kind != .mtp }
         mtpByteCount = all.first { $0.kind == .mtp }?.byteCount ?? 0
         license = ((try? checkpoint.metadata.string("general.license")) ?? nil) ?? ""
-        advisedSampling = AdvisedSampling(checkpoint)
+        advisedSampling = SamplingDefaults(checkpoint)
     }
 
     /// Parameters of the model; a tied output head counts once.

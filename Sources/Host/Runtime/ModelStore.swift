@@ -70,7 +70,7 @@ public final class ModelStore: Sendable {
     }
 
     /// With the models of another node of this machine, as far as this user may read them.
-    public convenience init(in directory: DataDirectory, beside node: OwnersNode) {
+    public convenience init(in directory: DataDirectory, beside node: ControlClient) {
         let lender = node.path == directory.path ? nil : ModelStore(path: node.path + "/models")
         self.init(path: directory.path + "/models", lender: lender)
     }

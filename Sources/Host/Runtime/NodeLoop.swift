@@ -68,7 +68,7 @@ public struct NodeLoop: ~Copyable {
     private var lastFound: Digest?
     private let warn: @Sendable (String) -> Void
     private let watch: PresenceWatch?
-    private let routerPort: RouterPort?
+    private let routerPort: PortMapper?
     private let board: CounterBoard
     private let dailyByteLimit: UInt64?
     /// Not where the owner has said that nothing but a pause stops the node.
@@ -117,7 +117,7 @@ public struct NodeLoop: ~Copyable {
         let disk = try WorkerThread(name: "bored-disk", isBackground: isBackground)
         let routerPort =
             settings.asksRouter
-            ? try RouterPort(of: socket.address, keys: keys) { answers.post(.routerPort($0)) } : nil
+            ? try PortMapper(of: socket.address, keys: keys) { answers.post(.routerPort($0)) } : nil
         let board = CounterBoard()
         watch = try settings.presence.map { presence throws(SystemError) in
             try PresenceWatch(

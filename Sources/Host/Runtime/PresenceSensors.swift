@@ -18,7 +18,7 @@ public struct PresenceSettings: Sendable {
     /// Members of this group may pause the node and ask how it is, as its owner may.
     public var group: UserGroup?
     /// Of a node that lends a graphics card.
-    public var card: (any CardSensor)?
+    public var card: (any GPUSensor)?
 
     /// The load of other programs up to which the node works.
     public var loadPercentMaximum: Int? { policy.foreignLoadPercentMaximum }
@@ -44,7 +44,7 @@ public struct PresenceSensors: ~Copyable {
     private var nextSlowLook = Instant.origin
     private var slow = SlowReadings()
     private var processorPercent: Int?
-    private var card: CardReading?
+    private var card: GPUReading?
     public private(set) var signals = Signals()
     /// A vehicle's signals, from the file or the owner's socket.
     public internal(set) var vehicle = VehicleSignals()

@@ -108,7 +108,7 @@ struct PresenceMonitor: ~Copyable {
     private var sensors: PresenceSensors
     private(set) var core: PresenceCore
     var traffic: TrafficCounter
-    private var socket: OwnerSocket
+    private var socket: ControlSocket
     private let board: CounterBoard
     private let directory: DataDirectory?
     private var energy: EnergySensor
@@ -123,7 +123,7 @@ struct PresenceMonitor: ~Copyable {
         core = PresenceCore(policy: settings.policy, at: SystemClock.now())
         traffic = TrafficCounter(directory: directory, at: .now())
         self.directory = directory
-        socket = try OwnerSocket(in: directory, group: settings.group, bell: bell)
+        socket = try ControlSocket(in: directory, group: settings.group, bell: bell)
     }
 
     /// Reads the sensors and returns what has changed.
@@ -148,7 +148,7 @@ struct PresenceMonitor: ~Copyable {
             ? RuntimeSettings.presenceLookInterval : RuntimeSettings.presenceLookIntervalAtRest
         let deadline = min(now + pace, core.nextDeadline)
         socket.wait(until: deadline) { line in
-            switch OwnerRequest(String(decoding: line, as: UTF8.self)) {
+            switch ControlRequest(String(decoding: line, as: UTF8.self)) {
             case .presence:
                 var report = PresenceReport(core, sensors, at: SystemClock.now())
                 report.add(board.reach)

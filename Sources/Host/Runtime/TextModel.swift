@@ -9,7 +9,7 @@ public import Wire
 /// template.
 public struct TextModel: Sendable {
     public let manifest: ModelManifest
-    public let ends: Ends
+    public let ends: EmbeddingAndHead
     /// Drafts tokens. Nil if the model has none, or the store has not got it.
     public let mtpLayer: MTPLayer?
     public let tokenizer: Tokenizer
@@ -17,7 +17,7 @@ public struct TextModel: Sendable {
     /// continued as plain text.
     public let template: ChatTemplate?
     /// How the model's makers advise to choose tokens: for requests that don't say it.
-    public let advisedSampling: AdvisedSampling
+    public let advisedSampling: SamplingDefaults
 
     public var shape: ModelShape { ends.shape }
 
@@ -26,7 +26,7 @@ public struct TextModel: Sendable {
         let bytes = try store.readPiece(manifest.pieces[0])
         do {
             let shape = try ModelShape(decoding: manifest.shape)
-            ends = try Ends(bytes, shape: shape)
+            ends = try EmbeddingAndHead(bytes, shape: shape)
             let model = try TokenizerModel(decoding: ends.tokenizerBytes)
             tokenizer = try Tokenizer(model)
             template = ChatTemplate(model)

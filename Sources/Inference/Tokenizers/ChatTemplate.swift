@@ -36,7 +36,7 @@ public struct ChatTemplate: Sendable {
 
     /// Nil where the model has no template and its tokens belong to no known family.
     public init?(_ model: TokenizerModel) {
-        guard let source = model.chatTemplate ?? UsualTemplates.source(for: model) else {
+        guard let source = model.chatTemplate ?? FallbackTemplates.source(for: model) else {
             return nil
         }
         template = Self.read(source)
@@ -101,7 +101,7 @@ public struct ChatTemplate: Sendable {
 }
 
 /// Templates for models that came without one.
-enum UsualTemplates {
+enum FallbackTemplates {
     /// By a special token that tells the family.
     private static let all: [(token: String, source: String)] = [
         (

@@ -54,7 +54,7 @@ public struct Census: Sendable {
 
     // MARK: answers
 
-    mutating func see(_ sight: LookupSight, at now: Instant) {
+    mutating func see(_ sight: LookupSample, at now: Instant) {
         guard phase == .places else { return }
         places.see(sight, at: now)
     }
@@ -235,7 +235,7 @@ struct Places: Sendable {
     private var targets: [NodeID] = []
     /// Lookups that ended, and what those of them saw that found anybody.
     private var endedCount = 0
-    private var sights = OrderedTable<NodeID, LookupSight>()
+    private var sights = OrderedTable<NodeID, LookupSample>()
     private(set) var firstSeenAt: Instant?
     /// Whether these are all nodes: each part of the key space was seen to its edge.
     private(set) var isWhole = false
@@ -252,7 +252,7 @@ struct Places: Sendable {
     /// So many are looked at in the smallest swarm.
     private static let leastCount = 4
 
-    mutating func see(_ sight: LookupSight, at now: Instant) {
+    mutating func see(_ sight: LookupSample, at now: Instant) {
         guard targets.contains(sight.target) else { return }
         endedCount += 1
         guard !sight.answered.isEmpty else { return }

@@ -172,12 +172,12 @@ extension Node {
             sessions.knock(at: peer, now: now, into: &outbox)
         }
         let links = gossip.activePeers
-        let candidates = sessions.establishedPeers.compactMap { peer -> AnchorCandidate? in
+        let candidates = sessions.establishedPeers.compactMap { peer -> RelayCandidate? in
             guard let address = sessions.directAddress(of: peer), !address.isPrivate,
                 let record = sessions.record(of: peer), !record.isTransient, !record.isMetered,
                 let reach = record.reach, !reach.isHidden
             else { return nil }
-            return AnchorCandidate(record, at: address, isLink: links.contains(peer))
+            return RelayCandidate(record, at: address, isLink: links.contains(peer))
         }
         let count = isLineSpared ? NodeSettings.meteredAnchorCount : Limits.anchorCount
         reachability.chooseAnchors(among: candidates, count: count)
@@ -205,7 +205,7 @@ extension Node {
     }
 
     /// An anchor or a link can't help: the way to them has to stay open meanwhile.
-    private mutating func measureMappingLife(with candidates: [AnchorCandidate], at now: Instant) {
+    private mutating func measureMappingLife(with candidates: [RelayCandidate], at now: Instant) {
         if let helper = reachability.mappingLife.helper {
             reachability.mappingLife.look(
                 heardAt: sessions.heardAt(from: helper),

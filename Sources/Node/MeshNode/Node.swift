@@ -38,7 +38,7 @@ public struct Node: ~Copyable, Core {
     var queries: [ManifestSearch] = []
     var adHolders = AdHolders()
     var suspects = SuspectedNodes()
-    var accounts = Accounts()
+    var accounts = PeerRateLimiter()
     private var peerNotes = TokenBucket(
         burst: Limits.peerNotes.burst, each: Limits.peerNotes.interval, at: .origin)
     /// Peers asked by a visitor for what they know, one after another.
@@ -46,7 +46,7 @@ public struct Node: ~Copyable, Core {
     var requests = OrderedTable<RequestID, RoutedRequest>()
     /// By the request that the shell knows.
     var checks = OrderedTable<RequestID, CheckedRequest>()
-    var inquests: [Inquest] = []
+    var inquests: [FaultAttribution] = []
     /// What became of their requests, until `settle` hands it on.
     var laneNews: [(RequestID, NodeEffect)] = []
     var reputation: Reputation
@@ -232,12 +232,12 @@ public struct Node: ~Copyable, Core {
 
     /// Leaves a line for the log, or drops it where more wait than anybody reads: peers can cause
     /// as many as they like, and must not take the room of what has to be done.
-    mutating func note(_ note: NodeNote) {
+    mutating func note(_ note: NodeLogEntry) {
         if !isCrowded { emit(.note(note)) }
     }
 
     /// The same for what a peer has caused: nobody fills the owner's disk by the log.
-    mutating func note(ofPeer news: NodeNote, at now: Instant) {
+    mutating func note(ofPeer news: NodeLogEntry, at now: Instant) {
         if peerNotes.take(at: now) { note(news) } else { counters.notesLeftOut += 1 }
     }
 }

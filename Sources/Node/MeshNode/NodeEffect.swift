@@ -64,7 +64,7 @@ public enum NodeEffect: Sendable {
     case statesArrived(from: NodeID, count: Int)
 
     /// Worth a line in the log.
-    case note(NodeNote)
+    case note(NodeLogEntry)
 }
 
 /// Why a request ended without its answer.
@@ -99,7 +99,7 @@ public enum RequestEnd: Hashable, Sendable {
 }
 
 /// What a person who watches a node wants to read.
-public enum NodeNote: Hashable, Sendable {
+public enum NodeLogEntry: Hashable, Sendable {
     case met(NodeID, PeerAddress)
     case lost(NodeID)
     case bootstrapSilent(PeerAddress)

@@ -3,7 +3,7 @@ public import Primitives
 
 /// A swarm to which nothing happens: no faults, no prompts, nobody comes or goes. What its nodes
 /// say all the same is what it costs to belong to it.
-public struct RestSettings: Sendable {
+public struct IdleSettings: Sendable {
     public var world: WorldSettings
     /// Of a hundred nodes, those whose owners pay for each byte: parked cars.
     public var meteredPercent = 25
@@ -19,7 +19,7 @@ public struct RestSettings: Sendable {
 }
 
 /// What a kind of node said and heard in a second, on average.
-public struct RestFigures: Hashable, Sendable {
+public struct IdleFigures: Hashable, Sendable {
     public var nodeCount = 0
     /// Sent and received together, with the headers of IPv4 and UDP.
     public var bytesPerSecond = 0.0
@@ -38,9 +38,9 @@ public struct ModuleShare: Hashable, Sendable {
     public var bytesPerSecond: Double
 }
 
-public struct RestReport: Hashable, Sendable {
-    public var unmetered: RestFigures
-    public var metered: RestFigures
+public struct IdleReport: Hashable, Sendable {
+    public var unmetered: IdleFigures
+    public var metered: IdleFigures
     /// States that unmetered nodes gave up though their owners lived: nobody may be taken for dead
     /// at rest. (Metered ones forget whom they don't hear of.)
     public var statesLost: Int
@@ -48,7 +48,7 @@ public struct RestReport: Hashable, Sendable {
 
 extension World {
     /// Measures what nodes at rest send and get.
-    public static func rest(_ settings: RestSettings) -> RestReport {
+    public static func rest(_ settings: IdleSettings) -> IdleReport {
         let world = World(settings.world)
         // Spread evenly, but for the first node, which is everybody's first contact.
         for index in world.nodes.indices.dropFirst() {
@@ -62,14 +62,14 @@ extension World {
             (isMetered: node.isMetered, usage: Usage(of: node).since(before))
         }
         let seconds = settings.measureFor.seconds
-        return RestReport(
+        return IdleReport(
             unmetered: figures(of: used.filter { !$0.isMetered }.map(\.usage), over: seconds),
             metered: figures(of: used.filter(\.isMetered).map(\.usage), over: seconds),
             statesLost: used.reduce(0) { $0 + ($1.isMetered ? 0 : $1.usage.statesExpired) })
     }
 
-    private static func figures(of usages: [Usage], over seconds: Double) -> RestFigures {
-        var figures = RestFigures()
+    private static func figures(of usages: [Usage], over seconds: Double) -> IdleFigures {
+        var figures = IdleFigures()
         figures.nodeCount = usages.count
         guard let first = usages.first else { return figures }
         let all = Double(usages.count) * seconds

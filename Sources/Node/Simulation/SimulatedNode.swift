@@ -32,7 +32,7 @@ final class SimulatedNode {
     /// Steps whose result it falsifies.
     var liesPerMillion = 0
     /// What went over its line.
-    var traffic = LineTraffic()
+    var traffic = LinkTraffic()
     /// It stands still: nothing runs, and what arrives waits in the socket.
     var isPaused = false
     var inbox: [(bytes: [UInt8], from: PeerAddress)] = []
@@ -77,7 +77,7 @@ final class SimulatedNode {
 }
 
 /// Datagrams that a computer sent and got, in all its lives, with the headers of IPv4 and UDP.
-struct LineTraffic: Sendable {
+struct LinkTraffic: Sendable {
     private static let headerByteCount = 28
 
     private(set) var packetCount = 0

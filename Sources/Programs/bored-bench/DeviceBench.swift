@@ -11,7 +11,7 @@ enum DeviceBench {
     static func run() throws {
         let found = DeviceDescription.all(program: ChildProcess.ownPath)
         if found.isEmpty { report("devices", "none") }
-        let pool = try ThreadPool(threadCount: MachineProcessors.count)
+        let pool = try ThreadPool(threadCount: MachineCPUs.count)
         for description in found {
             let device = try Device(
                 description, byteLimit: description.memoryByteCount / 4 * 3, takesAll: true,

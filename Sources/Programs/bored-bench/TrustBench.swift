@@ -14,7 +14,7 @@ enum TrustBench {
             let id = RequestID(entry: NodeID(.zero), number: 1)
             let rows = [UInt8](repeating: 1, count: 4 * hiddenSize)
             let step = Step(request: id, index: 0, position: 0, rowCount: 1, rows: rows)
-            var (accounts, transcript) = (Accounts(), Transcript())
+            var (accounts, transcript) = (PeerRateLimiter(), Transcript())
             let keeping = best {
                 _ = accounts.admits(
                     .step, byteCount: rows.count, from: Party(id.entry), at: .origin)

@@ -27,7 +27,7 @@ public struct KademliaCore: ~Copyable, MessageCore {
     var nextLookup: UInt64 = 1
     var cache = RecordCache()
     var sizeEstimator = SizeEstimator()
-    var sights: [LookupSight] = []
+    var sights: [LookupSample] = []
 
     // Ads of others, and this node's own on their way out.
     var store = AdStore()

@@ -128,7 +128,7 @@ public struct PipelineCore: ~Copyable, MessageCore {
             case .closeStage:
                 let message = try SeatMessage(from: &reader, kind)
                 server.receiveClose(message, from: peer, paths: paths, into: &outgoing)
-            case .testimony: client.emit(.testimony(try Testimony(decoding: bytes), from: peer))
+            case .testimony: client.emit(.testimony(try Attestation(decoding: bytes), from: peer))
             case .openStage:
                 try server.receiveOffer(&reader, bytes, from: party, at: now, into: &outgoing)
             case .layersWanted:

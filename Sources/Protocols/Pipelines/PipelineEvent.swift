@@ -32,7 +32,7 @@ public enum PipelineEvent: Sendable {
     /// What the sender of a hop has measured, after the request was closed.
     case hopReport(HopReport)
     /// What a peer says of its part in a request; its signature was not looked at.
-    case testimony(Testimony, from: NodeID)
+    case testimony(Attestation, from: NodeID)
 
     // The stage's side.
 

@@ -594,7 +594,7 @@ public struct StageServer: ~Copyable {
         guard let request = request(of: message, from: peer) else { return }
         let offer = request.offer
         if offer.source == nil {
-            let testimony = Testimony(
+            let testimony = Attestation(
                 request: offer.request, model: offer.model, layers: offer.layers,
                 positionLimit: offer.positionLimit, activations: offer.activations,
                 transcript: request.transcript, keys: keys)

@@ -2,7 +2,7 @@ public import Identity
 public import Primitives
 
 /// A peer that could be an anchor: this node called it, and it relays or at least introduces.
-public struct AnchorCandidate: Sendable {
+public struct RelayCandidate: Sendable {
     public var id: NodeID
     public var address: PeerAddress
     /// Whether strangers reach it, as it says.
@@ -44,7 +44,7 @@ public struct ReachabilityCore: Sendable {
     private var strangers = ExpiringSet<NodeID>(limit: Limits.mappingCount)
     /// Since when there are peers on the internet.
     private var outsideSince: Instant?
-    private var anchors: [AnchorCandidate] = []
+    private var anchors: [RelayCandidate] = []
     /// What the record says of it.
     public private(set) var reach = Reach()
     private var reachChangedAt = Instant.origin
@@ -52,7 +52,7 @@ public struct ReachabilityCore: Sendable {
     private var wanted = ExpiringSet<NodeID>(limit: Limits.channelMarkCount)
     private var asked = ExpiringSet<NodeID>(limit: Limits.channelMarkCount)
     private var askers = OrderedTable<NodeID, TokenBucket>()
-    public var mappingLife = MappingLife()
+    public var mappingLife = MappingTimeoutProbe()
     public var shortTimeout = ShortTimeoutProbe()
     /// Peers that needed a relay since the last unsolicited handshake, although a port seemed open.
     private var failedDiallers: [NodeID] = []
@@ -77,7 +77,9 @@ public struct ReachabilityCore: Sendable {
     /// The machine has other addresses: what peers saw before is no longer so.
     public mutating func networkChanged(to addresses: [PeerAddress]) {
         guard own.change(to: addresses) else { return }
-        (votes, mappingLife, shortTimeout) = (AddressVotes(), MappingLife(), ShortTimeoutProbe())
+        (votes, mappingLife, shortTimeout) = (
+            AddressVotes(), MappingTimeoutProbe(), ShortTimeoutProbe()
+        )
         (mappings, anchors, calledAt, outsideSince) = ([], [], (nil, nil), nil)
     }
 
@@ -196,7 +198,7 @@ public struct ReachabilityCore: Sendable {
 
     /// Chooses peers that open channels to this node. Those that it has stay as long as they can;
     /// open ones come first, then those with which there is a link anyway.
-    public mutating func chooseAnchors(among candidates: [AnchorCandidate], count: Int) {
+    public mutating func chooseAnchors(among candidates: [RelayCandidate], count: Int) {
         let kept = anchors.compactMap { old in candidates.first { $0.id == old.id } }
         let others = candidates.filter { one in !kept.contains { $0.id == one.id } }.sorted {
             ($0.isOpen ? 0 : 1, $0.isLink ? 0 : 1, $0.id)

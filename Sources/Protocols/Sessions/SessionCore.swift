@@ -526,10 +526,10 @@ struct SessionContext {
     var events: GrowingRing<SessionEvent>
     var entropy: EntropyStream
     var paths = RelayedPaths()
-    var calls = CallGuard()
+    var calls = DialGuard()
     var uplink = Uplink()
-    var door: FleetDoor?
-    var calledHosts = CalledHosts()
+    var door: FleetAdmission?
+    var calledHosts = DialedHosts()
     /// Bytes of unfinished messages over all sessions.
     var reassemblyByteCount = 0
     /// The length of a message in the packet at hand that the limit for all peers refused, though

@@ -5,7 +5,7 @@ public import Primitives
 public struct SessionSettings: Sendable {
     public var swarm: SwarmKey
     /// Nil in a swarm that anybody may join.
-    public var door: FleetDoor?
+    public var door: FleetAdmission?
     /// Leading zero bits that a peer's id must show.
     public var puzzleBitCount: Int
     /// A session that carried nothing for so long is closed.

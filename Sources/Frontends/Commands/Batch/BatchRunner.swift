@@ -38,7 +38,7 @@ struct BatchRunner {
     private var running: [ClientRequestID: BatchAnswer] = [:]
     /// Requests that the mesh could not take, and when it is asked again.
     private var refused: ArraySlice<BatchAnswer> = []
-    private var rest: BatchRest
+    private var rest: BatchBackoff
 
     init(
         _ plan: BatchPlan, _ lines: BatchLines, _ output: consuming BatchOutput,
@@ -57,7 +57,7 @@ struct BatchRunner {
         progress = BatchProgress(
             requestCount: plan.requestCount, doneCount: plan.requestCount - plan.openCount, at: now)
         noteTime = now + Limits.batchNoteInterval
-        rest = BatchRest(at: now)
+        rest = BatchBackoff(at: now)
     }
 
     /// Returns the exit code.
@@ -207,7 +207,7 @@ struct BatchRunner {
 }
 
 /// When a mesh that could take no more is asked again.
-struct BatchRest {
+struct BatchBackoff {
     private var end: Instant
     private var seconds = 1
     private var lastSuccess: Instant

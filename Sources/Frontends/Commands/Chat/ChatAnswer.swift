@@ -4,8 +4,8 @@ import Runtime
 
 /// An answer of a chat as it comes in, and what the person sees of it.
 struct ChatAnswer {
-    private var thoughts: ThoughtReader?
-    private var spoken = SpokenText()
+    private var thoughts: ReasoningParser?
+    private var spoken = ResponseDisplay()
     private(set) var beginning: AnswerBeginning?
     private(set) var end: AnswerEnd?
     private let start = SystemClock.now()
@@ -33,7 +33,7 @@ struct ChatAnswer {
         switch event {
         case .began(_, let beginning):
             self.beginning = beginning
-            thoughts = ThoughtReader(
+            thoughts = ReasoningParser(
                 chatTemplate: beginning.model.chatTemplate, promptEnd: beginning.promptEnd)
         case .text(_, let part, _): show(thoughts?.read(part) ?? [.text(part)])
         case .ended(_, let end):
@@ -51,7 +51,7 @@ struct ChatAnswer {
         }
     }
 
-    private mutating func show(_ parts: [ThoughtReader.Part]) {
+    private mutating func show(_ parts: [ReasoningParser.Part]) {
         if !parts.isEmpty { hideWaiting() }
         spoken.show(parts)
     }

@@ -1,7 +1,7 @@
 /// What a person wants who typed something in a chat.
 public enum ChatInput: Hashable, Sendable {
     case message(String)
-    case command(ChatWord, argument: String)
+    case command(SlashCommand, argument: String)
     /// It looks like a command, and is none.
     case unknown(String)
 
@@ -16,7 +16,7 @@ public enum ChatInput: Hashable, Sendable {
             self = .message(text)
             return
         }
-        if let command = ChatWord.of(name) {
+        if let command = SlashCommand.of(name) {
             self = .command(command, argument: Self.argument(text.dropFirst(word.count)))
         } else {
             // Nobody pastes a command of many lines.
@@ -32,17 +32,17 @@ public enum ChatInput: Hashable, Sendable {
 }
 
 /// The commands of a chat.
-public enum ChatWord: String, CaseIterable, Sendable {
+public enum SlashCommand: String, CaseIterable, Sendable {
     case help, system, model, seed, retry, clear, save, load, stats, exit
 
     /// By its name, or by one that other programs have for it.
-    static func of(_ name: String) -> ChatWord? {
+    static func of(_ name: String) -> SlashCommand? {
         switch name {
         case "?": .help
         case "bye", "quit": .exit
         case "regen", "regenerate": .retry
         case "reset", "new": .clear
-        default: ChatWord(rawValue: name)
+        default: SlashCommand(rawValue: name)
         }
     }
 

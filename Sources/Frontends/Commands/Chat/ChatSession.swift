@@ -100,9 +100,9 @@ final class ChatSession {
 // MARK: commands
 
 extension ChatSession {
-    private func obey(_ word: ChatWord, _ argument: String) throws {
+    private func obey(_ word: SlashCommand, _ argument: String) throws {
         switch word {
-        case .help: Console.note(ChatWord.overview)
+        case .help: Console.note(SlashCommand.overview)
         case .system:
             if !argument.isEmpty { conversation.system = argument == "-" ? nil : argument }
             note("system message: \(conversation.system ?? "none")")
@@ -139,7 +139,7 @@ extension ChatSession {
     }
 
     /// Nobody expands `~` here but this.
-    private func path(_ argument: String, for word: ChatWord) throws -> String {
+    private func path(_ argument: String, for word: SlashCommand) throws -> String {
         guard !argument.isEmpty else { throw CommandError("It is \(word.form).") }
         guard argument.hasPrefix("~/"), let home = environmentValue("HOME") else { return argument }
         return home + argument.dropFirst()

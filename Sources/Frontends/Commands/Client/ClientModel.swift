@@ -6,7 +6,7 @@ import Wire
 
 /// Finds a model for a client: its ends come from the store, or from peers that have them.
 enum ClientModel {
-    /// - Parameter word: what `--model` says; nil for the usual model (`UsualModel`).
+    /// - Parameter word: what `--model` says; nil for the usual model (`DefaultModel`).
     static func find(
         _ word: String?, loop: inout NodeLoop, store: ModelStore, settings: Settings,
         patience: Interval
@@ -74,8 +74,8 @@ enum ClientModel {
         let isHere = settings.list("peer").isEmpty
         var usual =
             isHere
-            ? UsualModel(here: store, node: settings.askedNode(try settings.dataDirectory()))
-            : UsualModel()
+            ? DefaultModel(here: store, node: settings.askedNode(try settings.dataDirectory()))
+            : DefaultModel()
         let end = SystemClock.now() + .seconds(1)
         while !usual.isSettled, !loop.isSignalled, SystemClock.now() < end {
             _ = try loop.turn(until: end)

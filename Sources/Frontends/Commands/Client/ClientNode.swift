@@ -47,7 +47,7 @@ enum ClientNode {
 
     /// The same, through what `contacts` has found.
     static func start(
-        _ settings: Settings, store: ModelStore?, contacts: FirstContacts,
+        _ settings: Settings, store: ModelStore?, contacts: BootstrapPeers,
         identity: borrowing ClientIdentity = ClientIdentity(), neighbourhoodLimit: Int? = nil,
         runsOwnLayers: Bool = false
     ) throws -> NodeLoop {
@@ -58,7 +58,7 @@ enum ClientNode {
 
     /// The peers that `--peer` names, or else the node of this machine, or those of the local
     /// network. Throws where there is none.
-    static func contacts(_ settings: Settings, _ directory: DataDirectory?) throws -> FirstContacts
+    static func contacts(_ settings: Settings, _ directory: DataDirectory?) throws -> BootstrapPeers
     {
         if let contacts = try known(settings, directory) { return contacts }
         let swarm = try settings.swarmName()
@@ -76,7 +76,7 @@ enum ClientNode {
     /// somebody brought or named: then nobody on the local network need know the question.
     static func contactsIfAny(
         _ settings: Settings, _ directory: DataDirectory?
-    ) throws -> FirstContacts? {
+    ) throws -> BootstrapPeers? {
         if let contacts = try known(settings, directory) { return contacts }
         if try settings.askedStore().answers(settings.string("model")) { return nil }
         return neighbours(
@@ -86,24 +86,24 @@ enum ClientNode {
     /// Nodes on the local network; nil where none answers in time.
     private static func neighbours(
         _ settings: Settings, _ swarm: String, patience: Interval
-    ) -> FirstContacts? {
+    ) -> BootstrapPeers? {
         guard settings.looksAround else { return nil }
         let found = LocalNetwork.look(for: SwarmKey(name: swarm), patience: patience)
         guard let first = found.first else { return nil }
         Console.note("(through the node at \(first), which was found on this network)")
-        return FirstContacts(addresses: found, swarm: swarm)
+        return BootstrapPeers(addresses: found, swarm: swarm)
     }
 
     private static func known(
         _ settings: Settings, _ directory: DataDirectory?
-    ) throws -> FirstContacts? {
+    ) throws -> BootstrapPeers? {
         let swarm = try settings.swarmName()
         guard settings.list("peer").isEmpty else {
-            return FirstContacts(
+            return BootstrapPeers(
                 addresses: try settings.contacts(exitCode: exitCode(settings)), swarm: swarm)
         }
         let addresses = ownNode(directory, swarm: swarm).map { [$0] } ?? settings.fleetContacts
-        return addresses.isEmpty ? nil : FirstContacts(addresses: addresses, swarm: swarm)
+        return addresses.isEmpty ? nil : BootstrapPeers(addresses: addresses, swarm: swarm)
     }
 
     private static func exitCode(_ settings: Settings) -> Int32 {
@@ -121,7 +121,7 @@ enum ClientNode {
     }
 
     /// The error if no contact answers.
-    static func nobodyAnswers(at contacts: FirstContacts, exitCode: Int32 = 1) -> CommandError {
+    static func nobodyAnswers(at contacts: BootstrapPeers, exitCode: Int32 = 1) -> CommandError {
         CommandError(
             contacts.whyNobodyAnswers(state: PortState.init(of:)), exitCode: exitCode)
     }
@@ -132,12 +132,12 @@ extension ClientNode {
     /// difference.
     static func nobodyAnswers(at addresses: [PeerAddress], exitCode: Int32 = 1) -> CommandError {
         nobodyAnswers(
-            at: FirstContacts(addresses: addresses, swarm: "public"), exitCode: exitCode)
+            at: BootstrapPeers(addresses: addresses, swarm: "public"), exitCode: exitCode)
     }
 }
 
 /// Whom a command asks first, and in which swarm.
-struct FirstContacts {
+struct BootstrapPeers {
     var addresses: [PeerAddress]
     var swarm: String
 

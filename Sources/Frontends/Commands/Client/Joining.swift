@@ -135,10 +135,10 @@ extension DataDirectory {
     @discardableResult
     func door(
         of fleet: Fleet, _ certificate: Certificate, _ secret: Bytes32?, _ bearer: NodeID
-    ) throws -> FleetDoor {
+    ) throws -> FleetAdmission {
         let member = try secret.map { NodeKeys(onlySigningWith: $0) } ?? keys()
         let now = WallTime.now().seconds
-        var door = FleetDoor(
+        var door = FleetAdmission(
             fleet, certificate: certificate, member: member, bearer: bearer, calendarSeconds: now)
         if let list = revocations() { door.take(list) }
         guard door.admits(door.pass, of: bearer) == nil else { return door }

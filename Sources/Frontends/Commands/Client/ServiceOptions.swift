@@ -51,7 +51,7 @@ enum ServiceOptions {
             try settings.addTrust(to: &service.loop)
             try settings.addMembership(to: &service.loop, for: keys.id)
         }
-        service.isInstalled = directory.path == OwnersNode.service.path
+        service.isInstalled = directory.path == ControlClient.service.path
         // A mistake in a name is told at once; one that nobody has yet may get its address later.
         let names = try settings.contactNames()
         let swarm = try settings.swarmName()
@@ -117,20 +117,21 @@ extension Settings {
     func askedStore() throws -> ModelStore {
         let directory = try dataDirectory()
         return string("data") == nil
-            ? ModelStore(in: directory, beside: OwnersNode.service) : ModelStore(in: directory)
+            ? ModelStore(in: directory, beside: ControlClient.service) : ModelStore(in: directory)
     }
 
     /// The node of this computer: that of the data directory or, beside the usual one, the
     /// service's, if it speaks to this user.
     func askedNode(_ directory: DataDirectory) -> RunningNode? {
-        directory.runningNode() ?? (string("data") == nil ? OwnersNode.service.runningNode() : nil)
+        directory.runningNode()
+            ?? (string("data") == nil ? ControlClient.service.runningNode() : nil)
     }
 }
 
 extension ModelStore {
     /// Whether this machine can answer with a model that somebody named, or else brought here.
     func answers(_ word: String?) throws -> Bool {
-        try word.map(writesText) ?? UsualModel(here: self, node: nil).isSettled
+        try word.map(writesText) ?? DefaultModel(here: self, node: nil).isSettled
     }
 
     /// Whether a word names a model that this machine can answer with alone.

@@ -92,9 +92,9 @@ extension Settings {
     }
 
     /// What somebody set of the sampling options: the model's makers advise on the rest.
-    func samplingWishes() throws -> SamplingWishes {
+    func samplingWishes() throws -> SamplingOverrides {
         let values = try sampling(seed: 0)
-        var wishes = SamplingWishes()
+        var wishes = SamplingOverrides()
         if isSet("temperature") { wishes.temperature = values.temperature }
         if isSet("top-k") { wishes.topK = values.topK }
         if isSet("top-p") { wishes.topP = values.topP }
@@ -107,7 +107,7 @@ extension Settings {
 
     /// The values of the sampling options; of those that nobody set, what a model's makers advise.
     func sampling(
-        seed: UInt64, advised: AdvisedSampling = AdvisedSampling()
+        seed: UInt64, advised: SamplingDefaults = SamplingDefaults()
     ) throws -> SamplingSettings {
         func advice<Value>(_ name: String, _ value: Value?) -> Value? { isSet(name) ? nil : value }
         func number(_ name: String, _ range: ClosedRange<Double>, _ standard: Float) throws -> Float
@@ -195,7 +195,7 @@ extension Settings {
     }
 
     func threadCount() throws -> Int {
-        try integer("threads", in: 1...256) ?? MachineProcessors.count
+        try integer("threads", in: 1...256) ?? MachineCPUs.count
     }
 
     func swarmName() throws -> String {

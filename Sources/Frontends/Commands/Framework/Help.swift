@@ -111,7 +111,7 @@ enum HelpCommand: Command {
             }
             Console.out(Completions.script(for: shell, of: commands))
         } else if settings.flag("model-names") {
-            for name in AskableModels.names() { Console.line(name) }
+            for name in AvailableModels.names() { Console.line(name) }
         } else {
             Console.out(Help.overview(commands, about: Program.about))
         }

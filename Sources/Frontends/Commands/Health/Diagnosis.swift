@@ -69,7 +69,7 @@ enum GatewayCondition: Hashable, Sendable {
 
 /// Turns what was measured into findings.
 enum Diagnosis {
-    static func data(_ data: DataCondition) -> [Finding] {
+    static func data(_ data: DataDirectoryStatus) -> [Finding] {
         var findings: [Finding] = []
         if !data.isWritable {
             findings.append(
@@ -108,7 +108,7 @@ enum Diagnosis {
         return findings + [disk(data)].compactMap { $0 }
     }
 
-    private static func disk(_ data: DataCondition) -> Finding? {
+    private static func disk(_ data: DataDirectoryStatus) -> Finding? {
         guard let free = data.freeByteCount, let whole = data.wholeByteCount else { return nil }
         let sentence = "\(size(free)) of \(size(whole)) are free."
         guard free < min(Limits.scarceDiskByteCount, whole / 20) else {

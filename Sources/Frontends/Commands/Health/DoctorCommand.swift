@@ -44,7 +44,7 @@ enum DoctorCommand: Command {
             mesh.isCutOff = running.signals.contains(PresenceReport.cutOffSignal)
         }
         findings += Diagnosis.mesh(mesh)
-        findings.append(Diagnosis.gateway(gateway, isInstalled: MeantFolder.isServiceHere))
+        findings.append(Diagnosis.gateway(gateway, isInstalled: TargetDirectory.isServiceHere))
         if let store = here.store { findings.append(Diagnosis.store(store.models())) }
         findings += Diagnosis.environment(environmentNames)
         print(findings, settings)
@@ -56,7 +56,7 @@ enum DoctorCommand: Command {
     private struct Surroundings {
         var directory: DataDirectory?
         /// The folder of the node that runs.
-        var node: OwnersNode?
+        var node: ControlClient?
         var running: RunningNode?
         /// Of that node, or of a service that this user may not ask: everybody reads its models.
         private let modelsPath: String
@@ -64,11 +64,11 @@ enum DoctorCommand: Command {
         init(_ settings: Settings) {
             directory = try? settings.dataDirectory()
             if let directory, let own = directory.runningNode() {
-                (node, running) = (OwnersNode(path: directory.path), own)
+                (node, running) = (ControlClient(path: directory.path), own)
                 modelsPath = directory.path + "/models"
                 return
             }
-            let other = settings.string("data").map { OwnersNode(path: $0) } ?? .service
+            let other = settings.string("data").map { ControlClient(path: $0) } ?? .service
             modelsPath = other.path + "/models"
             running = other.runningNode()
             node = running == nil ? nil : other
@@ -161,7 +161,7 @@ enum DoctorCommand: Command {
         _ report: HealthReport, _ states: [SignedState], own known: NodeID?,
         into mesh: inout MeshCondition
     ) {
-        let usual = mesh.place == .port ? OwnersNode.addresses(port: 7777) : []
+        let usual = mesh.place == .port ? ControlClient.addresses(port: 7777) : []
         let own =
             known
             ?? states.first { $0.record.addresses.contains(where: usual.contains) }?.state.id
@@ -187,7 +187,7 @@ enum DoctorCommand: Command {
     private static var system: String {
         let memory = size(MachineMemory.byteCount)
         return "bored \(Program.version) on \(MachineDescription.text), \(KernelLevel.detected), "
-            + "processors for \(MachineProcessors.count) threads, \(memory) of memory"
+            + "processors for \(MachineCPUs.count) threads, \(memory) of memory"
     }
 
     static func text(_ findings: [Finding]) -> String {

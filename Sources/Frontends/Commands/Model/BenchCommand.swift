@@ -272,7 +272,7 @@ struct ModelBench {
         let rowCount = max(prompt, requestCount)
         var hidden = FloatBuffer(count: rowCount * shape.rowSize)
         var scratch = ForwardScratch(shape: shape, rowCountMaximum: rowCount)
-        var ends = EndsScratch(shape: shape, rowCountMaximum: requestCount)
+        var ends = HeadScratch(shape: shape, rowCountMaximum: requestCount)
         for state in states {
             model.ends.embed(ids(0, prompt), into: &hidden, kernels: kernels)
             forward.run(

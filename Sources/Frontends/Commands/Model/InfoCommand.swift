@@ -131,7 +131,7 @@ private func range(of byteCounts: [Int]) -> String {
 }
 
 /// `temperature 0.6, top-k 20`, as the options are called.
-private func sampling(_ advice: AdvisedSampling) -> String {
+private func sampling(_ advice: SamplingDefaults) -> String {
     let parts = advice.values.map { name, value in
         let digits = JSONText.number(value)
         let number = digits.hasSuffix(".0") ? String(digits.dropLast(2)) : digits

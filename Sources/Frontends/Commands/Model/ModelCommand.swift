@@ -21,11 +21,12 @@ enum ImportCommand: Command {
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        try bring(settings.operands[0], into: MeantFolder(settings, isForChanges: true), settings)
+        try bring(
+            settings.operands[0], into: TargetDirectory(settings, isForChanges: true), settings)
     }
 
     /// Brings what is at a path into the store of a folder, and says what was done.
-    static func bring(_ path: String, into folder: MeantFolder, _ settings: Settings) throws
+    static func bring(_ path: String, into folder: TargetDirectory, _ settings: Settings) throws
         -> Int32
     {
         if let name = settings.string("name"), !ModelStore.isUsableName(name) {
@@ -134,7 +135,7 @@ enum ListCommand: Command {
         "model list", "lists the models of the store", options: [.data, .service, .config, .json])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        let models = try MeantFolder(settings).models()
+        let models = try TargetDirectory(settings).models()
         if settings.wantsJSON {
             for model in models {
                 let manifest = model.manifest
@@ -161,7 +162,8 @@ enum ListCommand: Command {
             ]
         }
         for line in columns(header + rows) { Console.line(line) }
-        if settings.string("data") == nil, !settings.flag("service"), MeantFolder.isServiceHere {
+        if settings.string("data") == nil, !settings.flag("service"), TargetDirectory.isServiceHere
+        {
             Console.note("(The installed service has its own: bored model list --service)")
         }
         return 0
@@ -175,7 +177,7 @@ enum RemoveCommand: Command {
         options: [.data, .service, .config, .json])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        let folder = try MeantFolder(settings, isForChanges: true)
+        let folder = try TargetDirectory(settings, isForChanges: true)
         let name = settings.operands[0]
         let model = try folder.change { directory in
             guard let model = try ModelStore(in: directory).model(named: name) else {

@@ -28,8 +28,8 @@ enum GetCommand: Command {
     static func run(_ settings: Settings) throws -> Int32 {
         let name = settings.operands[0]
         if isFile(name) { return try ImportCommand.run(settings) }
-        let folder = try MeantFolder(settings, isForChanges: true)
-        if !settings.wantsJSON, settings.string("data") == nil, MeantFolder.isServiceHere,
+        let folder = try TargetDirectory(settings, isForChanges: true)
+        if !settings.wantsJSON, settings.string("data") == nil, TargetDirectory.isServiceHere,
             !folder.isOfService
         {
             Console.note(
@@ -63,7 +63,7 @@ enum GetCommand: Command {
     }
 
     private static func download(
-        _ name: String, to desk: MeantFolder.Desk, _ settings: Settings
+        _ name: String, to desk: TargetDirectory.Desk, _ settings: Settings
     ) throws -> DownloadedModel {
         let display = DownloadDisplay(wantsBar: !settings.wantsJSON)
         defer { display.finish() }

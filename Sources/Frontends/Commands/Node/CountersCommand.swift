@@ -18,7 +18,7 @@ enum CountersCommand: Command {
 
     static func run(_ settings: Settings) throws -> Int32 {
         guard let modules = try settings.meantNode().node.askCounters() else {
-            let refusal = settings.string("data") == nil ? OwnersNode.service.refusal : nil
+            let refusal = settings.string("data") == nil ? ControlClient.service.refusal : nil
             throw CommandError(
                 refusal
                     ?? "No node runs here: start one with bored node, or name its --data directory."

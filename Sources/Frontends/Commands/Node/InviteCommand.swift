@@ -53,7 +53,7 @@ enum InviteCommand: Command {
         }
         if addresses.allSatisfy(\.isPrivate) {
             Console.note(
-                "(It leads to \(FirstContacts.list(addresses)): computers in other networks don't "
+                "(It leads to \(BootstrapPeers.list(addresses)): computers in other networks don't "
                     + "get there.)")
         }
         return 0
@@ -108,6 +108,6 @@ enum InviteCommand: Command {
             _ = try loop.turn(until: end)
         }
         throw ClientNode.nobodyAnswers(
-            at: FirstContacts(addresses: [place.address], swarm: place.swarm))
+            at: BootstrapPeers(addresses: [place.address], swarm: place.swarm))
     }
 }

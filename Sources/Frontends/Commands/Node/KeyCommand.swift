@@ -9,7 +9,7 @@ enum KeyCommand: Command {
         "key", "shows who this node is", options: [.data, .config, .json])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        let (keys, running) = try MeantFolder(settings).change { directory in
+        let (keys, running) = try TargetDirectory(settings).change { directory in
             (try directory.keys(), directory.runningNode())
         }
         if settings.wantsJSON {

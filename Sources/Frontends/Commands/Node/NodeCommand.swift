@@ -63,7 +63,7 @@ enum NodeCommand: Command {
         let lock = try directory.lock()
         let metrics = try settings.metricsAddress().map { address in
             try MetricsServer(
-                at: address, of: OwnersNode(path: directory.path), price: try settings.price())
+                at: address, of: ControlClient(path: directory.path), price: try settings.price())
         }
         defer { metrics?.finish() }
         let keys = try directory.keys()
@@ -149,7 +149,7 @@ enum NodeCommand: Command {
         presence.threadCount = loop.threadCount
         presence.group = try settings.group()
         if let device = loop.kernels.device as? Device, presence.policy.mode == .auto {
-            presence.card = CardWatch(device, presence: presence)
+            presence.card = GPUMonitor(device, presence: presence)
         }
         loop.presence = presence
         loop.directory = directory
@@ -225,7 +225,7 @@ enum NodeCommand: Command {
         _ contacts: inout ContactSearch, _ local: LocalNetwork?, directory: DataDirectory,
         log: NodeLog, metrics: MetricsServer?, loop: inout NodeLoop, noteSequence: () -> Void
     ) throws {
-        var surroundings = SurroundingsLog(loop.node)
+        var surroundings = NetworkChangeLog(loop.node)
         while !loop.isSignalled {
             if surroundings.write(loop.node, to: log) { contacts.hurry() }
             metrics?.update(loop.node, at: SystemClock.now())
@@ -328,7 +328,7 @@ struct ContactSearch: ~Copyable {
 }
 
 /// Writes down where the node is, when that changes, and whether another one has its key.
-struct SurroundingsLog {
+struct NetworkChangeLog {
     private var addresses: [PeerAddress]
     private var reach: String?
     private var isKeyUsedElsewhere = false
@@ -386,7 +386,7 @@ struct NodeLog {
         return environmentValue("JOURNAL_STREAM") == "\(status.st_dev):\(status.st_ino)"
     }()
 
-    func write(_ note: NodeNote) {
+    func write(_ note: NodeLogEntry) {
         switch note {
         case .met(let id, let address): write("met", "\(id.short) at \(address)")
         case .lost(let id): write("lost", id.short)

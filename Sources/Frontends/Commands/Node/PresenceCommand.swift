@@ -139,15 +139,15 @@ enum ResumeCommand: Command {
 }
 
 /// The node that a command of its owner is about.
-enum MeantNode {
+enum TargetNode {
     /// That of a data directory of this user, whether it runs or not.
     case own(DataDirectory)
     /// A running one of another user, who lets this one in: the installed service.
-    case shared(OwnersNode)
+    case shared(ControlClient)
 
-    var node: OwnersNode {
+    var node: ControlClient {
         switch self {
-        case .own(let directory): OwnersNode(path: directory.path)
+        case .own(let directory): ControlClient(path: directory.path)
         case .shared(let node): node
         }
     }
@@ -159,11 +159,11 @@ extension Settings {
     ///
     /// - Parameter toChange: throws where that service doesn't let this user in, instead of
     ///   changing something that nobody means.
-    func meantNode(toChange: Bool = false) throws -> MeantNode {
+    func meantNode(toChange: Bool = false) throws -> TargetNode {
         if let path = string("data") {
             // C string for the length of the call.
             let isForeign = unsafe access(path, W_OK) != 0 && errno == EACCES
-            let node = OwnersNode(path: path)
+            let node = ControlClient(path: path)
             if isForeign, node.askPresence() != nil { return .shared(node) }
             if isForeign, let refusal = node.refusal {
                 throw CommandError("Permission denied. " + refusal)
@@ -173,7 +173,7 @@ extension Settings {
         let own = Result { try dataDirectory() }
         let runs = (try? own.get().askPresence()) != nil
         guard !runs else { return .own(try own.get()) }
-        let service = OwnersNode.service
+        let service = ControlClient.service
         if service.askPresence() != nil { return .shared(service) }
         if let refusal = service.refusal {
             guard !toChange else { throw CommandError(refusal) }

@@ -13,8 +13,8 @@ final class AnswerPrinter {
     private let isJSON: Bool
     private let wantsStats: Bool
     private let isRaw: Bool
-    private var thoughts: ThoughtReader?
-    private var spoken = SpokenText()
+    private var thoughts: ReasoningParser?
+    private var spoken = ResponseDisplay()
 
     /// Stands in the chain where this process runs layers itself.
     private let own: NodeID?
@@ -30,7 +30,7 @@ final class AnswerPrinter {
     /// it.
     func expectAnswer(of model: TextModel, to promptIDs: [Int]) {
         guard Console.isScreen, !isRaw else { return }
-        thoughts = ThoughtReader(
+        thoughts = ReasoningParser(
             chatTemplate: model.tokenizer.model.chatTemplate,
             promptEnd: model.tokenizer.decode(promptIDs.suffix(16), skipSpecial: false))
     }

@@ -70,7 +70,7 @@ enum PromptCommand: Command {
             if let contacts = try contacts(settings, name, store) {
                 return try mesh(settings, text, sampling, name, contacts, directory, store)
             }
-            let usual = UsualModel(here: store, node: nil).name
+            let usual = DefaultModel(here: store, node: nil).name
             return try alone(settings, text, sampling, name ?? usual, directory, store)
         } catch {
             // With --json the reason is also a line of JSON.
@@ -82,7 +82,7 @@ enum PromptCommand: Command {
     /// Whom to ask; nil where no node runs here and this machine can answer alone.
     private static func contacts(
         _ settings: Settings, _ name: String?, _ store: ModelStore
-    ) throws -> FirstContacts? {
+    ) throws -> BootstrapPeers? {
         let directory = try settings.dataDirectory()
         if let contacts = try ClientNode.contactsIfAny(settings, directory) { return contacts }
         if try name.map(store.writesText) ?? true { return nil }
@@ -193,7 +193,7 @@ enum PromptCommand: Command {
 
     private static func mesh(
         _ settings: Settings, _ text: PromptText, _ sampling: SamplingSettings, _ name: String?,
-        _ contacts: FirstContacts, _ directory: DataDirectory, _ store: ModelStore
+        _ contacts: BootstrapPeers, _ directory: DataDirectory, _ store: ModelStore
     ) throws -> Int32 {
         let identity = try ClientIdentity.of(settings, directory)
         defer { identity.leave() }

@@ -9,7 +9,7 @@ enum SimulateRestCommand {
         let count = try settings.integer("seeds", in: 1...1_000_000) ?? 1
         for offset in 0..<count {
             let world = try SimulateCommand.worldSettings(settings, seed: first &+ UInt64(offset))
-            var rest = RestSettings(nodeCount: world.nodeCount, seed: world.seed)
+            var rest = IdleSettings(nodeCount: world.nodeCount, seed: world.seed)
             rest.world.layerCount = world.layerCount
             rest.world.usesRealCurves = world.usesRealCurves
             rest.world.activeViewCount = world.activeViewCount
@@ -25,7 +25,7 @@ enum SimulateRestCommand {
         return 0
     }
 
-    private static func print(_ report: RestReport, seed: UInt64, _ settings: Settings) {
+    private static func print(_ report: IdleReport, seed: UInt64, _ settings: Settings) {
         let kinds = [("unmetered", report.unmetered), ("metered", report.metered)]
         guard settings.wantsJSON else {
             for (name, figures) in kinds where figures.nodeCount > 0 {
@@ -43,7 +43,7 @@ enum SimulateRestCommand {
         Console.line(line.text)
     }
 
-    private static func words(_ figures: RestFigures) -> String {
+    private static func words(_ figures: IdleFigures) -> String {
         let shares = figures.sentPerSecond.filter { $0.bytesPerSecond >= 0.05 }.map {
             "\($0.name) \(decimal($0.bytesPerSecond, 1))"
         }
@@ -54,7 +54,7 @@ enum SimulateRestCommand {
             + shares.joined(separator: ", ")
     }
 
-    private static func object(_ figures: RestFigures) -> JSONLine {
+    private static func object(_ figures: IdleFigures) -> JSONLine {
         var line = JSONLine()
         line.add("nodes", figures.nodeCount)
         line.add("bytesPerSecond", figures.bytesPerSecond)

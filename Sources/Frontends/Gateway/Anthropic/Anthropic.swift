@@ -72,7 +72,7 @@ enum Anthropic {
     }
 
     /// `output_config.format`; older packages send it as `output_format`.
-    private static func form(_ fields: RequestFields) throws(GatewayError) -> AnswerForm {
+    private static func form(_ fields: RequestFields) throws(GatewayError) -> ResponseFormat {
         let older = try fields.object("output_format")
         guard let format = try fields.object("output_config")?.object("format") ?? older else {
             return .text

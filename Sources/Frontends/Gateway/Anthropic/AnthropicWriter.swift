@@ -4,7 +4,7 @@ import JSON
 struct AnthropicWriter: AnswerWriter {
     let isStream: Bool
     private let chat: Chat
-    private let form: AnswerForm
+    private let form: ResponseFormat
     /// Whether the client wants to know what the model thinks. Programs that don't ask for it read
     /// the first block as the answer.
     private let tellsThoughts: Bool
@@ -25,7 +25,8 @@ struct AnthropicWriter: AnswerWriter {
     }
 
     init(
-        _ call: GatewayCall, _ chat: Chat, _ form: AnswerForm, tellsThoughts: Bool, isStream: Bool
+        _ call: GatewayCall, _ chat: Chat, _ form: ResponseFormat, tellsThoughts: Bool,
+        isStream: Bool
     ) {
         self.isStream = isStream
         self.chat = chat

@@ -10,20 +10,20 @@ struct AnswerReader: Sendable {
         case arguments(index: Int, String)
     }
 
-    private var thoughts: ThoughtReader
+    private var thoughts: ReasoningParser
     private var tools: ToolReader
 
     /// - Parameters:
     ///   - form: an answer that is held to one from its first character has no thoughts.
     ///   - beginning: tells how the model writes, and how its prompt ends.
-    init(_ chat: Chat, _ form: AnswerForm, _ beginning: AnswerBeginning) {
+    init(_ chat: Chat, _ form: ResponseFormat, _ beginning: AnswerBeginning) {
         let traits = beginning.model.template
         let toolForm = chat.tools.isEmpty ? .tagged : traits.toolForm ?? .tagged
         let isHeld = form != .text || chat.mustCall
         let isOpen = traits.thoughts?.isOpen(behind: beginning.promptEnd) ?? false
         let canCall = !chat.tools.isEmpty && chat.toolChoice != .never
         // A text that goes on begins neither a message nor thoughts.
-        thoughts = ThoughtReader(
+        thoughts = ReasoningParser(
             chat.continuesAnswer ? nil : traits.thoughts, isOpen: isOpen && !isHeld,
             callOpenings: canCall ? toolForm.openingsInThoughts : [])
         tools = ToolReader(chat, form: toolForm)
@@ -34,7 +34,7 @@ struct AnswerReader: Sendable {
     /// What was held back, when the answer has ended.
     mutating func finish() -> [Piece] { pieces(thoughts.finish()) + tools.finish() }
 
-    private mutating func pieces(_ parts: [ThoughtReader.Part]) -> [Piece] {
+    private mutating func pieces(_ parts: [ReasoningParser.Part]) -> [Piece] {
         var pieces: [Piece] = []
         for part in parts {
             switch part {

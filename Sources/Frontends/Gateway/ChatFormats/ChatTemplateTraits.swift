@@ -1,7 +1,7 @@
 /// What the source of a chat template tells about the chats that it takes.
 struct ChatTemplateTraits: Hashable, Sendable {
     /// Nil where it knows no tools, or writes calls in a way that is not known here.
-    var toolForm: ToolForm?
+    var toolForm: ToolCallFormat?
     /// Whether it refuses a message of the system.
     var refusesSystem = false
     /// Whether only the first message may be the system's: others cause an error, or vanish.
@@ -23,7 +23,7 @@ struct ChatTemplateTraits: Hashable, Sendable {
     /// Whether control tokens part an answer, which a grammar would forbid.
     var hasChannels = false
     /// Nil where all that the model writes is its answer.
-    var thoughts: ThoughtForm?
+    var thoughts: ReasoningFormat?
 
     /// Without a template the usual one of the model's family is used, which takes everything but
     /// tools.
@@ -46,7 +46,7 @@ struct ChatTemplateTraits: Hashable, Sendable {
             wantsShortIDs || has("{{ tool_call_id") || Self.writes("tool_call_id", has)
         hasThreeEfforts = has("no_think/low/high")
         hasChannels = has("<|channel") || has("to=self<|message|>")
-        thoughts = ThoughtForm(has)
+        thoughts = ReasoningFormat(has)
     }
 
     /// Whether it writes each message under its role, and leaves none out.
@@ -64,13 +64,13 @@ struct ChatTemplateTraits: Hashable, Sendable {
         return names.contains { name in ["+ ", "~ ", "{{ ", "{{"].contains { has($0 + name) } }
     }
 
-    private static func toolForm(_ has: (String) -> Bool) -> ToolForm? {
+    private static func toolForm(_ has: (String) -> Bool) -> ToolCallFormat? {
         guard has("tools") else { return nil }
         if let marks = callMarks(has) { return .marked(marks) }
         if has("[TOOL_CALLS]") { return .listed }
         let liquid = ["<|tool_call_start|>", "<|tool_list_start|>", "List of tools: ["]
-        if liquid.contains(where: has) { return .python(CallMarks.liquid) }
-        if has("<function_calls>"), has(" ~ '=' ~ ") { return .python(CallMarks.olmo) }
+        if liquid.contains(where: has) { return .python(ToolCallDelimiters.liquid) }
+        if has("<function_calls>"), has(" ~ '=' ~ ") { return .python(ToolCallDelimiters.olmo) }
         if has("\"parameters\": dictionary of argument name") { return .bare }
         guard has("<tool_call>"), !has("<tool_calls>") else { return nil }
         // As in an example for the model, whose quotation marks may be escaped.
@@ -78,7 +78,7 @@ struct ChatTemplateTraits: Hashable, Sendable {
         return examples.contains(where: has) ? .tagged : nil
     }
 
-    private static func callMarks(_ has: (String) -> Bool) -> CallMarks? {
+    private static func callMarks(_ has: (String) -> Bool) -> ToolCallDelimiters? {
         if has("<function="), has("<parameter=") { return .functions }
         if has("<arg_key{}>"), has("':opensource'") { return .endingKeys(":opensource") }
         if has("<arg_key>") { return .keys(lineFeed: has("</arg_key><arg_value>") ? "" : "\n") }

@@ -4,8 +4,8 @@ import Primitives
 
 /// What holds calls to their form.
 struct ToolGrammar {
-    let form: ToolForm
-    let thoughts: ThoughtForm?
+    let form: ToolCallFormat
+    let thoughts: ReasoningFormat?
     let tools: [Tool]
 
     /// Calls and nothing else: one, or up to so many.
@@ -13,7 +13,8 @@ struct ToolGrammar {
         switch form {
         // The form has one call only.
         case .bare: return try choice { tool throws(GatewayError) in try call(tool) }
-        case .listed, .python(CallMarks.liquid): return try list("[", ", ", "]", maximum: maximum)
+        case .listed, .python(ToolCallDelimiters.liquid):
+            return try list("[", ", ", "]", maximum: maximum)
         case .python(let marks): return try list(marks.start, "\n", marks.end, maximum: maximum)
         case .tagged: return try list("", "\n", "", maximum: maximum)
         case .marked(let marks):
@@ -120,7 +121,7 @@ struct ToolGrammar {
     // MARK: arguments between marks
 
     /// Whether a call has to be JSON within the marks of all calls, which only one can be.
-    private func writesJSON(in marks: CallMarks) -> Bool {
+    private func writesJSON(in marks: ToolCallDelimiters) -> Bool {
         guard let parameters = marks.parameters, !marks.section.start.isEmpty else { return false }
         return tools.contains { self.parameters($0, parameters, isStrict: true) == nil }
     }

@@ -19,7 +19,8 @@ struct ToolHead {
     /// Reads from an opening, or from where a call may begin without one, and leaves the scanner
     /// where the arguments begin.
     init(
-        _ scanner: inout ToolScanner, _ form: ToolForm, _ tools: [String: Tool], needsOpening: Bool
+        _ scanner: inout ToolScanner, _ form: ToolCallFormat, _ tools: [String: Tool],
+        needsOpening: Bool
     ) throws(ToolScanner.Stop) {
         scanner.skipSpace()
         var opening: String?
@@ -46,7 +47,7 @@ struct ToolHead {
 
     /// From the name to where the arguments begin.
     private static func marked(
-        _ scanner: inout ToolScanner, _ marks: CallMarks, _ tools: [String: Tool]
+        _ scanner: inout ToolScanner, _ marks: ToolCallDelimiters, _ tools: [String: Tool]
     ) throws(ToolScanner.Stop) -> ToolHead {
         let name = try knownName(&scanner, tools)
         let next = try scanner.next

@@ -28,7 +28,7 @@ struct ToolReader: Sendable {
         case over
     }
 
-    private let form: ToolForm
+    private let form: ToolCallFormat
     private let tools: [String: Tool]
     private let allowsSeveralCalls: Bool
     private var state: State
@@ -40,7 +40,7 @@ struct ToolReader: Sendable {
     /// - Parameters:
     ///   - chat: has the tools that may be called.
     ///   - form: how the model writes calls.
-    init(_ chat: Chat, form: ToolForm) {
+    init(_ chat: Chat, form: ToolCallFormat) {
         self.form = form
         tools = Dictionary(chat.tools.map { ($0.name, $0) }) { first, _ in first }
         allowsSeveralCalls = chat.allowsSeveralCalls

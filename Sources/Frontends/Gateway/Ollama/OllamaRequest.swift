@@ -32,7 +32,7 @@ enum OllamaRequest {
     }
 
     /// `format`: empty, `json` or a schema.
-    private static func form(_ fields: RequestFields) throws(GatewayError) -> AnswerForm {
+    private static func form(_ fields: RequestFields) throws(GatewayError) -> ResponseFormat {
         guard let format = fields["format"] else { return .text }
         switch format {
         case .string(""): return .text

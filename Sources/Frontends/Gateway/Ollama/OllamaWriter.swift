@@ -12,7 +12,7 @@ struct OllamaWriter: AnswerWriter {
     let isStream: Bool
     private let kind: Kind
     private let chat: Chat?
-    private let form: AnswerForm
+    private let form: ResponseFormat
     private let identifier: String
     private let createdAt: String
     private var reader: AnswerReader?
@@ -35,7 +35,7 @@ struct OllamaWriter: AnswerWriter {
 
     /// `chat` is nil where a prompt is continued as it stands.
     init(
-        _ call: GatewayCall, _ chat: Chat?, _ form: AnswerForm, _ kind: Kind, isStream: Bool
+        _ call: GatewayCall, _ chat: Chat?, _ form: ResponseFormat, _ kind: Kind, isStream: Bool
     ) {
         self.isStream = isStream
         self.form = form

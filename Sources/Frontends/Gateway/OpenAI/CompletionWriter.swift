@@ -15,7 +15,7 @@ struct CompletionWriter: AnswerWriter {
     /// What hasn't been sent yet.
     private struct Answer: Sendable {
         var text = ""
-        var likelihoods = CompletionLikelihoods()
+        var likelihoods = CompletionLogprobs()
         var end: AnswerEnd?
     }
 
@@ -115,7 +115,7 @@ struct CompletionWriter: AnswerWriter {
 }
 
 /// `logprobs` of a completion: four lists with an element for each token.
-struct CompletionLikelihoods: Sendable {
+struct CompletionLogprobs: Sendable {
     private var tokens: [String] = []
     private var own: [String] = []
     private var best: [String] = []

@@ -4,7 +4,7 @@ import JSON
 struct OpenAIChatWriter: AnswerWriter {
     private var body: OpenAIBody
     private let chat: Chat
-    private let form: AnswerForm
+    private let form: ResponseFormat
     private let identifier: String
     private let hasReports: Bool
     private var answers: [Answer]

@@ -3,7 +3,7 @@ import JSON
 /// What an answer has to look like.
 extension OpenAI {
     /// `response_format`: text, any JSON object, or JSON by a schema.
-    static func form(_ fields: RequestFields) throws(GatewayError) -> AnswerForm {
+    static func form(_ fields: RequestFields) throws(GatewayError) -> ResponseFormat {
         let other = try OtherServersForms.read(fields)
         guard let format = try fields.object("response_format") else { return other }
         let type = try format.required("type", format.string("type"))
@@ -11,7 +11,7 @@ extension OpenAI {
         case "text": return other
         case "json_object":
             // llama.cpp's server takes a schema here.
-            return format["schema"].map(AnswerForm.schema) ?? .json
+            return format["schema"].map(ResponseFormat.schema) ?? .json
         case "json_schema":
             let named = try format.required("json_schema", format.object("json_schema"))
             guard let schema = named["schema"] else { return .json }
@@ -29,7 +29,7 @@ extension OpenAI {
 enum OtherServersForms {
     /// Throws for forms that an answer can't be held to here: passed over, they would leave a text
     /// that its reader doesn't expect.
-    static func read(_ fields: RequestFields) throws(GatewayError) -> AnswerForm {
+    static func read(_ fields: RequestFields) throws(GatewayError) -> ResponseFormat {
         let names = [
             "guided_regex", "guided_choice", "guided_grammar", "grammar", "regex", "ebnf",
         ]
@@ -58,7 +58,7 @@ enum OtherServersForms {
     /// A schema, which may come as a text.
     private static func schema(
         _ name: String, in fields: RequestFields
-    ) throws(GatewayError) -> AnswerForm? {
+    ) throws(GatewayError) -> ResponseFormat? {
         guard let value = fields[name], value.string != "" else { return nil }
         let schema = value.string.flatMap { try? JSONValue(parsing: Array($0.utf8)) } ?? value
         guard schema.object != nil else {

@@ -39,7 +39,7 @@ enum Responses {
     }
 
     /// `text.format`: text, any JSON object, or JSON by a schema.
-    private static func form(_ fields: RequestFields) throws(GatewayError) -> AnswerForm {
+    private static func form(_ fields: RequestFields) throws(GatewayError) -> ResponseFormat {
         let other = try OtherServersForms.read(fields)
         guard let format = try fields.object("text")?.object("format") else { return other }
         let type = try format.required("type", format.string("type"))

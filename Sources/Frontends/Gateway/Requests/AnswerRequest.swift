@@ -20,7 +20,7 @@ public struct AnswerRequest: Hashable, Sendable {
     /// How tokens are chosen by a model whose makers advise nothing.
     public var sampling: SamplingSettings
     /// The same, as far as the client says it: `sampling(for:)` fills in the rest.
-    public var wishes: SamplingWishes
+    public var wishes: SamplingOverrides
     /// Nil for the service's default.
     public var activations: ActivationFormat?
     /// Tokens of each answer at most; nil for as many as the model's context has room for.
@@ -30,7 +30,7 @@ public struct AnswerRequest: Hashable, Sendable {
     public var likelihoodCount: Int?
     /// Tells the prompt's log-probabilities, too.
     public var wantsPromptLikelihoods = false
-    public var form = AnswerForm.text
+    public var form = ResponseFormat.text
     /// Whether a chat that is too long loses its oldest parts; if not, it is refused.
     public var cutsLongChats = false
     /// Whose request it is, where many share one service; empty where nobody says.
@@ -44,7 +44,7 @@ public struct AnswerRequest: Hashable, Sendable {
         self.model = model
         self.prompts = prompts
         self.sampling = sampling
-        wishes = SamplingWishes(sampling)
+        wishes = SamplingOverrides(sampling)
     }
 
     /// What is used where a client says nothing: the values of `bored prompt`, so that the same
@@ -94,7 +94,7 @@ public enum ToolChoice: Hashable, Sendable {
 }
 
 /// What an answer may look like.
-public enum AnswerForm: Hashable, Sendable {
+public enum ResponseFormat: Hashable, Sendable {
     case text
     /// Any JSON object.
     case json
@@ -117,7 +117,7 @@ public struct ModelTraits: Hashable, Sendable {
     /// What the template's source tells. Looked for once, since it takes a while.
     let template: ChatTemplateTraits
     /// What the model's makers advise, for clients that wish nothing else.
-    public var advisedSampling = SamplingWishes()
+    public var advisedSampling = SamplingOverrides()
 
     public init(
         name: String, digest: String, contextLength: Int, isEncoder: Bool, byteCount: Int,

@@ -26,9 +26,9 @@ public struct GrammarCache: Sendable {
 
 /// All that an answer's grammar follows from.
 public struct GrammarPlan: Hashable, Sendable {
-    private let form: AnswerForm
-    private let toolForm: ToolForm
-    private let thoughts: ThoughtForm?
+    private let form: ResponseFormat
+    private let toolForm: ToolCallFormat
+    private let thoughts: ReasoningFormat?
     private let hasChannels: Bool
     private var tools: [Tool] = []
     private var choice = ToolChoice.never

@@ -109,7 +109,7 @@ enum ToolPrompt {
     }
 
     /// What the answer has to look like; nil for any text.
-    static func text(for form: AnswerForm) -> String? {
+    static func text(for form: ResponseFormat) -> String? {
         switch form {
         case .text: nil
         case .json: "Answer with a JSON object and nothing else."

@@ -124,7 +124,7 @@ extension RequestFields {
         let (seed, biases) = (try seed() ?? Self.readableSeed(drawnSeed), try logitBiases())
         do throws(GenerationError) {
             let settings = try wishes.settings(
-                advised: SamplingWishes(), biases: biases, seed: seed)
+                advised: SamplingOverrides(), biases: biases, seed: seed)
             var request = AnswerRequest(model: model, prompts: prompts, sampling: settings)
             request.wishes = wishes
             request.activations = format
@@ -134,9 +134,9 @@ extension RequestFields {
         }
     }
 
-    private func samplingWishes() throws(GatewayError) -> SamplingWishes {
+    private func samplingWishes() throws(GatewayError) -> SamplingOverrides {
         let limit = SamplingSettings.penaltyMaximum
-        var wishes = SamplingWishes()
+        var wishes = SamplingOverrides()
         wishes.temperature = try number("temperature", in: 0...SamplingSettings.temperatureMaximum)
         // 0 leaves the best token alone, which any share does that is small enough.
         wishes.topP = try number("top_p", in: 0...1).map { max($0, .leastNormalMagnitude) }

@@ -13,7 +13,7 @@ public struct Encoder: Sendable {
     /// What makes rows of ids.
     private enum TextEnds {
         case encoder(EncoderTables)
-        case decoder(Ends)
+        case decoder(EmbeddingAndHead)
     }
 
     /// From pieces: the ends, then each layer. Throws where the shape gives no vectors, and where
@@ -31,7 +31,7 @@ public struct Encoder: Sendable {
         ends =
             shape.isEncoder
             ? .encoder(try EncoderTables(pieces[0], shape: shape))
-            : .decoder(try Ends(pieces[0], shape: shape))
+            : .decoder(try EmbeddingAndHead(pieces[0], shape: shape))
         var layers: [LayerWeights] = []
         for (layer, piece) in pieces[1...shape.layerCount].enumerated() {
             layers.append(try LayerWeights(piece, layer: layer, shape: shape))
@@ -107,7 +107,9 @@ public struct Encoder: Sendable {
     }
 
     /// The last position's row, normed: it has seen all others.
-    private func lastRow(_ ids: [Int], _ ends: Ends, _ pool: some ParallelFor) -> [Float] {
+    private func lastRow(_ ids: [Int], _ ends: EmbeddingAndHead, _ pool: some ParallelFor)
+        -> [Float]
+    {
         let (kernels, stepRowCount) = (forward.kernels, min(ids.count, Limits.rowsPerStep))
         var hidden = FloatBuffer(count: stepRowCount * shape.rowSize)
         var scratch = ForwardScratch(shape: shape, rowCountMaximum: stepRowCount)

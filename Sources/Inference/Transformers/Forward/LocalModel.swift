@@ -4,7 +4,7 @@ public import Tensors
 /// A whole model in one process: for answers without a mesh, and to compare with those over one.
 public struct LocalModel: Sendable {
     public let shape: ModelShape
-    public let ends: Ends
+    public let ends: EmbeddingAndHead
     public let layers: [LayerWeights]
     /// Bytes of weights that one token's step reads: all layers and the head.
     public let readByteCount: Int
@@ -15,11 +15,11 @@ public struct LocalModel: Sendable {
             throw .invalidShape("\(shape.layerCount) layers in \(pieces.count) pieces")
         }
         try self.init(
-            try Ends(pieces[0], shape: shape), layerPieces: Array(pieces.dropFirst()))
+            try EmbeddingAndHead(pieces[0], shape: shape), layerPieces: Array(pieces.dropFirst()))
     }
 
     /// From ends that are there already, and the pieces of all layers.
-    public init(_ ends: Ends, layerPieces: [WeightBytes]) throws(ModelError) {
+    public init(_ ends: EmbeddingAndHead, layerPieces: [WeightBytes]) throws(ModelError) {
         shape = ends.shape
         self.ends = ends
         guard layerPieces.count == shape.layerCount else {
@@ -54,7 +54,7 @@ public struct LocalRun: ~Copyable {
     private let rowCountMaximum: Int
     private var hidden: FloatBuffer
     private var scratch: ForwardScratch
-    private var endsScratch: EndsScratch
+    private var endsScratch: HeadScratch
 
     /// Room for `positionCount` positions, `rowCountMaximum` of them in one step.
     public init(
@@ -71,7 +71,7 @@ public struct LocalRun: ~Copyable {
         cache.activations = activations
         hidden = FloatBuffer(count: rowCountMaximum * shape.rowSize)
         scratch = ForwardScratch(shape: shape, rowCountMaximum: rowCountMaximum)
-        endsScratch = EndsScratch(
+        endsScratch = HeadScratch(
             shape: shape, rowCountMaximum: min(rowCountMaximum, Limits.shortStepRowCount))
     }
 

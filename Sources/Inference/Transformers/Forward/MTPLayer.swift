@@ -8,7 +8,7 @@ public import Tensors
 ///
 /// It drafts tokens and has no part in the answer: a model without it gives the same text.
 public struct MTPLayer: Sendable {
-    let ends: Ends
+    let ends: EmbeddingAndHead
     /// Of a model with this layer alone.
     let shape: ModelShape
     let layer: LayerWeights
@@ -21,7 +21,7 @@ public struct MTPLayer: Sendable {
     let finalNorm: NormWeights
 
     /// Views of its piece. Throws unless that has the size and the header that the shape gives.
-    public init(_ bytes: WeightBytes, ends: Ends) throws(ModelError) {
+    public init(_ bytes: WeightBytes, ends: EmbeddingAndHead) throws(ModelError) {
         shape = try ends.shape.mtpShape()
         let view = try PieceView(bytes, index: 2, shape: shape)
         self.ends = ends
@@ -48,7 +48,7 @@ struct MTPRun: ~Copyable {
     private var hidden: FloatBuffer
     private var product: ProductScratch
     private var scratch: ForwardScratch
-    private var ends: EndsScratch
+    private var ends: HeadScratch
 
     init(_ layer: MTPLayer, kernels: Kernels) {
         self.layer = layer
@@ -65,7 +65,7 @@ struct MTPRun: ~Copyable {
             rowCount: count, inputCount: 2 * shape.hiddenSize,
             twoTermOutputCount: shape.termCount == 1 ? nil : shape.hiddenSize)
         scratch = ForwardScratch(shape: shape, rowCountMaximum: count)
-        ends = EndsScratch(shape: layer.ends.shape)
+        ends = HeadScratch(shape: layer.ends.shape)
     }
 
     var positionCount: Int { cache.positionCount }

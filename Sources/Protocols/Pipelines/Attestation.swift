@@ -40,7 +40,7 @@ public struct Transcript: Hashable, Sendable {
 }
 
 /// A stage's signed word that some layers make these rows of those (Protocol.md, "Testimonies").
-public struct Testimony: Hashable, Sendable {
+public struct Attestation: Hashable, Sendable {
     public let request: RequestID
     public let model: Digest
     public let layers: LayerRange
@@ -125,11 +125,11 @@ public struct Evidence: Hashable, Sendable {
     private static let mark = Array("bored evidence 1\n".utf8)
 
     public let record: NodeRecord
-    public let testimony: Testimony
+    public let testimony: Attestation
     /// As a last stage runs them: the result count says which outputs the testimony covers.
     public let steps: [Step]
 
-    public init(record: NodeRecord, testimony: Testimony, steps: [Step]) {
+    public init(record: NodeRecord, testimony: Attestation, steps: [Step]) {
         self.record = record
         self.testimony = testimony
         self.steps = steps
@@ -148,7 +148,7 @@ public struct Evidence: Hashable, Sendable {
         var reader = ByteReader(bytes)
         guard try reader.readBytes(Self.mark.count) == Self.mark else { throw .invalid }
         record = try reader.readRecord()
-        testimony = try Testimony(decoding: try reader.readBlob(limit: Limits.datagramByteCount))
+        testimony = try Attestation(decoding: try reader.readBlob(limit: Limits.datagramByteCount))
         var steps: [Step] = []
         for _ in 0..<testimony.transcript.stepCount {
             var part = ByteReader(try reader.readBlob(limit: Limits.messageByteCount))

@@ -8,13 +8,13 @@ internal import Trust
 /// Its stages sign what they got and gave. Other nodes then run the same steps again, stage by
 /// stage: who had the right rows and gave wrong ones has lied. The reruns are believed because they
 /// end in the proven results.
-struct Inquest: Sendable {
+struct FaultAttribution: Sendable {
     let lane: RequestID
     /// The checked request.
     let pattern: RoutedRequest
     let chain: [StageAssignment]
     var proofs: [Digest]
-    var testimonies = OrderedTable<NodeID, Testimony>()
+    var testimonies = OrderedTable<NodeID, Attestation>()
     /// Until when testimonies are waited for.
     var deadline: Instant
     /// The request that runs a stage's layers again.
@@ -86,10 +86,10 @@ extension Node {
         else { return drop(lane.id) }
         requests[lane.id] = nil
         pipelines.client.question(lane.id, into: &outgoing)
-        inquests.append(Inquest(of: lane, chain: chain, in: check, at: now))
+        inquests.append(FaultAttribution(of: lane, chain: chain, in: check, at: now))
     }
 
-    mutating func take(_ testimony: Testimony, from peer: NodeID, at now: Instant) {
+    mutating func take(_ testimony: Attestation, from peer: NodeID, at now: Instant) {
         guard let index = inquests.firstIndex(where: { $0.lane == testimony.request }) else {
             return
         }

@@ -2,7 +2,7 @@ import Glibc
 
 /// What a data directory's file system can do, and how its key is: facts for a diagnosis, without
 /// paths.
-public struct DataCondition: Hashable, Sendable {
+public struct DataDirectoryStatus: Hashable, Sendable {
     public enum Key: Hashable, Sendable {
         case absent
         case good
@@ -36,10 +36,10 @@ public struct DataCondition: Hashable, Sendable {
 
 extension DataDirectory {
     /// Looks at the directory; makes and removes a small file there.
-    public func condition() -> DataCondition {
+    public func condition() -> DataDirectoryStatus {
         let probe = file("doctor.\(getpid())")
         defer { try? Files.remove(probe) }
-        var condition = DataCondition(key: keyCondition)
+        var condition = DataDirectoryStatus(key: keyCondition)
         condition.keepsPermissions = Files.keepsPermissions(in: path)
         do throws(SystemError) {
             let file = try File(probe, O_RDWR | O_CREAT, mode: 0o600)
@@ -54,7 +54,7 @@ extension DataDirectory {
         return condition
     }
 
-    private var keyCondition: DataCondition.Key {
+    private var keyCondition: DataDirectoryStatus.Key {
         let path = file("key")
         guard let (mode, _) = Files.permissions(path) else { return .absent }
         if mode & 0o077 != 0, Files.keepsPermissions(in: self.path) { return .exposed }

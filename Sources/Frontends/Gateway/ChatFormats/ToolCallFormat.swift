@@ -1,5 +1,5 @@
 /// How a model writes calls of tools.
-enum ToolForm: Hashable, Sendable {
+enum ToolCallFormat: Hashable, Sendable {
     /// `<tool_call>{"name": …, "arguments": …}</tool_call>`: Hermes, Qwen 2.5 and 3, and whatever
     /// has no form of its own.
     case tagged
@@ -9,9 +9,9 @@ enum ToolForm: Hashable, Sendable {
     /// The marks are control tokens, which an answer's text may lack.
     case listed
     /// `[name(argument="value")]` between marks, as Python has calls: LFM2, OLMo 3.
-    case python(CallMarks.Pair)
+    case python(ToolCallDelimiters.Pair)
     /// Between marks of its own: most families since 2025.
-    case marked(CallMarks)
+    case marked(ToolCallDelimiters)
 
     /// Where a call begins, unless it begins the answer.
     var openings: [String] {
@@ -37,12 +37,14 @@ enum ToolForm: Hashable, Sendable {
 
     /// Whether an answer that begins with a call needs no opening.
     var needsNoOpening: Bool {
-        self == .bare || self == .listed || self == .python(CallMarks.liquid)
+        self == .bare || self == .listed || self == .python(ToolCallDelimiters.liquid)
     }
 
     /// The member that has the arguments.
     var argumentsName: String { self == .bare ? "parameters" : "arguments" }
 
     /// Those that some models write whatever their template says.
-    var marks: CallMarks { if case .marked(let marks) = self { marks } else { .functions } }
+    var marks: ToolCallDelimiters {
+        if case .marked(let marks) = self { marks } else { .functions }
+    }
 }

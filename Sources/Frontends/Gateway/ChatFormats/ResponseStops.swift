@@ -2,7 +2,7 @@ public import Transformers
 
 /// Finds stop strings in what a model says, not in what it thinks before. The text stays as it is,
 /// with all marks.
-public struct SpokenStops: TextStops {
+public struct ResponseStops: TextStops {
     private enum Place: Hashable, Sendable {
         /// Thoughts may begin here; or a message does.
         case beginning
@@ -12,7 +12,7 @@ public struct SpokenStops: TextStops {
         case speech
     }
 
-    private let form: ThoughtForm?
+    private let form: ReasoningFormat?
     private var stops: StopStrings
     private var place: Place
     /// What can't be told yet.
@@ -30,7 +30,7 @@ public struct SpokenStops: TextStops {
         self.init(texts, ChatTemplateTraits(chatTemplate).thoughts, promptEnd: promptEnd)
     }
 
-    private init(_ texts: [String], _ form: ThoughtForm?, promptEnd: String) {
+    private init(_ texts: [String], _ form: ReasoningFormat?, promptEnd: String) {
         self.form = form
         stops = StopStrings(texts)
         place = form?.isOpen(behind: promptEnd) ?? false ? .thoughts : .beginning
@@ -52,7 +52,7 @@ public struct SpokenStops: TextStops {
     }
 
     /// Goes on by what the buffer begins with; nil where that can't be told yet.
-    private mutating func step(_ form: ThoughtForm) -> String? {
+    private mutating func step(_ form: ReasoningFormat) -> String? {
         switch (place, form) {
         case (.space, _):
             let count = buffer.firstIndex { !$0.isSpace } ?? buffer.count

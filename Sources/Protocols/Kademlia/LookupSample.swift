@@ -2,7 +2,7 @@ internal import Identity
 public import Primitives
 
 /// What a lookup saw of the nodes around its target, for who counts them.
-public struct LookupSight: Sendable {
+public struct LookupSample: Sendable {
     public let target: NodeID
     /// The nodes that answered, nearest first, as many as a lookup wants.
     public let answered: [NodeID]
@@ -26,7 +26,7 @@ extension KademliaCore {
     public var hasUrgentLookup: Bool { lookups.values.contains(where: \.isUrgent) }
 
     /// What lookups of nodes saw that ended since the last call.
-    public mutating func takeSights() -> [LookupSight] {
+    public mutating func takeSights() -> [LookupSample] {
         defer { sights = [] }
         return sights
     }
@@ -41,7 +41,7 @@ extension KademliaCore {
         let silent = lookup.candidates.values.filter { $0.progress == .failed }.map(\.record.id)
         let farthest = end?.distance(to: lookup.target)
         sights.append(
-            LookupSight(
+            LookupSample(
                 target: lookup.target, answered: answered,
                 silent: silent.filter { id in
                     farthest.map { id.distance(to: lookup.target) < $0 } ?? true

@@ -3,7 +3,7 @@ public import Primitives
 /// For how long this node's router lets a peer in to which nothing was sent. It is found by
 /// trials: a peer is asked to knock after some time, and is heard or not (Protocol.md,
 /// "Reachability").
-public struct MappingLife: Sendable {
+public struct MappingTimeoutProbe: Sendable {
     private struct Trial: Sendable {
         let peer: NodeID
         let wait: Interval

@@ -19,7 +19,7 @@ extension DeviceTests {
     @Test func `a card's load is its owner's only where it lasts while the device pauses`() throws {
         let place = try TemporaryDirectory(prefix: "bored-card")
         let device = try start()
-        let watch = CardWatch(device, presence: PresenceSettings(root: place.path))
+        let watch = GPUMonitor(device, presence: PresenceSettings(root: place.path))
         let matrix = PanelMatrix.random(.q4K, outputCount: 64, inputCount: 256)
         func isWorking() -> Bool {
             let before = device.productCount
@@ -44,7 +44,7 @@ extension DeviceTests {
     @Test func `a device gives memory back when its card is nearly full`() throws {
         let place = try TemporaryDirectory(prefix: "bored-card")
         let device = try start()
-        let watch = CardWatch(device, presence: PresenceSettings(root: place.path))
+        let watch = GPUMonitor(device, presence: PresenceSettings(root: place.path))
         let matrices = (0..<4).map {
             PanelMatrix.random(.float16, outputCount: 125 + $0, inputCount: 256)
         }

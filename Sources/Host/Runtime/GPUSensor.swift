@@ -1,13 +1,13 @@
 public import Primitives
 
 /// Whoever lends a graphics card tells presence what its owner does with it.
-public protocol CardSensor: Sendable {
+public protocol GPUSensor: Sendable {
     /// Nil where no card tells anything. The load is that of other programs. Never waits.
-    func read(at now: Instant) -> CardReading?
+    func read(at now: Instant) -> GPUReading?
 }
 
 /// What the graphics cards of this machine tell: the most of any, and the memory of the largest.
-public struct CardReading: Hashable, Sendable {
+public struct GPUReading: Hashable, Sendable {
     public var source: String
     public var loadPercent: Int?
     /// Of what decodes films.
@@ -33,7 +33,7 @@ public struct CardReading: Hashable, Sendable {
                     (0...most).contains($0) ? $0 : nil
                 }
             }
-            var card = CardReading(source: folder)
+            var card = GPUReading(source: folder)
             card.loadPercent = number("gpu_busy_percent", upTo: 100)
             card.videoPercent = number("vcn_busy_percent", upTo: 100)
             card.celsius = Files.list(device + "/hwmon").compactMap {
@@ -44,10 +44,10 @@ public struct CardReading: Hashable, Sendable {
             }
             self = merging(card)
         }
-        if self == CardReading(source: folder) { return nil }
+        if self == GPUReading(source: folder) { return nil }
     }
 
-    public func merging(_ other: CardReading) -> CardReading {
+    public func merging(_ other: GPUReading) -> GPUReading {
         var both = other.byteCount > byteCount ? other : self
         both.loadPercent = greater(loadPercent, other.loadPercent)
         both.videoPercent = greater(videoPercent, other.videoPercent)

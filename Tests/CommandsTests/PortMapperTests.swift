@@ -7,7 +7,7 @@ import Testing
 
 /// Asking a real router's daemon, miniupnpd, for a port. Everything runs inside the laboratory.
 @Suite(.enabled(if: Machines.canOpenPorts, "needs root, iproute2, nftables, Python and miniupnpd"))
-struct RouterPortTests {
+struct PortMapperTests {
     @Test(arguments: ["upnp", "natpmp", "pcp"])
     func `a stranger reaches a machine at home through a port that its router opened`(way: String)
         throws
@@ -64,7 +64,7 @@ struct RouterPortTests {
         anna.port.finish()
         meet.port.finish()
         #expect(
-            try RouterPort(of: PeerAddress(127, 0, 0, 1, port: 7_777), keys: .seeded(1)) { _ in }
+            try PortMapper(of: PeerAddress(127, 0, 0, 1, port: 7_777), keys: .seeded(1)) { _ in }
                 == nil)
     }
 }
@@ -72,19 +72,19 @@ struct RouterPortTests {
 /// A machine that asks its router for port 7777, and takes what comes there.
 private struct Visited {
     let letterbox: Letterbox
-    let port: RouterPort
+    let port: PortMapper
     let news = News()
 
     init(_ machines: Machines, _ name: String) throws {
         letterbox = try machines.inside(name) { try Letterbox(port: 7_777) }
         port = try machines.inside(name) { [news] in
             let everywhere = PeerAddress(0, 0, 0, 0, port: 7_777)
-            return try #require(try RouterPort(of: everywhere, keys: .seeded(1)) { news.add($0) })
+            return try #require(try PortMapper(of: everywhere, keys: .seeded(1)) { news.add($0) })
         }
     }
 }
 
-/// What a `RouterPort` has told so far.
+/// What a `PortMapper` has told so far.
 private final class News: Sendable {
     private let list = Mutex<[PeerAddress?]>([])
     var all: [PeerAddress?] { list.withLock { $0 } }

@@ -2,7 +2,7 @@ internal import Primitives
 
 /// Keeps a node from being aimed at others. A record may name any address, and anybody can make
 /// records: so only addresses that make sense from here are called, and silent ones seldom.
-struct CallGuard {
+struct DialGuard {
     private static let memory = Interval.hours(24)
 
     /// Whether somebody outside of private networks may have told this node an address.

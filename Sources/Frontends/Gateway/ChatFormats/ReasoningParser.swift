@@ -3,7 +3,7 @@ import Primitives
 /// Parts what a model thinks from the rest of its answer, as the text grows.
 ///
 /// However the text is cut into pieces, the parts are the same. Space around thoughts is dropped.
-public struct ThoughtReader: Sendable {
+public struct ReasoningParser: Sendable {
     public enum Part: Hashable, Sendable {
         case thoughts(String)
         /// What the model says, and its calls.
@@ -17,7 +17,7 @@ public struct ThoughtReader: Sendable {
         case text
     }
 
-    private let form: ThoughtForm?
+    private let form: ReasoningFormat?
     /// What ends thoughts besides their own end: some models call tools without it.
     private let callOpenings: [String]
     private var state: State
@@ -31,7 +31,7 @@ public struct ThoughtReader: Sendable {
     private var hasText = false
 
     /// - Parameter isOpen: whether the prompt ends within thoughts.
-    init(_ form: ThoughtForm?, isOpen: Bool, callOpenings: [String]) {
+    init(_ form: ReasoningFormat?, isOpen: Bool, callOpenings: [String]) {
         self.form = form
         self.callOpenings = callOpenings
         state = isOpen ? .thoughts : .beginning
@@ -70,7 +70,7 @@ public struct ThoughtReader: Sendable {
     }
 
     /// Goes on by what the buffer begins with; false where that can't be told yet.
-    private mutating func step(_ form: ThoughtForm, _ parts: inout [Part]) -> Bool {
+    private mutating func step(_ form: ReasoningFormat, _ parts: inout [Part]) -> Bool {
         if dropsSpace {
             buffer.removeFirst(buffer.firstIndex { !$0.isSpace } ?? buffer.count)
             guard !buffer.isEmpty else { return false }
@@ -106,7 +106,7 @@ public struct ThoughtReader: Sendable {
     }
 
     /// Thoughts come first, or not at all.
-    private mutating func begin(_ marks: CallMarks.Pair) -> Bool {
+    private mutating func begin(_ marks: ToolCallDelimiters.Pair) -> Bool {
         let start = Array(marks.start.utf8)
         let rest = buffer.drop(while: \.isSpace)
         if rest.starts(with: start) {
@@ -204,9 +204,9 @@ public struct ThoughtReader: Sendable {
 }
 
 /// How a model parts what it thinks from what it says.
-enum ThoughtForm: Hashable, Sendable {
+enum ReasoningFormat: Hashable, Sendable {
     /// Thoughts stand between two marks, of which the first may end the prompt already.
-    case between(CallMarks.Pair)
+    case between(ToolCallDelimiters.Pair)
     /// An answer is several messages: thoughts, calls, and what the model says.
     case messages(MessageMarks)
 
@@ -221,9 +221,9 @@ enum ThoughtForm: Hashable, Sendable {
         } else if has("to=self<|message|>") {
             self = .messages(.recipients)
         } else if has("<think{}>"), has("':opensource'") {
-            self = .between(CallMarks.Pair("<think:opensource>", "</think:opensource>"))
+            self = .between(ToolCallDelimiters.Pair("<think:opensource>", "</think:opensource>"))
         } else if let (start, end) = tags.first(where: { has($0.0) }) {
-            self = .between(CallMarks.Pair(start, end))
+            self = .between(ToolCallDelimiters.Pair(start, end))
         } else {
             return nil
         }

@@ -4,7 +4,7 @@ public import Tokenizers
 
 /// The ends of a model, embedding and output head: ids in, logits out. The node that asks runs them
 /// itself; other nodes have layers only.
-public struct Ends: Sendable {
+public struct EmbeddingAndHead: Sendable {
     public let shape: ModelShape
     /// The encoded tokenizer (`TokenizerModel`).
     public let tokenizerBytes: [UInt8]
@@ -74,14 +74,14 @@ public struct Ends: Sendable {
 
     /// The logits of rows after the last layer, (rows, rowSize): final norm, then head.
     public func computeLogits(
-        of rows: Span<Float>, scratch: inout EndsScratch, kernels: Kernels, pool: some ParallelFor
+        of rows: Span<Float>, scratch: inout HeadScratch, kernels: Kernels, pool: some ParallelFor
     ) {
         computeLogits(of: rows, behind: finalNorm, scratch: &scratch, kernels: kernels, pool: pool)
     }
 
     /// The same with another norm before the head. Leaves the normed rows in `scratch`.
     func computeLogits(
-        of rows: Span<Float>, behind norm: NormWeights, scratch: inout EndsScratch,
+        of rows: Span<Float>, behind norm: NormWeights, scratch: inout HeadScratch,
         kernels: Kernels, pool: some ParallelFor
     ) {
         let (rowCount, width) = (rows.count / shape.rowSize, shape.hiddenSize)
@@ -115,12 +115,12 @@ public struct Ends: Sendable {
 }
 
 /// Buffers of the ends, allocated once.
-public struct EndsScratch: ~Copyable {
+public struct HeadScratch: ~Copyable {
     public let rowCountMaximum: Int
     var rows: FloatBuffer
     var normed: FloatBuffer
     var product: ProductScratch
-    /// (rows, vocabularySize), written by `Ends.computeLogits`.
+    /// (rows, vocabularySize), written by `EmbeddingAndHead.computeLogits`.
     public internal(set) var logits: FloatBuffer
 
     /// - Parameter rowCountMaximum: the most rows whose logits are computed together.
@@ -141,8 +141,8 @@ extension Generation {
     ///
     /// - Parameter microseconds: how long the step took until now.
     public mutating func accept(
-        _ rows: Rows, lastRows: Span<Float>, microseconds: UInt64, ends: Ends,
-        scratch: inout EndsScratch, kernels: Kernels, pool: some ParallelFor, tell: (Int) -> Bool
+        _ rows: Rows, lastRows: Span<Float>, microseconds: UInt64, ends: EmbeddingAndHead,
+        scratch: inout HeadScratch, kernels: Kernels, pool: some ParallelFor, tell: (Int) -> Bool
     ) {
         ends.computeLogits(of: lastRows, scratch: &scratch, kernels: kernels, pool: pool)
         let count = rows.yieldingRowCount * ends.shape.vocabularySize
@@ -170,7 +170,7 @@ extension TokenizerModel {
     }
 }
 
-extension Ends {
+extension EmbeddingAndHead {
     /// The tokenizer that these ends carry. Throws where its bytes are none.
     public func makeTokenizer() throws(ModelError) -> Tokenizer {
         do throws(TokenizerError) {

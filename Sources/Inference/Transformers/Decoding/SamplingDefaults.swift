@@ -5,7 +5,7 @@ public import Checkpoints
 ///
 /// It is no part of the model, which is the same one with other advice: neither its digest nor its
 /// answers to given settings depend on it.
-public struct AdvisedSampling: Hashable, Sendable {
+public struct SamplingDefaults: Hashable, Sendable {
     public let temperature: Float?
     public let topK: Int?
     public let topP: Float?

@@ -3,7 +3,7 @@ public import Wire
 
 /// What questions have cost this node lately: an account for each peer, one for each network and
 /// one for all. Who has overdrawn is not answered.
-public struct Accounts: Sendable {
+public struct PeerRateLimiter: Sendable {
     /// The accounts of one resource. Amounts are kept as the time that it takes to earn them.
     private struct Resource: Sendable {
         let perSecond: (peer: Int, network: Int, all: Int)

@@ -11,7 +11,7 @@ public struct DeviceSpeed: Hashable, Sendable {
 }
 
 /// What a device shows at its start: that every kernel gives the processor's bits, and how fast.
-struct DeviceTrial: Sendable {
+struct DeviceSelfTest: Sendable {
     /// For Float16 and for 4 bits: a single row, then a prompt's rows.
     private(set) var speeds: [DeviceSpeed] = []
     /// What the smallest product takes.

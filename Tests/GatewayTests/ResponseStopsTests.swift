@@ -19,7 +19,7 @@ import Testing
         template: String, promptEnd: String, answer: String, shown: String
     ) {
         for length in [1, 3, answer.count] {
-            var stops = SpokenStops([":", "\n\n"], chatTemplate: template, promptEnd: promptEnd)
+            var stops = ResponseStops([":", "\n\n"], chatTemplate: template, promptEnd: promptEnd)
             var text = ""
             var rest = answer[...]
             while !rest.isEmpty, stops.found == nil {

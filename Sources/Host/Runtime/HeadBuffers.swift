@@ -5,12 +5,12 @@ import Transformers
 
 /// Runs a model's ends for the answers of one thread: buffers are allocated once, and the logits of
 /// several answers are computed together, since reading the output matrix takes most of the time.
-public struct EndsBuffers: ~Copyable {
-    private let ends: Ends
+public struct HeadBuffers: ~Copyable {
+    private let ends: EmbeddingAndHead
     private let kernels: Kernels
     /// Rows on their way in or out.
     private var hidden: FloatBuffer
-    private var scratch: EndsScratch
+    private var scratch: HeadScratch
 
     /// - Parameter rowCountMaximum: rows whose logits are computed together; at least those of one
     ///   step.
@@ -22,7 +22,7 @@ public struct EndsBuffers: ~Copyable {
         self.kernels = kernels
         hidden = FloatBuffer(
             count: max(Limits.promptStepRowCount, rowCountMaximum) * ends.shape.rowSize)
-        scratch = EndsScratch(shape: ends.shape, rowCountMaximum: rowCountMaximum)
+        scratch = HeadScratch(shape: ends.shape, rowCountMaximum: rowCountMaximum)
     }
 
     /// The rows that these ids go into the first layer with, as they cross the wire.

@@ -3,15 +3,15 @@ import ModelFiles
 import Testing
 import Transformers
 
-struct AdvisedSamplingTests {
-    private static func advice(inFolder text: String) throws -> AdvisedSampling {
+struct SamplingDefaultsTests {
+    private static func advice(inFolder text: String) throws -> SamplingDefaults {
         var builder = DirectoryBuilder()
         builder.others = [("generation_config.json", text)]
-        return AdvisedSampling(try builder.open())
+        return SamplingDefaults(try builder.open())
     }
 
     @Test func `what makers advise is read from both formats`() throws {
-        let expected = AdvisedSampling(
+        let expected = SamplingDefaults(
             temperature: 0.6, topK: 20, topP: 0.95, minP: 0.05, repetitionPenalty: 1.05)
         let folder = try Self.advice(
             inFolder: """
@@ -25,7 +25,7 @@ struct AdvisedSamplingTests {
         builder.add("general.sampling.top_p", Float(0.95))
         builder.add("general.sampling.min_p", Float(0.05))
         builder.add("general.sampling.penalty_repeat", Float(1.05))
-        #expect(AdvisedSampling(try builder.open()) == expected)
+        #expect(SamplingDefaults(try builder.open()) == expected)
         #expect(expected.values.map(\.value) == [0.6, 20, 0.95, 0.05, 1.05])
     }
 
@@ -34,9 +34,9 @@ struct AdvisedSamplingTests {
     {
         // As Gemma 3 has it.
         let some = try Self.advice(inFolder: "{\"do_sample\": true, \"top_k\": 64}")
-        #expect(some == AdvisedSampling(temperature: 1, topK: 64, topP: 1))
+        #expect(some == SamplingDefaults(temperature: 1, topK: 64, topP: 1))
         #expect(try Self.advice(inFolder: "{\"eos_token_id\": [2, 3]}").isEmpty)
-        #expect(AdvisedSampling(try GGUFBuilder.llama().open()).isEmpty)
+        #expect(SamplingDefaults(try GGUFBuilder.llama().open()).isEmpty)
     }
 
     @Test func `advice that no request could follow is left out`() throws {
@@ -45,7 +45,7 @@ struct AdvisedSamplingTests {
                 {"temperature": -1, "top_k": -1, "top_p": 0, "min_p": "much",
                  "repetition_penalty": 1.1}
                 """)
-        #expect(advice == AdvisedSampling(repetitionPenalty: 1.1))
-        #expect(AdvisedSampling(temperature: .nan, topP: 1.5, minP: 2).isEmpty)
+        #expect(advice == SamplingDefaults(repetitionPenalty: 1.1))
+        #expect(SamplingDefaults(temperature: .nan, topP: 1.5, minP: 2).isEmpty)
     }
 }

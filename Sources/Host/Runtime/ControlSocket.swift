@@ -10,9 +10,9 @@ import Synchronization
 /// A node's Unix socket, for programs of its owner: it takes lines, and answers some of them.
 ///
 /// A vehicle's broker writes signals; `bored presence`, `bored counters`, `bored pause` and `bored
-/// resume` ask questions (`OwnerRequest`). The number of clients and the length of lines are
+/// resume` ask questions (`ControlRequest`). The number of clients and the length of lines are
 /// limited. A client that sends a longer line or does not read its answer is disconnected.
-struct OwnerSocket: ~Copyable {
+struct ControlSocket: ~Copyable {
     static let name = "presence.sock"
 
     private final class Client {
@@ -130,7 +130,7 @@ struct OwnerSocket: ~Copyable {
 }
 
 /// What programs of the owner ask a node, one line each; every other line is a vehicle's signal.
-enum OwnerRequest: Hashable {
+enum ControlRequest: Hashable {
     case presence
     case counters
     /// Look at the pause file now.
@@ -156,7 +156,7 @@ enum OwnerRequest: Hashable {
             self = .pause(until: UInt64(words[2]))
             return
         }
-        let plain: [OwnerRequest] = [.presence, .counters, .look, .resume]
+        let plain: [ControlRequest] = [.presence, .counters, .look, .resume]
         guard let request = plain.first(where: { $0.line == line }) else { return nil }
         self = request
     }
@@ -165,20 +165,20 @@ enum OwnerRequest: Hashable {
 /// A running node as its owner's programs see it: the folder of its data, and the socket in it.
 ///
 /// The folder may be another user's, who let this one's group in: whoever can connect may ask.
-public struct OwnersNode: Sendable {
+public struct ControlClient: Sendable {
     public let path: String
 
     /// Where the node lives that is installed as a service.
-    public static let service = OwnersNode(path: "/var/lib/bored")
+    public static let service = ControlClient(path: "/var/lib/bored")
 
     public init(path: String) { self.path = path }
 
     /// Sends a line to the running node; its answer, or nil if there is none.
-    func ask(_ request: OwnerRequest) -> [UInt8]? {
+    func ask(_ request: ControlRequest) -> [UInt8]? {
         // C strings for the length of the call.
-        let number = unsafe bored_local_connect(path, OwnerSocket.name)
+        let number = unsafe bored_local_connect(path, ControlSocket.name)
         let own = number >= 0 ? try? Descriptor(number, "connect") : nil
-        guard let descriptor = own ?? LocalName.connect(to: path + "/" + OwnerSocket.name) else {
+        guard let descriptor = own ?? LocalName.connect(to: path + "/" + ControlSocket.name) else {
             return nil
         }
         let bytes = Array((request.line + "\n").utf8)
@@ -204,7 +204,7 @@ public struct OwnersNode: Sendable {
         // Everybody may read the models of a service, and only some may speak to its node.
         // C strings for the length of the calls.
         let isShut = unsafe access(path, X_OK) != 0 && errno == EACCES
-        let isSilent = unsafe access(path + "/" + OwnerSocket.name, W_OK) != 0 && errno == EACCES
+        let isSilent = unsafe access(path + "/" + ControlSocket.name, W_OK) != 0 && errno == EACCES
         guard isShut || isSilent, let owner = Files.owner(of: path) else { return nil }
         let (user, group) = (UserAccount.current, UserGroup(id: owner.group))
         let who = "The service's node obeys only members of the group \(group.name)"
@@ -244,7 +244,7 @@ public struct OwnersNode: Sendable {
 
     public func resume() throws(DataError) -> Bool { try isDone(.resume) }
 
-    private func isDone(_ request: OwnerRequest) throws(DataError) -> Bool {
+    private func isDone(_ request: ControlRequest) throws(DataError) -> Bool {
         guard let answer = ask(request) else { return false }
         let value = try? JSONValue(parsing: answer)
         if let error = value?["error"]?.string { throw DataError(error) }
@@ -253,7 +253,7 @@ public struct OwnersNode: Sendable {
 }
 
 extension DataDirectory {
-    private var node: OwnersNode { OwnersNode(path: path) }
+    private var node: ControlClient { ControlClient(path: path) }
 
     /// The presence report of the running node; nil if none runs.
     public func askPresence() -> PresenceReport? { node.askPresence() }

@@ -4,7 +4,7 @@ import Primitives
 
 /// What a model says, as it appears on the standard output. A terminal shows its thoughts as well,
 /// dimmed, and whole words on each line.
-struct SpokenText {
+struct ResponseDisplay {
     /// Without the thoughts.
     private(set) var text = ""
     /// What came out last.
@@ -12,7 +12,7 @@ struct SpokenText {
     private var lines = WordLines()
     private let isTerminal = isatty(STDOUT_FILENO) == 1
 
-    mutating func show(_ parts: [ThoughtReader.Part]) {
+    mutating func show(_ parts: [ReasoningParser.Part]) {
         for part in parts {
             switch part {
             case .thoughts(let part):

@@ -8,16 +8,16 @@ import Synchronization
 ///
 /// A card tells how busy it is, and not for whom. So its load counts only while the device has had
 /// no work for a moment, and one that works all the time is made to pause now and then.
-public final class CardWatch: CardSensor {
+public final class GPUMonitor: GPUSensor {
     private struct State {
         /// Asks NVIDIA's library, which can hang as any driver; nil where there is none.
         var process: DeviceProcess?
-        var nvidia: CardReading?
+        var nvidia: GPUReading?
         /// The last load that was surely the owner's, and when it was read.
         var ownerPercent: Int?
         var lookedAt: Instant?
         var readAt = Instant.origin
-        var reading: CardReading?
+        var reading: GPUReading?
         /// When the device's memory was last fitted to what the owner needs.
         var yieldedAt: Instant?
     }
@@ -38,12 +38,12 @@ public final class CardWatch: CardSensor {
         }
     }
 
-    public func read(at now: Instant) -> CardReading? {
+    public func read(at now: Instant) -> GPUReading? {
         state.withLock { state in
             guard now >= state.readAt + DeviceSettings.sensorInterval else { return state.reading }
             state.readAt = now
             askNVIDIA(&state)
-            var reading = CardReading(root: root)
+            var reading = GPUReading(root: root)
             if let nvidia = state.nvidia { reading = reading.map { $0.merging(nvidia) } ?? nvidia }
             if reading?.loadPercent == nil { (device.isPaused, state.ownerPercent) = (false, nil) }
             state.reading = reading.map { judge($0, &state, at: now) }
@@ -55,7 +55,7 @@ public final class CardWatch: CardSensor {
     private func askNVIDIA(_ state: inout State) {
         do throws(DeviceError) {
             guard let reply = try state.process?.reply(withinMilliseconds: 0) else { return }
-            var reading = CardReading(source: "NVML")
+            var reading = GPUReading(source: "NVML")
             func known(_ value: Int32) -> Int? { value < 0 ? nil : Int(value) }
             reading.loadPercent = known(reply.busy_percent)
             reading.videoPercent = known(reply.video_percent)
@@ -70,7 +70,7 @@ public final class CardWatch: CardSensor {
     }
 
     /// The reading without the device's own load.
-    private func judge(_ whole: CardReading, _ state: inout State, at now: Instant) -> CardReading {
+    private func judge(_ whole: GPUReading, _ state: inout State, at now: Instant) -> GPUReading {
         yieldMemory(whole, &state, at: now)
         guard let load = whole.loadPercent, let most = loadPercentMaximum else { return whole }
         let isQuiet = now.since(device.workedAt) >= DeviceSettings.quietTime
@@ -85,7 +85,7 @@ public final class CardWatch: CardSensor {
     }
 
     /// A sixteenth of the card stays free: where it is less, the device makes it an eighth.
-    private func yieldMemory(_ reading: CardReading, _ state: inout State, at now: Instant) {
+    private func yieldMemory(_ reading: GPUReading, _ state: inout State, at now: Instant) {
         let (whole, free) = (reading.byteCount, reading.freeByteCount)
         let waited = now.since(state.yieldedAt ?? .origin)
         if free < whole / 16, waited >= DeviceSettings.quietTime {

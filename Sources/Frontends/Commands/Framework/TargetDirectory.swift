@@ -13,7 +13,7 @@ extension OptionSpecification {
 /// `--service` that of the installed service.
 ///
 /// Root works in another user's folder as that user, so that nothing there comes to belong to root.
-struct MeantFolder {
+struct TargetDirectory {
     let path: String
     let isOfService: Bool
     /// Whose folder it is, where this process is root and the folder is not.
@@ -21,7 +21,7 @@ struct MeantFolder {
     private let caller = UserAccount.caller(environment: environmentValue)
 
     /// Whether there is an installed service with a folder of its own.
-    static var isServiceHere: Bool { UserAccount.owner(of: OwnersNode.service.path) != nil }
+    static var isServiceHere: Bool { UserAccount.owner(of: ControlClient.service.path) != nil }
 
     /// - Parameter isForChanges: whether the command brings in a model or takes one out. What the
     ///   service serves is for root to say.
@@ -29,7 +29,7 @@ struct MeantFolder {
         isOfService = settings.flag("service")
         path =
             isOfService
-            ? OwnersNode.service.path
+            ? ControlClient.service.path
             : settings.string("data") ?? DataDirectory.defaultPath(environment: environmentValue)
         let found = UserAccount.owner(of: path)
         guard !isOfService || found != nil else {
@@ -117,7 +117,7 @@ struct MeantFolder {
 
 // MARK: what the service serves
 
-extension MeantFolder {
+extension TargetDirectory {
     /// Has the service's node serve a model, now and after each start, and says so.
     func serve(_ model: ModelManifest) throws {
         // The gateway makes vectors itself.

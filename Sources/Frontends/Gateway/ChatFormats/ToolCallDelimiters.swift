@@ -2,7 +2,7 @@
 ///
 /// Line feeds stand where models write them; when calls are read, they may be missing, or others
 /// may be there.
-struct CallMarks: Hashable, Sendable {
+struct ToolCallDelimiters: Hashable, Sendable {
     /// What stands before and behind something.
     struct Pair: Hashable, Sendable {
         var start: String
@@ -53,30 +53,31 @@ struct CallMarks: Hashable, Sendable {
 
 /// The marks around the name of an argument, and around its value.
 struct ParameterMarks: Hashable, Sendable {
-    var name: CallMarks.Pair
-    var value: CallMarks.Pair
+    var name: ToolCallDelimiters.Pair
+    var value: ToolCallDelimiters.Pair
     /// Whether the value stands on lines of its own.
     var hasOwnLines = false
     /// Whether an attribute says that the value is a text.
     var isTyped = false
 
     static let functions = ParameterMarks(
-        name: CallMarks.Pair("<parameter=", ">"), value: CallMarks.Pair("", "</parameter>\n"),
+        name: ToolCallDelimiters.Pair("<parameter=", ">"),
+        value: ToolCallDelimiters.Pair("", "</parameter>\n"),
         hasOwnLines: true)
 }
 
 // MARK: the forms
 
-extension CallMarks {
+extension ToolCallDelimiters {
     /// Qwen3-Coder, Qwen 3.5 and 3.6, Nemotron 3, Step.
-    static let functions = CallMarks(
+    static let functions = ToolCallDelimiters(
         call: Pair("<tool_call>\n<function=", "</function>\n</tool_call>"), nameEnd: ">\n",
         separator: "\n",
         arguments: .parameters(.functions))
 
     /// GLM from 4.5, Laguna. Before 4.7 a line feed follows each mark.
-    static func keys(lineFeed: String) -> CallMarks {
-        CallMarks(
+    static func keys(lineFeed: String) -> ToolCallDelimiters {
+        ToolCallDelimiters(
             call: Pair("<tool_call>", "</tool_call>"), nameEnd: lineFeed, separator: lineFeed,
             arguments: .parameters(
                 ParameterMarks(
@@ -85,12 +86,12 @@ extension CallMarks {
     }
 
     /// Hy3, whose tags have an ending such as `:opensource`.
-    static func endingKeys(_ ending: String) -> CallMarks {
+    static func endingKeys(_ ending: String) -> ToolCallDelimiters {
         func pair(_ name: String, _ lineFeed: String = "\n") -> Pair {
             Pair("<\(name)\(ending)>", "</\(name)\(ending)>" + lineFeed)
         }
         let section = pair("tool_calls", "")
-        return CallMarks(
+        return ToolCallDelimiters(
             section: Pair(section.start + "\n", "\n" + section.end), call: pair("tool_call", ""),
             nameEnd: "<tool_sep\(ending)>\n", separator: "\n",
             arguments: .parameters(
@@ -100,8 +101,8 @@ extension CallMarks {
     /// MiniMax, DeepSeek from 3.2 and Muse, which differ in what begins the names of their tags.
     static func invocations(
         _ prefix: String, section: String, isTyped: Bool = false
-    ) -> CallMarks {
-        CallMarks(
+    ) -> ToolCallDelimiters {
+        ToolCallDelimiters(
             section: Pair("<\(section)>\n", "\n</\(section)>"),
             call: Pair("<\(prefix)invoke name=\"", "</\(prefix)invoke>"), nameEnd: "\">\n",
             separator: "\n",
@@ -112,24 +113,24 @@ extension CallMarks {
     }
 
     /// Kimi K2.
-    static let kimi = CallMarks(
+    static let kimi = ToolCallDelimiters(
         section: Pair("<|tool_calls_section_begin|>", "<|tool_calls_section_end|>"),
         call: Pair("<|tool_call_begin|>functions.", "<|tool_call_end|>"),
         nameEnd: ":0<|tool_call_argument_begin|>")
 
     /// DeepSeek 3.1.
-    static let deepSeek = CallMarks(
+    static let deepSeek = ToolCallDelimiters(
         section: Pair("<｜tool▁calls▁begin｜>", "<｜tool▁calls▁end｜>"),
         call: Pair("<｜tool▁call▁begin｜>", "<｜tool▁call▁end｜>"), nameEnd: "<｜tool▁sep｜>")
 
     /// DeepSeek V3 and R1.
-    static let olderDeepSeek = CallMarks(
+    static let olderDeepSeek = ToolCallDelimiters(
         section: deepSeek.section,
         call: Pair("<｜tool▁call▁begin｜>function<｜tool▁sep｜>", "\n```<｜tool▁call▁end｜>"),
         nameEnd: "\n```json\n", separator: "\n")
 
     /// gpt-oss, whose calls are messages to a function.
-    static let messages = CallMarks(
+    static let messages = ToolCallDelimiters(
         call: Pair("<|channel|>commentary to=functions.", ""),
         nameEnd: " <|constrain|>json<|message|>")
 
@@ -138,6 +139,6 @@ extension CallMarks {
     static let liquid = Pair("<|tool_call_start|>", "<|tool_call_end|>")
     static let olmo = Pair("<function_calls>", "</function_calls>")
 
-    static let gemma = CallMarks(
+    static let gemma = ToolCallDelimiters(
         call: Pair("<|tool_call>call:", "<tool_call|>"), nameEnd: "", arguments: .gemma)
 }

@@ -7,12 +7,12 @@ import Wire
 
 /// The names of the models that can be asked here. Shells complete them while somebody types, so
 /// what takes long is left out.
-enum AskableModels {
+enum AvailableModels {
     private static let patience = Interval.milliseconds(60)
 
     static func names() -> [String] {
         let path = DataDirectory.defaultPath(environment: environmentValue)
-        let folders = [path, OwnersNode.service.path]
+        let folders = [path, ControlClient.service.path]
         let stored = folders.flatMap { ModelStore(path: $0 + "/models").models() }
             .filter { $0.hasAllPieces && $0.isReadable }.map(\.manifest.name)
         let names = stored + [EmbeddedModel.name] + ((try? namesInMesh(path)) ?? [])

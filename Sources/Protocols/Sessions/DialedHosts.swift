@@ -5,7 +5,7 @@ internal import Primitives
 ///
 /// A node that joins calls hundreds, and a single forgotten one would make it say that it is open.
 /// So each host sets a bit: some strangers are taken for acquaintances, never the other way round.
-struct CalledHosts {
+struct DialedHosts {
     private static let period = Interval.minutes(5)
     private static let empty = [UInt64](repeating: 0, count: 128)
 

@@ -1,7 +1,7 @@
 public import Transformers
 
 /// How tokens are to be chosen, as far as somebody says: a client, or those who made the model.
-public struct SamplingWishes: Hashable, Sendable {
+public struct SamplingOverrides: Hashable, Sendable {
     public var temperature: Float?
     public var topK: Int?
     public var topP: Float?
@@ -13,7 +13,7 @@ public struct SamplingWishes: Hashable, Sendable {
     public init() {}
 
     /// What a model's makers advise.
-    public init(_ advised: AdvisedSampling) {
+    public init(_ advised: SamplingDefaults) {
         temperature = advised.temperature
         topK = advised.topK
         topP = advised.topP
@@ -45,7 +45,7 @@ public struct SamplingWishes: Hashable, Sendable {
     /// The one place where a wish that nobody has gets its value: first what the model's makers
     /// advise, then that of `bored prompt`. Throws where a value is outside of its range.
     func settings(
-        advised: SamplingWishes, biases: [SamplingSettings.Bias], seed: UInt64
+        advised: SamplingOverrides, biases: [SamplingSettings.Bias], seed: UInt64
     ) throws(GenerationError) -> SamplingSettings {
         try SamplingSettings(
             temperature: temperature ?? advised.temperature ?? AnswerRequest.standardTemperature,

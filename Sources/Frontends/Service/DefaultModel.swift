@@ -5,7 +5,7 @@ import Wire
 /// The model that answers where nobody names one: the first that this computer's node serves.
 /// Where none runs, it is the newest that somebody brought here, or else the only one of the mesh,
 /// and the small one that is built in where that says nothing.
-public struct UsualModel: Sendable {
+public struct DefaultModel: Sendable {
     /// What this computer's node serves, in its owner's order.
     public var served: [String] = []
     /// What somebody brought to this computer, the newest first.

@@ -10,7 +10,7 @@ import Synchronization
 ///
 /// Only the default gateway gets requests. Its responses can take seconds, so a thread of its own
 /// waits for them.
-public final class RouterPort: Sendable {
+public final class PortMapper: Sendable {
     private let orders: Orders
 
     /// What wakes the thread that asks.
@@ -40,7 +40,7 @@ public final class RouterPort: Sendable {
 
         /// Sleeps until there is an order or the asker's next step, and passes news of the network
         /// to the asker.
-        func wait(for asker: inout RouterAsker) {
+        func wait(for asker: inout PortMappingClient) {
             // poll(2) ignores a negative descriptor.
             var wanted = [bell.descriptor, changes.number, announcements].map {
                 pollfd(fd: $0, events: Int16(POLLIN), revents: 0)
@@ -75,7 +75,7 @@ public final class RouterPort: Sendable {
         let nonce = Array(
             keys.sign(Array("bored pcp nonce".utf8)).bytes.prefix(bored_pcp_nonce_size))
         _ = try PlainThread(name: "bored-router") {
-            var asker = RouterAsker(bound: bound, nonce: nonce, tell: tell)
+            var asker = PortMappingClient(bound: bound, nonce: nonce, tell: tell)
             while !orders.isEnding.load(ordering: .sequentiallyConsistent) {
                 if orders.isHurried.exchange(false, ordering: .sequentiallyConsistent) {
                     asker.hurry()
@@ -108,7 +108,7 @@ public final class RouterPort: Sendable {
 }
 
 /// Talks to the router as the plan says.
-private struct RouterAsker {
+private struct PortMappingClient {
     private enum Dialect { case natPMP, pcp, upnp }
 
     private let bound: PeerAddress
