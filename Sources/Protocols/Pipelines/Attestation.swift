@@ -2,17 +2,17 @@ public import Identity
 public import Primitives
 internal import Wire
 
-/// What went into a stage and what came out, as two chains of hashes over its steps.
+/// A commitment to a stage's work: one hash chain over its inputs and one over its outputs.
 public struct Transcript: Hashable, Sendable {
     public private(set) var stepCount = 0
-    /// Steps that came as prefix hashes. They are the first ones.
+    /// The number of leading steps that arrived as prefix hashes.
     public fileprivate(set) var hashedStepCount = 0
     public private(set) var inputChain = Digest(.zero)
     public private(set) var outputChain = Digest(.zero)
 
     public init() {}
 
-    /// - Parameter step: as a stage runs it, with `isLast` set.
+    /// - Parameter step: The step as the stage ran it, with `isLast` filled in.
     public mutating func add(_ step: Step, output: [UInt8]) {
         var writer = ByteWriter(reserving: step.rows.count + 48)
         writer.write(inputChain)
@@ -27,7 +27,7 @@ public struct Transcript: Hashable, Sendable {
         outputChain = Digest.of(outputChain.bytes + output, for: .token)
     }
 
-    /// Whether the same rows went in, and others came out.
+    /// Whether the two transcripts have the same inputs but different outputs.
     public func contradicts(_ other: Transcript) -> Bool {
         inputChain == other.inputChain && outputChain != other.outputChain
     }
@@ -39,16 +39,17 @@ public struct Transcript: Hashable, Sendable {
     }
 }
 
-/// A stage's signed word that some layers make these rows of those (Protocol.md, "Testimonies").
+/// A stage's signed statement that its layers produced certain outputs from certain inputs (see
+/// Protocol.md).
 public struct Attestation: Hashable, Sendable {
     public let request: RequestID
     public let model: Digest
     public let layers: LayerRange
-    /// Some models turn positions otherwise in long contexts.
+    /// Affects the output, because some models use different RoPE parameters for long contexts.
     public let positionLimit: Int
     public let activations: ActivationFormat
     public let transcript: Transcript
-    /// As it crosses the wire, signature included.
+    /// The wire encoding, including the signature.
     public let encoded: [UInt8]
 
     public init(
@@ -96,13 +97,13 @@ public struct Attestation: Hashable, Sendable {
         encoded = bytes
     }
 
-    /// The transcript of an honest stage that got these steps and computed these outputs.
+    /// The transcript that an honest stage would have for these steps and outputs.
     public func honestTranscript(of steps: [Step], outputs: [[UInt8]]) -> Transcript {
         var hashes = PrefixHashes(
             entry: request.entry, model: model, layer: layers.lower, activations: activations)
         var honest = Transcript()
         for (step, output) in zip(steps, outputs) {
-            // Hashes stand for rows only in an unbroken run from position 0.
+            // Hashes replace activations only in a contiguous run from position 0.
             guard honest.stepCount < transcript.hashedStepCount,
                 hashes.digests.count == step.position
             else {
@@ -120,13 +121,13 @@ public struct Attestation: Hashable, Sendable {
     }
 }
 
-/// A testimony and the rows that it is about: whoever has the layers can see whether it is true.
+/// An attestation together with its inputs. Anyone who has the layers can verify it.
 public struct Evidence: Hashable, Sendable {
     private static let mark = Array("bored evidence 1\n".utf8)
 
     public let record: NodeRecord
     public let testimony: Attestation
-    /// As a last stage runs them: the result count says which outputs the testimony covers.
+    /// The steps as a last stage would run them: `resultCount` says which outputs are attested.
     public let steps: [Step]
 
     public init(record: NodeRecord, testimony: Attestation, steps: [Step]) {

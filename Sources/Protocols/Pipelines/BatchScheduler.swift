@@ -1,6 +1,6 @@
 public import Primitives
 
-/// Layers that steps have in common when they can run together.
+/// A model and layer range. Steps of the same group can be batched.
 public struct StepGroup: Hashable, Comparable, Sendable {
     public var model: Digest
     public var layers: LayerRange
@@ -15,54 +15,56 @@ public struct StepGroup: Hashable, Comparable, Sendable {
     }
 }
 
-/// Which requests decode at a stage, and which of them go through the chain side by side.
+/// Continuous batching for a stage: decides which decoding requests run together, and when.
 ///
-/// Where memory sets the pace, a step of several requests takes no longer than a step of one: the
-/// weights are read once for all. Requests that come one after the other gain nothing of that. So
-/// the first stage of a chain waits, once in a while, for those that are due, and lets them leave
-/// together: a batch. They come back together, and every stage waits a moment for the rest of a
-/// batch, so that it stays one.
+/// Decoding is usually memory-bound, so a batch takes no longer than a single step: the weights are
+/// read once for all requests. Requests that arrive one after another miss this gain. The first
+/// stage of a chain therefore occasionally delays a step until other requests are due, and sends
+/// them on as one batch. They come back together, and each stage waits briefly for stragglers so
+/// that the batch stays intact.
 ///
-/// As many batches as the chain has stages keep all stages at work; where more rows take no longer,
-/// fewer batches bring as many tokens and read less.
+/// One batch per stage keeps all stages busy. When extra tokens cost no time, fewer and larger
+/// batches give the same throughput with less memory traffic.
 public struct BatchScheduler: Sendable {
-    /// Where a stage stands in the chain of its requests.
+    /// A stage's position in the chains that it serves.
     public struct Place: Hashable, Sendable {
         public var isFirst: Bool
-        /// Stages of a chain of such stages.
+        /// The length of a chain made of stages of this size.
         public var stageCount: Int
 
-        /// The place of a stage that runs `layers` of so many.
+        /// The position of a stage that runs `layers` out of `layerCount`.
         public init(layers: LayerRange, of layerCount: Int) {
             isFirst = layers.lower == 0
             stageCount = (layerCount + layers.count - 1) / max(1, layers.count)
         }
     }
 
-    /// What a stage does with the short steps that wait.
+    /// The scheduling decision for the queued short steps.
     public enum Plan: Hashable, Sendable {
         case wait(until: Instant)
-        /// Runs so many of them at most, in the order in which they came.
+        /// Run at most `limit` steps, in arrival order.
         case run(limit: Int)
     }
 
+    /// The timing history of one decoding request.
     struct Member: Sendable {
         var group: StepGroup
         var rowCount: Int
-        /// When its step came that waits here now.
+        /// When the request's queued step arrived; nil if none is queued.
         var cameAt: Instant?
-        /// When its last step was done, and how long it was away after the one before.
+        /// When the previous step finished, and the latest gap between a finish and the next
+        /// arrival.
         var leftAt: Instant?
         var away: Interval?
-        /// What the batch took in which it left.
+        /// The duration of the request's last batch.
         var batchTime = Interval.zero
-        /// The batch in which it left.
+        /// The number of the request's last batch.
         var departure: UInt64 = 0
-        /// Steps that came at once have a number in common: of its last step and the one before.
+        /// The arrival groups of the last two steps. Steps that arrive together share a number.
         var arrival: UInt64 = 0
         var earlierArrival: UInt64 = 0
 
-        /// When its next step should come.
+        /// When the request's next step is expected.
         var dueAt: Instant? {
             guard cameAt == nil, let leftAt, let away else { return nil }
             return leftAt + away
@@ -79,9 +81,10 @@ public struct BatchScheduler: Sendable {
 
     public init() {}
 
-    // MARK: what happens
+    // MARK: inputs
 
-    /// A step waits from now on. One of more than `Limits.shortStepRowCount` rows is no decoding.
+    /// Records a queued step. A step of more than `Limits.shortStepRowCount` tokens does not count
+    /// as decoding.
     public mutating func came(
         _ id: RequestID, rowCount: Int, group: StepGroup, at now: Instant
     ) {
@@ -97,7 +100,7 @@ public struct BatchScheduler: Sendable {
         members[id] = member
     }
 
-    /// A batch ran for so long that ended the steps of these requests.
+    /// Records that a batch ran for `time` and finished the steps of these requests.
     public mutating func ran(_ ids: [RequestID], in time: Interval, at now: Instant) {
         freeSince = now
         departureCount += 1
@@ -111,7 +114,7 @@ public struct BatchScheduler: Sendable {
         }
     }
 
-    /// A batch of nothing but short steps took so long.
+    /// Records the duration of a batch that held only short steps.
     public mutating func took(_ time: Interval, rowCount: Int, of group: StepGroup) {
         var known = times[group] ?? BatchTimes()
         known.add(rowCount: rowCount, time)
@@ -119,23 +122,23 @@ public struct BatchScheduler: Sendable {
         times[group] = known
     }
 
-    /// A request has ended here.
+    /// Forgets a request that has ended on this stage.
     public mutating func remove(_ id: RequestID) {
         members[id] = nil
-        // What was learned of the last of them says nothing of the next.
+        // The delay statistics of past requests do not predict those of future ones.
         if members.isEmpty { hold = BatchDelay() }
     }
 
-    /// All that waited was given up.
+    /// Forgets all requests after the queue was dropped.
     public mutating func removeAll() {
         members = OrderedTable()
         hold = BatchDelay()
     }
 }
 
-/// What a stage does with the steps that wait.
+/// Scheduling decisions.
 extension BatchScheduler {
-    /// What to do with the short steps of a group that wait, where nothing else does.
+    /// Decides whether a group's queued short steps run or wait, when no other work is queued.
     public mutating func plan(_ group: StepGroup, _ place: Place, at now: Instant) -> Plan {
         let waiting = members.values.filter { $0.group == group && $0.cameAt != nil }
         guard let first = waiting.compactMap(\.cameAt).min() else { return .run(limit: .max) }
@@ -163,7 +166,7 @@ extension BatchScheduler {
         return .run(limit: size.upperBound)
     }
 
-    /// How long the rest of a batch is waited for.
+    /// How long to wait for the rest of a batch.
     func pause(_ group: StepGroup, rowCount: Int) -> Interval {
         let time = times[group]?.time(rowCount: rowCount) ?? .zero
         return min(
@@ -171,15 +174,16 @@ extension BatchScheduler {
             PipelineSettings.batchPauseHighest)
     }
 
-    /// Whether it is on its way here. Once it is late by as long as it was away before, nobody
-    /// counts on it.
+    /// Whether a request's next step is still expected. It no longer is once it is late by as much
+    /// as its previous absence.
     private func isExpected(_ member: Member, _ pause: Interval, at now: Instant) -> Bool {
         guard let due = member.dueAt, let away = member.away else { return false }
         return now <= due + away + pause
     }
 
-    /// Whether it may come at any moment: it left the first stage with one that is here again, or
-    /// its time has come there; or it came to a later one with it.
+    /// Whether a request's next step is imminent. At the first stage, it is if it is due or a
+    /// request from its last batch has returned. At a later stage, it is if a request that arrived
+    /// with it last time has returned.
     private func isAtHand(
         _ member: Member, _ waiting: [Member], _ place: Place, at soon: Instant
     ) -> Bool {
@@ -190,23 +194,24 @@ extension BatchScheduler {
         return waiting.contains { $0.leftAt != nil && $0.departure == member.departure }
     }
 
-    /// When so many of those that are away should be here.
+    /// When `count` of the absent requests should have returned.
     private func moment(of count: Int, among away: [Member]) -> Instant? {
         let moments = away.compactMap(\.dueAt).sorted()
         return moments.count >= count ? moments[count - 1] : nil
     }
 
+    /// The target batch size for the current set of requests.
     private struct Shape {
-        /// Requests of one batch.
+        /// The number of requests per batch.
         var size: ClosedRange<Int>
-        /// How long the quickest takes to come round.
+        /// The round-trip time of the fastest request.
         var round: Interval
     }
 
-    /// The fewest batches that bring as many tokens as any number would.
+    /// Finds the fewest batches that come close to the best throughput.
     ///
-    /// A request comes round when all batches went through a stage, and not before it went through
-    /// all stages and over the network.
+    /// A request's round takes at least as long as one stage needs for all batches, and at least as
+    /// long as one batch needs for all stages plus the network.
     private func shape(_ members: [Member], _ group: StepGroup, _ place: Place) -> Shape {
         let rowCount = members.reduce(0) { $0 + $1.rowCount }
         let ways = members.map { ($0.away ?? .zero) - $0.batchTime * (place.stageCount - 1) }
@@ -214,7 +219,7 @@ extension BatchScheduler {
             let time = times[group]?.time(rowCount: (rowCount + count - 1) / count) ?? .zero
             return ways.map { max(time * count, time * place.stageCount + $0) }
         }
-        // Tokens in a thousand seconds.
+        // In tokens per 1,000 seconds.
         let speeds = rounds.map { $0.reduce(0) { $0 + 1_000_000_000_000 / max(1, $1.nanoseconds) } }
         let most = speeds.max() ?? 0
         let index =
@@ -226,22 +231,22 @@ extension BatchScheduler {
     }
 }
 
-/// When the first stage holds steps back until others come: seldom, and more seldom where they did
-/// not stay together afterwards.
+/// Decides when the first stage may delay steps to form a larger batch. Delays are rare, and back
+/// off further when the batches that they form do not stay together.
 struct BatchDelay: Sendable {
     private var until: Instant?
-    /// Batches from one time to the next.
+    /// The number of batches between two delays.
     private var restCount = PipelineSettings.holdRestLowestCount
     private var batchCount = PipelineSettings.holdRestLowestCount
-    /// Those of them that were large enough without.
+    /// Batches since the last delay that were large enough without one.
     private var keptCount = PipelineSettings.holdRestLowestCount
-    /// Delays that may follow at once after one that helped. Later stages keep requests together
-    /// only where they arrive together, and each delay teaches that to one more stage.
+    /// Delays that may immediately follow a successful one. A later stage keeps requests together
+    /// only if they arrived together before, so each delay extends the batch to one more stage.
     private var againCount = 0
 
-    /// Until when a batch that is too small waits for further steps, which are expected at
-    /// `wanted`; nil where it doesn't wait. In a delay that follows at once they come later than
-    /// expected, by the time that they waited for each other at a later stage.
+    /// Returns how long an undersized batch waits for steps expected at `wanted`, or nil if it runs
+    /// now. A follow-up delay lasts until `latest`, because the steps are late by the time that
+    /// they spent waiting for each other at a later stage.
     mutating func end(
         _ wanted: Instant, latest: Instant, stageCount: Int, at now: Instant
     ) -> Instant? {
@@ -263,7 +268,7 @@ struct BatchDelay: Sendable {
         return until
     }
 
-    /// A batch begins.
+    /// Records the start of a batch.
     mutating func begin(isLarge: Bool) {
         if until == nil {
             keptCount += isLarge ? 1 : 0
@@ -275,14 +280,14 @@ struct BatchDelay: Sendable {
     }
 }
 
-/// How long batches of few rows take where nothing disturbs them, by their number of rows.
+/// Estimates the undisturbed duration of small batches by their token count.
 struct BatchTimes: Sendable {
-    /// The lower edge of what was measured: a shorter time counts at once, and with every longer
-    /// one it rises a little.
+    /// The lower envelope of the samples: it drops to a shorter sample at once and rises slightly
+    /// with each longer one.
     private struct Edge: Sendable {
         var nanoseconds: UInt64
         var sampleCount = 1
-        /// The batch that was measured last.
+        /// The number of the batch that gave the latest sample.
         var number: UInt64
     }
 
@@ -290,7 +295,7 @@ struct BatchTimes: Sendable {
         repeating: nil, count: Limits.shortStepRowCount + 1)
     private var batchNumber: UInt64 = 0
 
-    /// A batch of so many rows ran. Longer ones than short steps are not remembered.
+    /// Adds a sample. Batches larger than a short step are ignored.
     mutating func add(rowCount: Int, _ time: Interval) {
         guard edges.indices.contains(rowCount) else { return }
         batchNumber += 1
@@ -310,7 +315,7 @@ struct BatchTimes: Sendable {
         return edge
     }
 
-    /// What was measured often and not too long ago.
+    /// The estimate for this size, if it rests on enough recent samples.
     private func known(_ rowCount: Int) -> UInt64? {
         guard let edge = current(rowCount),
             edge.sampleCount >= PipelineSettings.batchTimeSampleCount
@@ -318,11 +323,11 @@ struct BatchTimes: Sendable {
         return edge.nanoseconds
     }
 
-    /// What a batch of so many rows should take; nil where nothing is known.
+    /// The expected duration of a batch of `rowCount` tokens; nil without any estimates.
     ///
-    /// What lies between two known times is taken to lie on the line between them. More rows than
-    /// are known count as free, and fewer as so much faster, so that both are tried; those that are
-    /// never remembered take their share more.
+    /// Sizes between two known sizes are interpolated. Outside that range the guess is optimistic,
+    /// so that those sizes get tried: additional tokens are free, and fewer tokens are
+    /// proportionally faster. Sizes too large to be sampled scale linearly.
     func time(rowCount: Int) -> Interval? {
         let most = edges.count - 1
         guard rowCount <= most else {

@@ -2,23 +2,24 @@ public import Identity
 public import Primitives
 internal import Wire
 
-/// The side that asks: the chains of stages that run this node's own requests.
+/// The client side of the pipeline protocol: manages the chains that run this node's requests.
 ///
-/// It sends steps to the first stage and takes results from the last. ChainOpening.swift has how
-/// stages are offered their parts and connected, ChainRepair.swift how a lost one is noticed and
-/// replaced, ChainMigration.swift how one that leaves is followed by another with its KV cache.
+/// It sends steps to the first stage and receives results from the last. ChainOpening.swift sets
+/// chains up, ChainRepair.swift detects and replaces lost stages, and ChainMigration.swift moves
+/// the KV cache of a leaving stage to a successor.
 public struct ChainClient: ~Copyable {
     private let place = InMemory()
     let keys: NodeKeys
     var record: NodeRecord
-    /// Whether this entry may come again with rows that begin alike.
+    /// Whether this entry may send the same prefix again in a later request.
     let allowsPrefixCache: Bool
     private var nextNumber: UInt64
-    /// By their numbers.
+    /// Keyed by request number.
     var requests = OrderedTable<UInt64, ClientRequest>()
-    /// Towards the first stages. Changed in place only: copies would double many megabytes.
+    /// The senders to the first stages. Mutate them in place: a copy would duplicate many
+    /// megabytes.
     var senders = OrderedTable<UInt64, HopSender>()
-    /// Closed requests whose receipts are still expected, with the time when we stop waiting.
+    /// Closed requests whose receipts are still expected, and the deadline for those receipts.
     private var closing = OrderedTable<UInt64, (stages: [AssignedStage], until: Instant)>()
     var events: [PipelineEvent] = []
     var counters = PipelineCounters()
@@ -35,33 +36,33 @@ public struct ChainClient: ~Copyable {
     public mutating func update(record: NodeRecord) { self.record = record }
 
     public var requestCount: Int { requests.count }
-    /// Bytes of rows kept to be sent again.
+    /// Bytes of activations buffered for retransmission.
     public var keptByteCount: Int { senders.values.reduce(0) { $0 + $1.keptByteCount } }
 
     mutating func emit(_ event: PipelineEvent) { events.append(event) }
 
-    // MARK: verbs of the node
+    // MARK: calls from the node
 
-    /// The number of a request to come.
+    /// Allocates the ID for a new request.
     public mutating func newRequest() -> RequestID {
         defer { nextNumber += 1 }
         return RequestID(entry: keys.id, number: nextNumber)
     }
 
-    /// Whether a request takes another step just now; one whose lost stages are being
-    /// replaced does.
+    /// Whether a request can take another step now. It can even while lost stages are being
+    /// replaced.
     public func acceptsStep(_ id: RequestID) -> Bool {
         guard let request = requests[id.number], request.hasOpened, !request.isRewinding
         else { return false }
         return request.inFlight.count < Limits.stepsInFlight
     }
 
-    /// Sends rows to the first stage, or keeps them until there is one; false where the request is
-    /// not open or has as many steps in flight as it may.
+    /// Sends activations to the first stage, or buffers them while there is none. Returns false if
+    /// the request is not open or has the maximum number of steps in flight.
     ///
     /// - Parameters:
-    ///   - resultCount: of these rows the last ones, whose results are wanted.
-    ///   - mayBeCached: an earlier request may have begun with these rows and all before them.
+    ///   - resultCount: The number of trailing tokens whose results are needed.
+    ///   - mayBeCached: Whether the prefix up to the end of this step may be in the prefix cache.
     mutating func step(
         _ id: RequestID, position: Int, rowCount: Int, resultCount: Int, rows: [UInt8],
         embeddings: [PackedRow], mayBeCached: Bool, budget: RowBudget, at now: Instant,
@@ -99,7 +100,8 @@ public struct ChainClient: ~Copyable {
         return true
     }
 
-    /// Whether a request's steps still go out as prefix hashes, and for how many rows they did.
+    /// Whether a request's steps are still sent as prefix hashes, and for how many tokens they
+    /// were.
     public func prefixCacheUse(of id: RequestID) -> (isHashing: Bool, rowCount: Int) {
         senders[id.number].map { ($0.isHashing, $0.cachedRowCount) } ?? (false, 0)
     }
@@ -107,7 +109,7 @@ public struct ChainClient: ~Copyable {
     /// The latest measured throughput of a request's chain; 0 before its first step completes.
     public func rowsPerSecond(of id: RequestID) -> Int { requests[id.number]?.rowsPerSecond ?? 0 }
 
-    /// Ends a request in order; each stage answers with a report of its hop, and its receipt.
+    /// Ends a request normally. Each stage replies with a hop report and its receipt.
     public mutating func close(
         _ id: RequestID, paths: PathLookup = { _ in nil }, at now: Instant,
         into outgoing: inout MessageQueue
@@ -124,7 +126,7 @@ public struct ChainClient: ~Copyable {
         closing[id.number] = (request.stages, now + PipelineSettings.receiptTimeout)
     }
 
-    /// Drops a request at once: no receipt is asked for.
+    /// Drops a request immediately, without asking for receipts.
     public mutating func cancel(_ id: RequestID, into outgoing: inout MessageQueue) {
         guard let request = remove(id.number) else { return }
         for stage in request.stages + request.successors.values {
@@ -132,7 +134,7 @@ public struct ChainClient: ~Copyable {
         }
     }
 
-    /// Ends a request whose results were wrong; each stage is asked for its testimony.
+    /// Ends a request whose results were wrong, and asks each stage for an attestation.
     public mutating func question(_ id: RequestID, into outgoing: inout MessageQueue) {
         guard let request = remove(id.number) else { return }
         for stage in request.stages + request.successors.values {
@@ -140,7 +142,7 @@ public struct ChainClient: ~Copyable {
         }
     }
 
-    /// Tells a stage that its part is over.
+    /// Releases a stage from a request.
     func end(
         _ stage: AssignedStage, _ kind: MessageKind, of id: RequestID,
         into outgoing: inout MessageQueue
@@ -154,7 +156,7 @@ public struct ChainClient: ~Copyable {
         return requests.remove(number)
     }
 
-    // MARK: what stages say
+    // MARK: messages from stages
 
     mutating func receive(
         _ kind: MessageKind, _ reader: inout ByteReader, _ bytes: [UInt8], from peer: NodeID,
@@ -180,7 +182,7 @@ public struct ChainClient: ~Copyable {
         }
     }
 
-    /// The first stage speaks of the rows it got.
+    /// Handles the first stage's reply to a replay or a hashed step.
     mutating func receive(
         _ message: SeatMessage, _ kind: MessageKind, from peer: NodeID, at now: Instant,
         into outgoing: inout MessageQueue
@@ -192,7 +194,7 @@ public struct ChainClient: ~Copyable {
         }
     }
 
-    /// A packed result has come back from the last stage.
+    /// Handles a packed result from the last stage.
     mutating func receivePacked(_ packed: PackedStep, from peer: NodeID, at now: Instant)
         throws(WireError)
     {
@@ -213,7 +215,7 @@ public struct ChainClient: ~Copyable {
         emit(.hopReport(report))
     }
 
-    /// A step has come back from the last stage.
+    /// Handles a result from the last stage.
     private mutating func receiveDone(_ step: Step, from peer: NodeID, at now: Instant) {
         guard step.request.entry == keys.id, var request = requests[step.request.number]
         else {
@@ -232,7 +234,7 @@ public struct ChainClient: ~Copyable {
             counters.malformed += 1
             return
         }
-        // Messages overtake each other: results are handed on in the order of their steps.
+        // Messages can be reordered, but results are delivered in step order.
         request.arrived[step.index] = step
         while let oldest = request.inFlight.first,
             let done = request.arrived.remove(oldest.index)
@@ -272,8 +274,8 @@ public struct ChainClient: ~Copyable {
         emit(.receipt(receipt))
     }
 
-    /// The first stage wants the rows of a step that it was only told the hashes of, and of those
-    /// behind.
+    /// Handles a prefix cache miss at the first stage, which now needs the activations of a hashed
+    /// step and of all later steps.
     private mutating func receiveRowsWanted(
         _ message: SeatMessage, from peer: NodeID, at now: Instant,
         into outgoing: inout MessageQueue
@@ -298,7 +300,7 @@ public struct ChainClient: ~Copyable {
         }
     }
 
-    /// The first stage has run replayed rows: more may follow.
+    /// Handles the first stage's confirmation of a replay, which lets more replays follow.
     private mutating func receiveReplayTaken(
         _ message: SeatMessage, from peer: NodeID, at now: Instant,
         into outgoing: inout MessageQueue
@@ -339,61 +341,64 @@ public struct ChainClient: ~Copyable {
         }
     }
 
-    /// The session with a peer ended, or could not be made.
+    /// Handles a session that ended or could not be established.
     mutating func peerLost(_ peer: NodeID, at now: Instant, into outgoing: inout MessageQueue) {
         stagesLost(peer, at: now)
         successorsLost(peer, into: &outgoing)
     }
 }
 
-/// One stage of a request, as its client sees it.
+/// The client's state for one stage of a request.
 struct AssignedStage: Sendable {
+    /// A stage's lifecycle state.
     enum Standing: Hashable, Sendable {
-        /// The offer is out.
+        /// The offer has not been answered yet.
         case offered
         case serving
-        /// To be replaced; nothing is sent there.
+        /// Awaiting replacement; nothing is sent to the stage.
         case lost(LossCause)
     }
 
-    /// Its number in the request: never used twice.
+    /// The stage's number within the request. Seats are never reused.
     var seat: Int
     var assignment: StageAssignment
     var standing = Standing.offered
     var offerDigest: Digest
     var offeredAt: Instant
-    /// Where its part of the request begins.
+    /// The step and position at which the stage joins the request.
     var resumeIndex: Int
     var resumePosition: Int
-    /// Steps from this index on were sent when the stage stood in the chain already: one that came
-    /// back proves that its KV cache is whole. Set when the chain is.
+    /// The first step sent after the stage joined the chain. A result for this or a later step
+    /// proves that the stage's KV cache is complete. Set once the chain is connected.
     var proofIndex: Int
     var isRebuilt: Bool
-    /// It has cached what it computed of earlier rows of this entry.
+    /// Whether the stage has prefix cache entries from this entry's earlier requests.
     var hasCachedRows = false
-    /// The embedding table that it has granted; nil if it did not say that it reads packed steps.
+    /// The granted embedding table size; nil if the stage has not announced packed steps.
     var tableByteCount: Int?
-    /// It got its KV cache from the stage whose place it took, but not the rows that one had sent.
+    /// Whether the stage got its KV cache by migration. If so, it lacks the replay buffer of the
+    /// stage that it replaced.
     var isSuccessor = false
-    /// The seats beside it that it was told of, and the one before it that it has confirmed; nil
-    /// where it must be told again.
+    /// The neighboring seats that the stage was told about, and the previous seat that it has
+    /// confirmed. Nil means that it must be told again.
     var toldPrevious: Int?
     var confirmedPrevious: Int?
     var toldNext: Int?
-    /// The seat that has said that it can't reach this one.
+    /// The seat that reported this stage as unreachable.
     var accuser: Int?
-    /// Since when a question to it is unanswered.
+    /// When the oldest unanswered status query was sent.
     var askedAt: Instant?
-    /// While a question is open: when it counts as silent, unless its session hears from it.
+    /// While a query is unanswered, when the stage counts as silent unless its session receives a
+    /// packet.
     var silentAt = Instant.never
-    /// When the silence began for which it was last lost, and when it came back from that.
+    /// When the stage's latest outage began, and when it recovered.
     var silentSince = Instant.origin
     var revivedAt: Instant?
-    /// What it last said of itself, and since when that stands.
+    /// The stage's last reported progress, and when it last changed.
     var progress = StageProgress(nextStepIndex: 0, position: 0)
     var progressAt: Instant
 
-    /// A stage that is about to be offered its part, which begins at `resume`.
+    /// Creates a stage that is about to receive its offer and joins the request at `resume`.
     init(
         seat: Int, _ assignment: StageAssignment, resume: (index: Int, position: Int),
         at now: Instant
@@ -415,19 +420,20 @@ struct AssignedStage: Sendable {
     var isServing: Bool { standing == .serving }
 }
 
-/// How far a stage has come.
+/// A stage's progress in a request.
 struct StageProgress: Hashable, Sendable {
     var nextStepIndex: Int
     var position: Int
 }
 
-/// A request as its client sees it.
+/// The client's state for one request.
 struct ClientRequest: Sendable {
+    /// A request's lifecycle state.
     enum Phase: Hashable, Sendable {
-        /// Not every stage has said yes, for the first time.
+        /// Waiting for all stages of the initial chain to accept.
         case opening
         case running
-        /// Stages are lost, or their replacements are not in place yet.
+        /// Stages are lost, or their replacements are not connected yet.
         case repairing
     }
 
@@ -440,43 +446,45 @@ struct ClientRequest: Sendable {
     var nextSeat = 1
     var phase = Phase.opening
     var hasOpened = false
-    /// The seat that the entry's own rows go to.
+    /// The seat to which the entry currently sends its steps.
     var toldFirst: Int?
     /// The seat whose embedding table the entry fills.
     var tableSeat: Int?
-    /// Nothing can be sent again: once the chain is whole, the shell runs all positions anew.
+    /// The replay data is gone. Once the chain is connected, the shell reruns all positions.
     var isRewinding = false
     var nextStepIndex = 0
     var nextPosition = 0
-    /// Steps that are under way, oldest first.
+    /// Steps in flight, oldest first.
     var inFlight: [StepInFlight] = []
-    /// The last step that has come back.
+    /// The latest completed step.
     var lastDone: (index: Int, position: Int)?
-    /// Results that came before an earlier step's.
+    /// Results that arrived out of order.
     var arrived = OrderedTable<Int, Step>()
     var timeout = StepTimeout()
     /// The chain's throughput while the latest completed step was in flight.
     var rowsPerSecond = 0
-    /// Of stages that leave, by their seats: when they are gone, and who gets their KV caches.
+    /// For each leaving stage, keyed by its seat: when it goes away, and its successor.
     var leaving = OrderedTable<Int, Instant>()
     var successors = OrderedTable<Int, AssignedStage>()
-    /// When the stages are asked next.
+    /// When the next status queries are sent.
     var askAt: Instant
-    /// When the request ends for want of steps.
+    /// When the request is abandoned unless another step is sent.
     var idleDeadline: Instant
 
+    /// A step that has been sent and has no result yet.
     struct StepInFlight: Hashable, Sendable {
         var index: Int
         var position: Int
         var rowCount: Int
         var resultCount: Int
         var sentAt: Instant
-        /// Sent again, or sent into a broken chain: its round trip is no sample.
+        /// Whether the step was resent or sent into a broken chain, so that its round trip is not a
+        /// valid sample.
         var isDisturbed: Bool
-        /// The rows of this step and of those that were ahead of it when it was sent.
+        /// The tokens of this step plus those already in flight when it was sent.
         var rowsInFlight: Int
 
-        /// Whether these are the step's results, all that were wanted and no others.
+        /// Whether `step` carries exactly the requested results of this step.
         func isAnswered(by step: Step, hiddenSize: Int) -> Bool {
             step.end == position + rowCount && step.resultCount == resultCount
                 && step.rowCount == (resultCount == 0 ? rowCount : resultCount)
@@ -486,12 +494,12 @@ struct ClientRequest: Sendable {
 
     func index(ofSeat seat: Int) -> Int? { stages.firstIndex { $0.seat == seat } }
 
-    /// The oldest step that has not come back; the next one where none is under way.
+    /// The oldest step in flight, or the next step if none is in flight.
     var resumePoint: (index: Int, position: Int) {
         inFlight.first.map { ($0.index, $0.position) } ?? (nextStepIndex, nextPosition)
     }
 
-    /// Whether something has to come back from a stage.
+    /// Whether a result or a reply from a stage is outstanding.
     var isWaiting: Bool { !inFlight.isEmpty || phase != .running }
 
     var nextDeadline: Instant {
@@ -504,7 +512,7 @@ struct ClientRequest: Sendable {
 }
 
 extension ClientRequest {
-    /// A step came back: whoever it passed is alive, and has all the positions before it.
+    /// Records a completed step. Every stage that it passed is alive and has all earlier positions.
     mutating func proveAlive(by index: Int, at now: Instant) {
         for place in stages.indices where stages[place].isServing {
             stages[place].askedAt = nil

@@ -2,10 +2,10 @@ internal import Identity
 public import Primitives
 internal import Wire
 
-/// A stage that leaves in the middle of a request is followed by another node, which gets its KV
-/// cache: the client names this successor, and puts it into the chain once it has the cache.
+/// The client side of migration. When a stage leaves in the middle of a request, the client names a
+/// successor and links it into the chain once it has received the KV cache.
 extension ChainClient {
-    /// A stage will be gone soon.
+    /// Handles a stage's notice that it is leaving.
     mutating func receiveLeaving(_ message: StageLeaving, from peer: NodeID, at now: Instant) {
         let number = message.request.number
         guard message.request.entry == keys.id, let request = requests[number],
@@ -34,10 +34,10 @@ extension ChainClient {
         }
     }
 
-    /// Offers a leaving stage's part to another node, which gets its KV cache. `migrated`
-    /// follows, or, where that fails, `broken` as soon as the stage is gone.
+    /// Offers a leaving stage's layers to a successor, which receives the KV cache. Success is
+    /// reported with `migrated`; otherwise `broken` follows once the stage is gone.
     ///
-    /// - Returns: false where no such stage leaves, or the node has a part in the chain already.
+    /// - Returns: False if no such stage is leaving, or the successor is already in the chain.
     @discardableResult
     public mutating func migrate(
         _ id: RequestID, from node: NodeID, to assignment: StageAssignment, at now: Instant,
@@ -61,7 +61,7 @@ extension ChainClient {
         return true
     }
 
-    /// A successor says yes or no to its offer. False where the answer is no successor's.
+    /// Handles a successor's answer to its offer. Returns false if the sender is not a successor.
     mutating func successorAnswered(
         _ answer: StageAnswer, _ bytes: [UInt8], from peer: NodeID,
         into outgoing: inout MessageQueue
@@ -93,8 +93,8 @@ extension ChainClient {
         return true
     }
 
-    /// A successor says that it has the cache: it takes its place in the chain. False where the
-    /// status is no successor's.
+    /// Handles a successor's status, and links it into the chain once it has the KV cache. Returns
+    /// false if the sender is not a successor.
     mutating func successorReported(
         _ status: StageStatus, from peer: NodeID, at now: Instant, into outgoing: inout MessageQueue
     ) -> Bool {
@@ -117,7 +117,7 @@ extension ChainClient {
         stage.isRebuilt = true
         stage.isSuccessor = true
         stage.askedAt = nil
-        // It is told where its results go, and sends again what its source may have lost.
+        // Relinking makes the successor resend results that may have been lost with its source.
         stage.toldNext = nil
         stage.progress = StageProgress(
             nextStepIndex: status.nextStepIndex, position: status.position)
@@ -133,7 +133,7 @@ extension ChainClient {
         return true
     }
 
-    /// Successors whose session ended.
+    /// Drops the successors on a peer whose session ended.
     mutating func successorsLost(_ peer: NodeID, into outgoing: inout MessageQueue) {
         for number in requests.keys {
             guard let request = requests[number] else { continue }
@@ -144,7 +144,7 @@ extension ChainClient {
         }
     }
 
-    /// Successors that did not answer when they were asked.
+    /// Drops successors that did not answer a status query in time.
     mutating func successorsSilent(
         _ number: UInt64, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -155,7 +155,7 @@ extension ChainClient {
         }
     }
 
-    /// Goes on without a successor: there may be time for another.
+    /// Drops a successor and emits `leaving` again, because there may be time to try another.
     private mutating func loseSuccessor(
         of old: Int, _ cause: LossCause, _ number: UInt64, into outgoing: inout MessageQueue
     ) {
@@ -178,8 +178,8 @@ extension ClientRequest {
         zip(successors.keys, successors.values).first { $0.1.seat == seat }?.0
     }
 
-    /// Forgets the successors of stages that have been replaced, and returns them: they are to be
-    /// told.
+    /// Removes the successors of stages that have been replaced, and returns them so that they can
+    /// be canceled.
     mutating func dropOrphanedSuccessors() -> [AssignedStage] {
         var gone: [AssignedStage] = []
         for (old, successor) in zip(successors.keys, successors.values) {

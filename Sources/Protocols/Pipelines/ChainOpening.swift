@@ -2,17 +2,17 @@ internal import Identity
 public import Primitives
 internal import Wire
 
-/// How a chain comes about, at first and around new stages.
+/// Chain setup, both for a new request and around replacement stages.
 ///
-/// Each stage is offered its part and says yes (`assign`, `receiveAnswer`), the stage behind a new
-/// one confirms who stands before it now, and only then the stage before it is told where its
-/// results go, and sends again what is lacking there (`connect`).
+/// Each new stage accepts an offer (`assign`, `receiveAnswer`). The downstream stage then confirms
+/// its new predecessor. Only after that is the upstream stage told where to send its results, and
+/// it resends whatever the new stage lacks (`connect`).
 extension ChainClient {
-    /// Offers every stage of `chain` its part in a new request. `opened` or `broken` follows.
+    /// Opens a request by sending an offer to every stage of `chain`. `opened` or `broken` follows.
     ///
     /// - Parameters:
-    ///   - chain: stages that cover all layers, in order.
-    ///   - positionLimit: positions the request may reach.
+    ///   - chain: Stages that cover all layers, in order.
+    ///   - positionLimit: The maximum number of positions in the request.
     public mutating func open(
         _ id: RequestID, model: Digest, chain: [StageAssignment], hiddenSize: Int,
         positionLimit: Int, activations: ActivationFormat = .f32, at now: Instant,
@@ -32,7 +32,7 @@ extension ChainClient {
 
     // MARK: offers
 
-    /// Puts new stages in place of old ones and offers them.
+    /// Replaces the stages in `range` and sends offers to the new ones.
     mutating func assign(
         _ range: Range<Int>, of request: inout ClientRequest, with assignments: [StageAssignment],
         at now: Instant, into outgoing: inout MessageQueue
@@ -51,9 +51,9 @@ extension ChainClient {
         request.askAt = now + request.timeout.forStep
     }
 
-    /// Offers a stage a place in the chain.
+    /// Sends a stage its offer.
     ///
-    /// - Parameter source: the stage that leaves this place, and whose KV cache this one gets.
+    /// - Parameter source: For a migration, the leaving stage that supplies the KV cache.
     func offer(
         _ stage: inout AssignedStage, _ place: Int, of request: ClientRequest,
         source: NodeID? = nil, into outgoing: inout MessageQueue
@@ -75,7 +75,7 @@ extension ChainClient {
         outgoing.send(bytes, to: stage.node)
     }
 
-    /// A stage says yes or no to its offer.
+    /// Handles a stage's answer to its offer.
     mutating func receiveAnswer(
         _ answer: StageAnswer, _ bytes: [UInt8], from peer: NodeID, at now: Instant,
         into outgoing: inout MessageQueue
@@ -114,7 +114,7 @@ extension ChainClient {
         connect(answer.number, at: now, into: &outgoing)
     }
 
-    /// A stage says yes to an offer that is of no concern any more: it is not to keep the place.
+    /// Cancels the acceptance of an obsolete offer, so that the stage frees its slot.
     private func decline(
         _ answer: StageAnswer, from peer: NodeID, into outgoing: inout MessageQueue
     ) {
@@ -123,7 +123,7 @@ extension ChainClient {
         outgoing.send(SeatMessage(id, seat: answer.seat).encode(.cancel), to: peer)
     }
 
-    /// A stage confirms who stands before it.
+    /// Handles a stage's confirmation of its new predecessor.
     mutating func receiveRelinked(
         _ message: SeatMessage, from peer: NodeID, at now: Instant,
         into outgoing: inout MessageQueue
@@ -143,10 +143,10 @@ extension ChainClient {
         connect(number, at: now, into: &outgoing)
     }
 
-    // MARK: connecting neighbours
+    // MARK: connecting neighbors
 
-    /// Tells the stages on both sides of a new one of it, in the order that the head of this file
-    /// gives. Once all is said, the chain is whole.
+    /// Relinks the neighbors of new stages, in the order described at the top of this file. When
+    /// that is done, the request is running.
     mutating func connect(_ number: UInt64, at now: Instant, into outgoing: inout MessageQueue) {
         guard var request = requests[number], request.phase != .running,
             !request.stages.contains(where: \.isLost)
@@ -191,7 +191,7 @@ extension ChainClient {
         if isRewound { emit(.rewound(request.id)) }
     }
 
-    /// Tells stages who stands before them now; each confirms it.
+    /// Tells stages their new predecessor. Each one confirms.
     private func tellPrevious(_ request: inout ClientRequest, into outgoing: inout MessageQueue) {
         for place in request.stages.indices where request.stages[place].isServing {
             let previous = place > 0 ? request.stages[place - 1] : nil
@@ -205,7 +205,7 @@ extension ChainClient {
         }
     }
 
-    /// Tells stages where their results go now; they send again what is lacking there.
+    /// Tells stages their new next hop. They resend whatever that hop lacks.
     private func tellNext(_ request: inout ClientRequest, into outgoing: inout MessageQueue) {
         for place in request.stages.indices {
             let hop = request.hop(behind: place)
@@ -217,7 +217,8 @@ extension ChainClient {
         }
     }
 
-    /// Sends this node's own rows to a new first stage; false where they are not kept.
+    /// Resends the entry's steps to a new first stage. Returns false if they are no longer
+    /// buffered.
     private mutating func tellFirst(
         _ request: inout ClientRequest, into outgoing: inout MessageQueue
     ) -> Bool {
@@ -235,7 +236,7 @@ extension ChainClient {
 }
 
 extension ClientRequest {
-    /// Where the results of a place go; -1 stands for the entry, which sends the first rows.
+    /// The hop that receives the output of the stage at `place`. Place -1 is the entry.
     func hop(behind place: Int) -> StageHop {
         guard place + 1 < stages.count else {
             return StageHop(record: nil, seat: 0, resumeIndex: resumePoint.index)

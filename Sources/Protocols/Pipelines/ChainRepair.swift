@@ -2,16 +2,16 @@ internal import Identity
 public import Primitives
 internal import Wire
 
-/// How a lost stage is noticed and replaced.
+/// Failure detection and failover.
 ///
-/// A stage is lost when it says so, when its session ends, when its path shows no sign of life
-/// after a step is overdue, or when it makes no progress (`lose`). The node is told with `broken`
-/// and names others with `replace`. They are offered their parts and connected as those of a new
-/// chain (ChainOpening.swift).
+/// A stage is lost when it reports a failure, its session ends, its path stays silent after a step
+/// is overdue, or it stops making progress (`lose`). The node receives `broken` and supplies
+/// replacements with `replace`. They are set up like the stages of a new chain
+/// (ChainOpening.swift).
 extension ChainClient {
-    // MARK: noticing
+    // MARK: failure detection
 
-    /// A stage says that it can't go on, or that the one behind it is gone.
+    /// Handles a stage's report that it has failed or cannot reach the next stage.
     mutating func receiveFailure(
         _ failure: StepFailure, from peer: NodeID, at now: Instant,
         into outgoing: inout MessageQueue
@@ -22,7 +22,7 @@ extension ChainClient {
             return
         }
         if failure.reason == .unknownRequest {
-            // It may mean an earlier seat of that node: its answer will tell.
+            // The report may concern an earlier seat of that node. A status query settles it.
             request.askAt = now
             requests[number] = request
             return
@@ -35,21 +35,21 @@ extension ChainClient {
         switch failure.reason {
         case .rowsNotKept:
             guard request.stages[place].isSuccessor else { return rewind(number, at: now) }
-            // A successor got a KV cache, and not the rows that its source had sent. Whoever takes
-            // its place, perhaps itself, makes them again from those of the stage before.
+            // A successor has the KV cache but not its source's replay buffer. Its replacement,
+            // which may be the same node, recomputes that from the previous stage's buffer.
             lose([place], .givenUp, of: &request, at: now)
         case .nextUnreachable:
             guard place + 1 < request.stages.count,
                 request.stages[place + 1].seat == failure.nextSeat
             else { return }
             guard !request.excusesHop(behind: place, at: now) else {
-                // The session between the two has not survived an outage: a new one is made.
+                // The hop's session did not survive an outage, so reconnect it.
                 request.stages[place].toldNext = nil
                 request.disturb()
                 requests[number] = request
                 return connect(number, at: now, into: &outgoing)
             }
-            // One neighbour's word is not enough: the accused is asked. A second one is believed.
+            // One report only triggers a status query. A report from a second seat is believed.
             if request.stages[place + 1].accuser ?? failure.seat == failure.seat {
                 request.stages[place + 1].accuser = failure.seat
                 request.askAt = now
@@ -61,7 +61,7 @@ extension ChainClient {
         requests[number] = request
     }
 
-    /// The session with a peer ended.
+    /// Marks a peer's stages as lost after its session ended.
     mutating func stagesLost(_ peer: NodeID, at now: Instant) {
         for number in requests.keys {
             guard var request = requests[number],
@@ -72,8 +72,7 @@ extension ChainClient {
         }
     }
 
-    /// Stages that are silent or make no progress are lost; the others are asked again when it is
-    /// time for that.
+    /// Marks silent and stuck stages as lost, and sends the next status queries if they are due.
     mutating func checkStages(
         of number: UInt64, paths: PathLookup, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -89,7 +88,7 @@ extension ChainClient {
         successorsSilent(number, at: now, into: &outgoing)
     }
 
-    /// Asks every stage how far it has come, also those that were silent before.
+    /// Sends a status query to every stage, including those that were lost to silence.
     private mutating func ask(
         _ request: inout ClientRequest, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -116,7 +115,7 @@ extension ChainClient {
                 ? PipelineSettings.askInterval : PipelineSettings.keepAliveInterval)
     }
 
-    /// A stage answers how far it has come.
+    /// Handles a stage's reply to a status query.
     mutating func receiveStatus(
         _ status: StageStatus, from peer: NodeID, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -131,10 +130,10 @@ extension ChainClient {
         request.stages[place].askedAt = nil
         switch (request.stages[place].standing, status.phase) {
         case (.lost(.silent), .unknown) where request.hasOpened:
-            // It is back without the request, so there is nothing to wait for.
+            // The stage is back but has lost the request, so there is nothing to wait for.
             request.stages[place].standing = .serving
             lose([place], .failed(.unknownRequest), of: &request, at: now)
-        // The question has overtaken the offer.
+        // The query overtook the offer.
         case (.offered, .unknown), (.lost, .unknown): break
         case (.serving, .unknown):
             lose([place], .failed(.unknownRequest), of: &request, at: now)
@@ -142,7 +141,7 @@ extension ChainClient {
             counters.stagesRevived += 1
             request.revive(place, isOpen: status.phase != .opening, at: now)
         case (.serving, _):
-            // It lives, and the two can't work together: who said otherwise goes.
+            // The stage is alive but its predecessor cannot reach it, so replace the predecessor.
             guard place > 0, request.stages[place].accuser == request.stages[place - 1].seat else {
                 break
             }
@@ -154,13 +153,13 @@ extension ChainClient {
         connect(number, at: now, into: &outgoing)
     }
 
-    /// Takes stages out of service and tells the node, which names others with `replace`.
+    /// Marks stages as lost and notifies the node, which supplies replacements with `replace`.
     mutating func lose(
         _ places: [Int], _ cause: LossCause, of request: inout ClientRequest, at now: Instant
     ) {
         let fresh = places.filter { !request.stages[$0].isLost }
         guard !fresh.isEmpty else { return }
-        // Where many open requests at once, a stage may only be slow: it gets more time.
+        // When many requests open at once, a stage may just be slow. Allow more time.
         if cause == .silent, !request.hasOpened { request.timeout.doubleAnswerTime() }
         for place in fresh {
             request.stages[place].standing = .lost(cause)
@@ -168,7 +167,7 @@ extension ChainClient {
             request.stages[place].askedAt = nil
         }
         request.disturb()
-        // Where one is lost, others may be: they are asked at once.
+        // Other stages may be lost too, so query them immediately.
         request.askAt = now
         counters.stagesLost += UInt64(fresh.count)
         let losses = fresh.map { place in
@@ -179,8 +178,8 @@ extension ChainClient {
         emit(.broken(request.id, losses))
     }
 
-    /// Gives all stages up: rows that a new stage needs are kept nowhere, so that every position is
-    /// run again on a new chain.
+    /// Gives up all stages because a new stage needs activations that are no longer buffered. Every
+    /// position is rerun on a new chain.
     mutating func rewind(_ number: UInt64, at now: Instant) {
         guard var request = requests[number] else { return }
         counters.requestsRewound += 1
@@ -199,37 +198,38 @@ extension ChainClient {
 
     // MARK: replacing
 
-    /// The chain of a request as it stands; empty where it has none.
+    /// A request's current chain; empty if it has none.
     public func chain(of id: RequestID) -> [StageAssignment] {
         requests[id.number]?.stages.map(\.assignment) ?? []
     }
 
-    /// Stages that went silent in the middle of a request, and since when. Each still has its KV
-    /// cache if it comes back.
+    /// Stages that went silent during a request, and since when. Each still has its KV cache if it
+    /// comes back.
     public func silentStages(of id: RequestID) -> [(node: NodeID, since: Instant)] {
         guard let request = requests[id.number], request.hasOpened else { return [] }
         return request.stages.filter { $0.standing == .lost(.silent) }
             .map { ($0.node, $0.silentSince) }
     }
 
-    /// Whether a request has a chain, be it whole or not.
+    /// Whether a request has a chain, even a broken one.
     public func hasChain(_ id: RequestID) -> Bool { requests.contains(id.number) }
 
-    /// Whether every stage of a request has said yes once.
+    /// Whether a request's chain has been fully connected at least once.
     public func hasOpened(_ id: RequestID) -> Bool { requests[id.number]?.hasOpened ?? false }
 
-    /// The parts of a chain that lost their stages, each with `reach` sound stages on either side.
+    /// The runs of lost stages in a chain, each widened by `reach` healthy stages on either side.
     public func gaps(of id: RequestID, reach: Int = 0) -> [ChainGap] {
         requests[id.number]?.gaps(reach: reach) ?? []
     }
 
-    /// Gives a part of a chain to other stages, whether it is lost or not: they rebuild their KV
-    /// caches from what the stage before them sent. `repaired`, or `broken` again, follows.
+    /// Reassigns a part of a chain, lost or not. The new stages rebuild their KV caches from the
+    /// previous stage's replay buffer. `repaired` or another `broken` follows.
     ///
     /// - Parameters:
-    ///   - layers: from one stage's first layer to one stage's last.
-    ///   - assignments: stages that cover exactly these layers, in order.
-    /// - Returns: false where the chain has no such part, or as many stages as a request may have.
+    ///   - layers: A range that starts and ends at stage boundaries.
+    ///   - assignments: Stages that cover exactly these layers, in order.
+    /// - Returns: False if the range does not match the chain, or the limit on stages or seats
+    ///   would be exceeded.
     @discardableResult
     public mutating func replace(
         _ id: RequestID, layers: LayerRange, with assignments: [StageAssignment], at now: Instant,
@@ -245,7 +245,7 @@ extension ChainClient {
             request.nextSeat + assignments.count < Limits.seatNumber
         else { return false }
         for stage in request.stages[lower...upper]
-        // An offer with a higher seat ends a node's part by itself.
+        // An offer with a higher seat implicitly cancels the node's earlier seat.
         where !assignments.contains(where: { $0.record.id == stage.node }) {
             end(stage, .cancel, of: id, into: &outgoing)
         }
@@ -259,8 +259,8 @@ extension ChainClient {
         return true
     }
 
-    /// Gives back the places of a chain that can't run for want of one stage: meanwhile others use
-    /// them. All its layers are a gap then, for `replace`.
+    /// Releases all stages of a chain that is blocked by a missing stage, so that other requests
+    /// can use them. All layers then form one gap for `replace`.
     public mutating func giveBack(_ id: RequestID, into outgoing: inout MessageQueue) {
         guard var request = requests[id.number] else { return }
         for place in request.stages.indices where !request.stages[place].isLost {
@@ -273,14 +273,14 @@ extension ChainClient {
         }
         request.successors = OrderedTable()
         request.disturb()
-        // The node's patience decides how long it waits.
+        // The node applies its own timeout to the wait.
         request.idleDeadline = .never
         requests[id.number] = request
     }
 }
 
 extension ClientRequest {
-    /// The chain is broken or changes: times of steps under way say nothing of it.
+    /// Marks the chain as broken or changing, and excludes the steps in flight from timing.
     mutating func disturb() {
         phase = hasOpened ? .repairing : .opening
         for index in inFlight.indices { inFlight[index].isDisturbed = true }
@@ -304,7 +304,7 @@ extension ClientRequest {
         stages.indices.filter { stages[$0].askedAt != nil && stages[$0].silentAt <= now }
     }
 
-    /// Whether an outage of either end explains why a hop's session has ended.
+    /// Whether an outage at either endpoint explains why a hop's session ended.
     func excusesHop(behind place: Int, at now: Instant) -> Bool {
         stages[place...place + 1].contains { stage in
             stage.standing == .lost(.silent)
@@ -312,8 +312,8 @@ extension ClientRequest {
         }
     }
 
-    /// Stages that live but leave their offer or a question unanswered, and the stage at which the
-    /// oldest step has been for too long.
+    /// Live stages that have left an offer or a status query unanswered for too long, and the stage
+    /// that has held the oldest step for too long.
     func stuckPlaces(at now: Instant) -> [Int] {
         var stuck = stages.indices.filter { place in
             let stage = stages[place]
@@ -334,8 +334,8 @@ extension ClientRequest {
         return stuck
     }
 
-    /// A stage that was silent speaks again before anybody took its place: it goes on, and what
-    /// may have been lost on either side of it is sent again.
+    /// Reinstates a silent stage that replied before it was replaced. Anything that may have been
+    /// lost on its two hops is resent.
     mutating func revive(_ place: Int, isOpen: Bool, at now: Instant) {
         stages[place].standing = isOpen ? .serving : .offered
         stages[place].revivedAt = now
@@ -354,7 +354,7 @@ extension ClientRequest {
             stages[place].progress = progress
             stages[place].progressAt = now
         }
-        // Steps from before its time may yet come back by the old way, and it needs them all.
+        // Older steps may still complete through the previous chain; the stage needs them all.
         if status.phase == .waiting || status.phase == .computing,
             status.position >= stages[place].resumePosition,
             status.nextStepIndex >= stages[place].proofIndex
@@ -363,9 +363,9 @@ extension ClientRequest {
         }
     }
 
-    /// Where the part of new stages begins that stand before a place: at the oldest step that has
-    /// not come back, or earlier, where a stage behind them is itself not rebuilt. Where none is
-    /// under way, at the last one: nobody knows yet which of its drafted rows the next one keeps.
+    /// Where new stages upstream of `place` must resume: at the oldest step in flight, or earlier
+    /// if a downstream stage is still rebuilding. With nothing in flight they resume at the last
+    /// completed step, because it is not yet known which of its draft tokens were accepted.
     func resumePoint(before place: Int) -> (index: Int, position: Int) {
         var point = inFlight.isEmpty ? lastDone ?? resumePoint : resumePoint
         for stage in stages[place...] where !stage.isRebuilt && stage.resumeIndex < point.index {
@@ -376,7 +376,7 @@ extension ClientRequest {
 }
 
 extension ChainClient {
-    /// Asks a node to hold layers that a request lacks; `layersWanted` follows there.
+    /// Asks a node to load layers that a request lacks. That node receives `layersWanted`.
     public func askToHold(
         _ layers: LayerRange, of model: Digest, by node: NodeID, into outgoing: inout MessageQueue
     ) {
@@ -384,12 +384,12 @@ extension ChainClient {
     }
 }
 
-/// Stages of a chain that stand side by side and are to be replaced.
+/// A run of adjacent stages that must be replaced.
 public struct ChainGap: Hashable, Sendable {
-    /// Their indices in the chain.
+    /// The stages' indices in the chain.
     public var places: Range<Int>
     public var layers: LayerRange
-    /// The stages on either side; nil stands for the entry.
+    /// The neighboring stages; nil means the entry.
     public var previous: NodeID?
     public var next: NodeID?
 }

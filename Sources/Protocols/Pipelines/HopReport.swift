@@ -1,7 +1,7 @@
 public import Primitives
 internal import Wire
 
-/// What the sender of one hop of a chain has measured about its path. It is only informative.
+/// Path measurements from the sender of one hop in a chain. They are informational only.
 public struct HopReport: Hashable, Sendable {
     public var request: RequestID
     public var from: NodeID

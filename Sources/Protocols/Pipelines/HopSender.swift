@@ -1,22 +1,22 @@
 internal import Identity
 internal import Primitives
 
-/// The sending end of a hop: it sends a request's rows to the next stage, keeps them, and sends
-/// them again to whoever takes that stage's place.
+/// The sending side of a hop. It sends a request's activations to the next stage and buffers them,
+/// so that they can be replayed to a replacement of that stage.
 ///
-/// The entry has one towards the first stage, each stage one towards the stage behind it, and the
-/// last stage one towards the entry.
+/// The entry has a sender for the first stage, and each stage has one for the next. The last
+/// stage's sender returns results to the entry.
 struct HopSender: Sendable {
     private let request: RequestID
     /// The sender's own seat; 0 is the entry's.
     private let seat: Int
     private var kept: ReplayBuffer
-    /// Of all rows so far, while the next stage gets hashes in place of rows.
+    /// The prefix hashes so far, while the next stage is sent hashes instead of activations.
     private var hashes: PrefixHashes?
-    /// Whether the next stage may yet want rows that it only got the hashes of.
+    /// Whether the next stage may still ask for activations that it got only as hashes.
     private var hasHashed = false
     private var packer: RowPacker
-    /// Rows for which their hashes were enough.
+    /// The number of tokens for which the hashes sufficed.
     private(set) var cachedRowCount = 0
 
     init(_ request: RequestID, seat: Int, hop: StageHop, activations: ActivationFormat) {
@@ -34,29 +34,30 @@ struct HopSender: Sendable {
     /// The size of the first stage's embedding table; nil if it does not read packed steps.
     mutating func beginTable(byteCount: Int?) { packer.beginTable(byteCount: byteCount) }
 
-    /// From the first row on, hashes may go out in place of rows.
+    /// Allows hashes to be sent instead of activations, starting at position 0.
     mutating func beginHashing(_ hashes: PrefixHashes) { self.hashes = hashes }
 
-    /// Begins behind rows that were sent by another node.
+    /// Starts in the middle of a request, after activations that another node sent.
     mutating func begin(position: Int, index: Int) { kept.begin(position: position, index: index) }
 
-    /// Keeps rows that have been sent already.
+    /// Buffers a step that has already been sent.
     mutating func keep(_ step: Step, _ budget: inout RowBudget) { kept.keep(step, &budget) }
 
-    /// Forgets the rows from a position on.
+    /// Discards buffered activations from `position` on.
     mutating func cut(at position: Int) { kept.cut(at: position) }
 
-    /// The kept steps from an index on.
+    /// The buffered steps from `index` on.
     func steps(from index: Int) -> [Step] { kept.steps(of: request, seat: seat, from: index) }
 
     // MARK: sending
 
-    /// Keeps a step's rows, and sends them on where the next stage lacks them.
+    /// Buffers a step, and sends it unless the next stage already has it.
     ///
     /// - Parameters:
-    ///   - mayBeCached: the next stage may have cached what comes of these rows and of all before.
-    ///   - isHeldBack: there is no next stage just now.
-    /// - Returns: how many hashes went out in place of rows.
+    ///   - mayBeCached: Whether the next stage may have cached the prefix up to the end of this
+    ///     step.
+    ///   - isHeldBack: Whether there is currently no next stage to send to.
+    /// - Returns: The number of tokens that were sent as hashes.
     mutating func send(
         _ step: Step, mayBeCached: Bool, isHeldBack: Bool = false, _ budget: inout RowBudget,
         into outgoing: inout MessageQueue
@@ -69,8 +70,8 @@ struct HopSender: Sendable {
         return step.hashes.count
     }
 
-    /// Turns to another next stage, and sends again what that one lacks; false where it is not
-    /// kept.
+    /// Switches to a new next stage and resends what it lacks. Returns false if that data is no
+    /// longer buffered.
     mutating func aim(at hop: StageHop, into outgoing: inout MessageQueue) -> Bool {
         kept.aim(at: hop)
         packer.forgetSentRows()
@@ -80,29 +81,31 @@ struct HopSender: Sendable {
         return replay(into: &outgoing)
     }
 
-    /// Sends replays as far as the next stage takes them; false where their rows are not kept.
+    /// Sends as many replays as the window allows. Returns false if their data is no longer
+    /// buffered.
     mutating func replay(into outgoing: inout MessageQueue) -> Bool {
         guard kept.hasReplays else { return false }
         while let step = kept.nextReplay(of: request, seat: seat) { put(step, into: &outgoing) }
         return true
     }
 
-    /// The next stage has run replayed rows: more follow. False where they are not kept.
+    /// Records the next stage's confirmation and sends more replays. Returns false if their data is
+    /// no longer buffered.
     mutating func confirmReplay(upTo position: Int, into outgoing: inout MessageQueue) -> Bool {
         kept.confirm(upTo: position)
         return replay(into: &outgoing)
     }
 
-    /// What came of a wish for rows.
+    /// The outcome of a request for the activations of a hashed step.
     enum WishOutcome {
         case sent
-        /// No hashes are out.
+        /// No hashed steps are outstanding.
         case unasked
         case notKept
     }
 
-    /// The next stage has not cached what comes of the step with this index: it and those behind go
-    /// out with their rows, and no hashes follow.
+    /// Handles a prefix cache miss at the next stage: resends step `index` and all later steps with
+    /// their activations, and stops hashing.
     mutating func sendRows(from index: Int, into outgoing: inout MessageQueue) -> WishOutcome {
         guard hasHashed else { return .unasked }
         (hashes, hasHashed) = (nil, false)
@@ -113,8 +116,8 @@ struct HopSender: Sendable {
         return .sent
     }
 
-    /// A step's hashes in place of its rows, as long as all rows before it went out so and it may
-    /// be cached as well.
+    /// Replaces a step's activations with hashes if it may be cached and all earlier steps were
+    /// hashed too.
     private mutating func hashed(_ step: Step, _ mayBeCached: Bool) -> Step {
         guard mayBeCached, !step.isReplay, hashes?.digests.count == step.position,
             kept.lastIndex == step.index
@@ -135,34 +138,34 @@ struct HopSender: Sendable {
     }
 }
 
-/// Bytes of rows that a node may keep, to send them again.
+/// The memory available for replay buffers, in bytes.
 struct RowBudget: Hashable, Sendable {
     var perRequest: Int
-    /// Beside all that are kept, of all requests.
+    /// The bytes still free across all requests.
     var left: Int
 }
 
-/// What one end of a hop sent for a request: rows that it can send again, to whoever takes the
-/// place of their first recipient.
+/// The activations that one hop has sent for a request, kept so that they can be resent to a
+/// replacement of the recipient.
 ///
-/// Kept in the order of positions; beyond the budget the oldest are forgotten.
+/// They are stored in position order. The oldest are evicted when the budget is exceeded.
 struct ReplayBuffer: Sendable {
-    /// One step's results, or one replay's.
+    /// The output of one step or replay.
     private struct Part: Sendable {
-        /// The step's index; nil for rows that were themselves a replay.
+        /// The step's index; nil for a replay.
         var index: Int?
         var position: Int
         var rowCount: Int
         var resultCount: Int
         var stageMicroseconds: [UInt32]
         var rows: [UInt8]
-        /// One for each row, or none.
+        /// Either empty or one per token.
         var embeddings: [PackedRow]
 
         var end: Int { position + rowCount }
 
-        /// Forgets the rows from `position` on. To the entry went the last ones alone, as many as
-        /// it wanted.
+        /// Discards the activations from `position` on. A part sent to the entry holds only the
+        /// trailing `resultCount` tokens.
         mutating func cut(at position: Int, toEntry: Bool) {
             let heldCount = toEntry ? resultCount : rowCount
             let leftCount = max(0, heldCount - (end - position))
@@ -177,27 +180,27 @@ struct ReplayBuffer: Sendable {
 
     private var parts: [Part] = []
     private(set) var byteCount = 0
-    /// Up to where rows were forgotten, and the last step among them.
+    /// The end of the evicted positions, and the last evicted step.
     private var forgottenPosition = 0
     private var forgottenIndex = -1
     private(set) var hop: StageHop
     /// The next position to replay.
     private var cursor = 0
-    /// Ends of the replays that were not confirmed yet, oldest first.
+    /// The end positions of unconfirmed replays, oldest first.
     private var replayEnds: [Int] = []
 
     init(hop: StageHop) { self.hop = hop }
 
     private var end: Int { parts.last?.end ?? forgottenPosition }
 
-    /// Whether every step that the hop wants is here still.
+    /// Whether every step that the hop needs is still buffered.
     var hasSteps: Bool { forgottenIndex < hop.resumeIndex }
-    /// Whether every row that the hop is still to get as a replay is here.
+    /// Whether everything that remains to be replayed is still buffered.
     var hasReplays: Bool { hop.replayPosition <= cursor || forgottenPosition <= cursor }
-    /// The last step that was kept.
+    /// The index of the last buffered step.
     var lastIndex: Int? { parts.last?.index }
 
-    /// Keeps a result in place of what it overwrites.
+    /// Buffers a step, replacing any positions that it overwrites.
     mutating func keep(_ step: Step, _ budget: inout RowBudget) {
         let before = byteCount
         keep(step, limit: min(budget.perRequest, before + budget.left))
@@ -206,7 +209,7 @@ struct ReplayBuffer: Sendable {
 
     private mutating func keep(_ step: Step, limit: Int) {
         cut(at: step.position)
-        // The entry gets only the results that it wants: there are gaps between them.
+        // The entry receives only the results that it asked for, so there can be gaps.
         let isNext = hop.record == nil ? end <= step.position : end == step.position
         guard isNext else { return forget(parts.count, and: step) }
         var (count, left) = (0, byteCount + step.rows.count)
@@ -225,8 +228,7 @@ struct ReplayBuffer: Sendable {
                 embeddings: step.embeddings))
     }
 
-    /// Drops the rows from a position on: drafted ahead, and overwritten by the step that begins
-    /// there.
+    /// Discards the activations from `position` on, which belong to rejected draft tokens.
     mutating func cut(at position: Int) {
         while let last = parts.last, last.position >= position {
             byteCount -= last.rows.count
@@ -239,7 +241,7 @@ struct ReplayBuffer: Sendable {
         parts.append(last)
     }
 
-    /// Forgets the oldest parts, and a step that was never kept.
+    /// Evicts the oldest `count` parts, and records `step` as evicted without buffering it.
     private mutating func forget(_ count: Int, and step: Step?) {
         for part in parts[..<count] {
             byteCount -= part.rows.count
@@ -253,27 +255,27 @@ struct ReplayBuffer: Sendable {
         }
     }
 
-    /// Begins behind rows that were kept elsewhere.
+    /// Starts after positions that were buffered on another node.
     mutating func begin(position: Int, index: Int) {
         forgottenPosition = position
         forgottenIndex = index - 1
     }
 
-    /// Turns to another recipient: its replays begin at position 0.
+    /// Switches to a new recipient, whose replay starts at position 0.
     mutating func aim(at hop: StageHop) {
         self.hop = hop
         cursor = 0
         replayEnds = []
     }
 
-    /// The kept steps that the hop wants as steps, to be sent again.
+    /// The buffered steps that the hop needs resent as steps rather than replays.
     func steps(of request: RequestID, seat: Int) -> [Step] {
         steps(of: request, seat: seat, from: hop.resumeIndex)
     }
 
-    /// The kept steps from an index on.
+    /// The buffered steps from index `first` on.
     func steps(of request: RequestID, seat: Int, from first: Int) -> [Step] {
-        // The newest are last: a walk from the end is short.
+        // The steps needed are the newest ones, so search from the end.
         var found: [Step] = []
         for part in parts.reversed() {
             guard let index = part.index, index >= first else { break }
@@ -287,8 +289,8 @@ struct ReplayBuffer: Sendable {
         return found.reversed()
     }
 
-    /// The next replay for the hop, or nil while it waits for confirmations or rows, and at its
-    /// end.
+    /// The next replay; nil if the window is full, the data has not arrived yet, or the replay is
+    /// complete.
     mutating func nextReplay(of request: RequestID, seat: Int) -> Step? {
         let limit = min(end, hop.replayPosition)
         // The entry gets no replays.
@@ -317,7 +319,7 @@ struct ReplayBuffer: Sendable {
         return replay
     }
 
-    /// Rows up to a position were run, or were there already.
+    /// Records that the recipient has all positions below `position`.
     mutating func confirm(upTo position: Int) { replayEnds.removeAll { $0 <= position } }
 
     private func partIndex(at position: Int) -> Int? {

@@ -1,11 +1,11 @@
 public import Primitives
 
-/// One position's activations in the fewest bytes that give back the same bits (Protocol.md,
-/// "Packed steps").
+/// One token's activations in a compact, lossless wire encoding (see packed steps in Protocol.md).
 ///
-/// Packing never rounds. It covers the leading numbers that are exact in some smaller form, and
-/// leaves the rest as Float32. Only the wire sees it: hashes and kernels work on the plain rows.
+/// Packing never rounds. The leading values that are exact in a smaller form are stored in that
+/// form, and the rest stay Float32. Hashes and kernels always work on the unpacked values.
 public struct PackedRow: Hashable, Sendable {
+    /// The encoding of a row's leading values, stored in its first byte.
     enum Form: UInt8 {
         case float32 = 0
         case bfloat16 = 1
@@ -18,7 +18,7 @@ public struct PackedRow: Hashable, Sendable {
 
     // MARK: packing
 
-    /// A row that was rounded to `format`, or any other one, as far as it happens to fit.
+    /// Packs a row that was rounded to `format`. Any other row is packed as far as it fits exactly.
     public init(_ row: Span<UInt8>, roundedTo format: ActivationFormat) {
         var body: [UInt8] = []
         body.reserveCapacity(format.byteCount(of: row.count / 4))
@@ -29,7 +29,7 @@ public struct PackedRow: Hashable, Sendable {
         }
     }
 
-    /// A row that begins with `embedding`, multiplied by `scale`.
+    /// Packs a row that starts with `embedding` multiplied by `scale`.
     public init(_ row: Span<UInt8>, embedding: StoredEmbedding, scale: Float) {
         var writer = ByteWriter(reserving: row.count / 2 + 8)
         writer.write(scale.bitPattern)
@@ -67,7 +67,8 @@ public struct PackedRow: Hashable, Sendable {
         return body.count / 2
     }
 
-    /// Rounding has made each block's largest number 127 times its scale, which gives the scale.
+    /// After rounding, each block's largest magnitude is 127 times its scale, so the scale can be
+    /// recovered.
     private static func packQ8(_ row: Span<UInt8>, into body: inout [UInt8]) -> Int {
         let total = row.count / 4
         for first in stride(from: 0, to: total, by: ActivationFormat.blockSize) {
@@ -123,10 +124,11 @@ public struct PackedRow: Hashable, Sendable {
 
     // MARK: unpacking
 
-    /// Takes bytes from the wire; `unpack` checks them.
+    /// Wraps bytes from the wire. `unpack` validates them.
     public init(unchecked bytes: [UInt8]) { self.bytes = bytes }
 
-    /// The row's `width` Float32 numbers, little-endian. Throws unless the bytes are such a row.
+    /// Returns the row's `width` values as little-endian Float32. Throws if the encoding is
+    /// invalid.
     public func unpack(width: Int) throws(WireError) -> [UInt8] {
         var reader = ByteReader(bytes)
         guard let form = Form(rawValue: try reader.readUInt8()) else { throw .invalid }
@@ -156,7 +158,8 @@ public struct PackedRow: Hashable, Sendable {
         return rest.isEmpty ? row : row + rest
     }
 
-    /// Exact, and without a library call where the CPU's baseline has no such instruction.
+    /// Converts a Float16 exactly, avoiding a library call on CPUs whose baseline has no conversion
+    /// instruction.
     @inline(always)
     private static func number(ofHalf half: UInt32) -> Float {
         let (sign, magnitude) = ((half & 0x8000) << 16, half & 0x7FFF)

@@ -1,8 +1,9 @@
 internal import Primitives
 internal import Wire
 
-/// A step, replay or result whose rows are packed (Protocol.md, "Packed steps").
+/// A step, replay or result with packed activations (see packed steps in Protocol.md).
 struct PackedStep: Sendable {
+    /// One token's row, either inline or as a reference to the receiver's embedding table.
     enum Row: Sendable {
         case literal(PackedRow)
         /// The receiver also keeps the row in this slot of its embedding table.
@@ -10,9 +11,9 @@ struct PackedStep: Sendable {
         case repeated(slot: Int)
     }
 
-    /// Everything but the rows.
+    /// The step without its activations.
     var step: Step
-    /// What it would be without packing: `step`, `replay` or `stepDone`.
+    /// The kind of the unpacked message: `step`, `replay` or `stepDone`.
     var kind: MessageKind
     var rows: [Row]
 
@@ -34,11 +35,11 @@ struct PackedStep: Sendable {
         return writer.bytes
     }
 
-    /// The step with its plain rows; nil while a slot that it repeats is still empty.
+    /// Unpacks the step. Returns nil while a slot that it refers to is still empty.
     func unpack(width: Int, slots: OrderedTable<Int, PackedRow> = OrderedTable())
         throws(WireError) -> Step?
     {
-        // A few bytes must not expand to more than a plain step may have.
+        // A small message must not expand beyond the size limit of a plain step.
         guard step.rowCount <= Step.rowCountMaximum(hiddenSize: width) else { throw .overLimit }
         var packed: [PackedRow] = []
         for row in rows {
@@ -87,28 +88,29 @@ extension PackedStep {
     }
 }
 
-/// The sending side of a hop: it packs rows, and sends each embedding only once.
+/// Packs the activations that a hop sends, and deduplicates embeddings.
 struct RowPacker: Sendable {
     private let format: ActivationFormat
-    /// What the receiver's embedding table still takes; nil if it has not said that it reads
+    /// The bytes free in the receiver's embedding table; nil if the receiver has not announced
     /// packed steps.
     private var tableRoom: Int?
-    /// Only looked up: a dictionary's order would make runs differ.
+    /// Never iterate over this: dictionary order would make runs nondeterministic.
     private var slots: [PackedRow: Int] = [:]
     private var slotCount = 0
 
     init(_ format: ActivationFormat) { self.format = format }
 
-    /// A new first stage has accepted, and has granted a table of this size.
+    /// Starts an empty table of the size that a new first stage has granted.
     mutating func beginTable(byteCount: Int?) {
         (tableRoom, slots, slotCount) = (byteCount, [:], 0)
     }
 
-    /// Earlier messages may have been lost with their session. Their slots stay taken.
+    /// Forgets which rows were sent, since they may have been lost with a session. Their slots stay
+    /// taken.
     mutating func forgetSentRows() { slots = [:] }
 
     mutating func encode(_ step: Step, isDone: Bool) -> [UInt8] {
-        // Every node of a request with a smaller format reads packed steps.
+        // If a request uses a smaller format, all of its nodes can read packed steps.
         let hasEmbeddings = !step.embeddings.isEmpty && tableRoom != nil
         guard !step.rows.isEmpty, hasEmbeddings || format != .f32 else {
             return step.encode(isDone: isDone)
@@ -124,7 +126,7 @@ struct RowPacker: Sendable {
             }
         }
         let packed = PackedStep(step: step, kind: step.kind(isDone: isDone), rows: rows).encode()
-        // Rows that do not pack, such as NaNs, would outgrow a message by their tags.
+        // If rows do not pack (NaNs, for example), their tags can push a message over the limit.
         return packed.count <= Limits.messageByteCount ? packed : step.encode(isDone: isDone)
     }
 
@@ -139,20 +141,20 @@ struct RowPacker: Sendable {
     }
 }
 
-/// The receiving side of a hop: the embeddings that the entry has sent so far.
+/// Unpacks the steps that a hop receives, and holds the table of embeddings sent by the entry.
 struct RowUnpacker: Sendable {
-    /// The table size that this stage has granted; nil if its sender is no link-aware entry.
+    /// The table size that this stage has granted; nil unless the sender is a link-aware entry.
     let grantedByteCount: Int?
     private var slots = OrderedTable<Int, PackedRow>()
     private var usedByteCount = 0
-    /// Steps that overtook the one that fills their slots, oldest first.
+    /// Steps that overtook the step that defines their slots, oldest first.
     private var early: [PackedStep] = []
 
     init(grantedByteCount: Int?) { self.grantedByteCount = grantedByteCount }
 
     var earlyByteCount: Int { early.reduce(0) { $0 + $1.byteCount } }
 
-    /// Takes a packed step in, and returns the steps that can be unpacked now.
+    /// Adds a packed step, and returns the steps that can now be unpacked.
     mutating func take(_ step: PackedStep, width: Int) throws(WireError) -> [Step] {
         for case .defined(let slot, let row) in step.rows {
             usedByteCount += row.bytes.count
@@ -169,7 +171,7 @@ struct RowUnpacker: Sendable {
                 early.append(candidate)
             }
         }
-        // Steps whose slots were lost with a session never complete; the entry sends them again.
+        // Steps whose slots were lost with a session never complete; the entry resends them.
         early.removeFirst(max(0, early.count - 2 * Limits.stepsInFlight))
         return ready
     }

@@ -2,9 +2,9 @@ public import Identity
 public import Primitives
 internal import Wire
 
-/// Requests over stages. A node has two sides that share little: its `client` has the chains of its
-/// own requests, its `server` runs layers for everybody's. This core hands each message to the side
-/// that it is for.
+/// The state machine for pipeline-parallel inference. Its `client` manages the chains of this
+/// node's requests, and its `server` runs layers for any node's requests. The two share little
+/// state; this core routes each message to one of them.
 public struct PipelineCore: ~Copyable, MessageCore {
     private let place = InMemory()
     public var client: ChainClient
@@ -13,11 +13,13 @@ public struct PipelineCore: ~Copyable, MessageCore {
     private var events = Ring<PipelineEvent>(capacity: Limits.pipelineEventCount)
 
     /// - Parameters:
-    ///   - firstNumber: above every request number this node ever used (the shell passes wall-clock
-    ///     milliseconds).
-    ///   - allowsPrefixCache: whether this entry may prompt again; else nothing is kept for it.
-    ///   - keptByteLimit: bytes of rows kept of one request, to be sent again.
-    ///   - bufferByteLimit: the same of all requests, and as many of rows that wait to be run.
+    ///   - firstNumber: Greater than any request number that this node has used. The shell passes
+    ///     wall-clock milliseconds.
+    ///   - allowsPrefixCache: Whether this entry may prompt again. If not, stages cache nothing for
+    ///     it.
+    ///   - keptByteLimit: The size limit of one request's replay buffer.
+    ///   - bufferByteLimit: The limit for all replay buffers together, and separately for all
+    ///     queued steps.
     public init(
         keys: NodeKeys, record: NodeRecord, puzzleBitCount: Int, firstNumber: UInt64,
         allowsPrefixCache: Bool = true, keptByteLimit: Int = Limits.keptByteCount,
@@ -31,20 +33,20 @@ public struct PipelineCore: ~Copyable, MessageCore {
         self.keptByteLimit = keptByteLimit
     }
 
-    /// One budget holds for the rows that both sides keep.
+    /// The replay buffer budget, which the client and the server share.
     private var budget: RowBudget {
         let keptByteCount = client.keptByteCount + server.keptByteCount
         return RowBudget(
             perRequest: keptByteLimit, left: max(0, server.bufferByteLimit - keptByteCount))
     }
 
-    /// Sends rows to the first stage, or keeps them until there is one; false where the request is
-    /// not open or has as many steps in flight as it may.
+    /// Sends activations to the first stage, or buffers them while there is none. Returns false if
+    /// the request is not open or has the maximum number of steps in flight.
     ///
     /// - Parameters:
-    ///   - resultCount: of these rows the last ones, whose results are wanted.
-    ///   - embeddings: the same rows as the model stores them, if they are embeddings.
-    ///   - mayBeCached: an earlier request may have begun with these rows and all before them.
+    ///   - resultCount: The number of trailing tokens whose results are needed.
+    ///   - embeddings: If `rows` are embeddings, the same rows in the model's storage format.
+    ///   - mayBeCached: Whether the prefix up to the end of this step may be in the prefix cache.
     public mutating func step(
         _ id: RequestID, position: Int, rowCount: Int, resultCount: Int, rows: [UInt8],
         embeddings: [PackedRow] = [], mayBeCached: Bool = false, at now: Instant,
@@ -56,9 +58,9 @@ public struct PipelineCore: ~Copyable, MessageCore {
             into: &outgoing)
     }
 
-    /// The shell has done what a stage wanted done.
+    /// Delivers the result of a `StageWork` item from the shell.
     ///
-    /// - Returns: whether the request is here still; its KV cache is for nobody otherwise.
+    /// - Returns: Whether the request still exists. If not, its KV cache is no longer needed.
     @discardableResult
     public mutating func finish(
         _ result: StageResult, at now: Instant, into outgoing: inout MessageQueue
@@ -67,7 +69,7 @@ public struct PipelineCore: ~Copyable, MessageCore {
         return server.finish(result, at: now, into: &outgoing)
     }
 
-    /// What both sides have counted.
+    /// The sum of the client's and the server's counters.
     public var counters: PipelineCounters { client.counters + server.counters }
 
     public var nextDeadline: Instant { min(client.nextDeadline, server.nextDeadline) }
@@ -77,7 +79,7 @@ public struct PipelineCore: ~Copyable, MessageCore {
         return events.popFirst()
     }
 
-    /// Events leave in the order in which they happened, whichever side they are from.
+    /// Moves both sides' events into one queue. Calling this after each input keeps them in order.
     private mutating func collectEvents() {
         for event in client.events { append(event) }
         client.events.removeAll(keepingCapacity: true)
@@ -96,7 +98,7 @@ public struct PipelineCore: ~Copyable, MessageCore {
         receive(bytes, from: Party(peer), at: now, into: &outgoing)
     }
 
-    /// The same where the peer's network is known.
+    /// Handles a message from a peer whose network is known.
     public mutating func receive(
         _ bytes: [UInt8], from party: Party, paths: PathLookup = { _ in nil }, at now: Instant,
         into outgoing: inout MessageQueue
@@ -110,7 +112,7 @@ public struct PipelineCore: ~Copyable, MessageCore {
                 .stageReceipt, .stepDone, .stepFailed, .hopReport:
                 try client.receive(kind, &reader, bytes, from: peer, at: now, into: &outgoing)
             case .replayTaken, .rowsWanted:
-                // For whoever sent the rows: the client has seat 0.
+                // These go to the sender of the activations, which is the client if the seat is 0.
                 let message = try SeatMessage(from: &reader, kind)
                 if message.seat == 0, message.request.entry == client.keys.id {
                     client.receive(message, kind, from: peer, at: now, into: &outgoing)
@@ -148,7 +150,7 @@ public struct PipelineCore: ~Copyable, MessageCore {
         fire(at: now, paths: { _ in nil }, into: &outgoing)
     }
 
-    /// - Parameter paths: tells slow stages from dead ones.
+    /// - Parameter paths: Used to distinguish slow stages from dead ones.
     public mutating func fire(at now: Instant, paths: PathLookup, into outgoing: inout MessageQueue)
     {
         client.fire(at: now, paths: paths, into: &outgoing)
@@ -156,8 +158,8 @@ public struct PipelineCore: ~Copyable, MessageCore {
         collectEvents()
     }
 
-    /// Whether a request would break if the session with this peer ended: the peer is a stage of
-    /// one of this node's requests, or the entry of one that runs here.
+    /// Whether ending the session with this peer would break a request: the peer is either a stage
+    /// of one of this node's requests or the entry of a request served here.
     public func dependsOn(_ peer: NodeID) -> Bool {
         server.requests.keys.contains { $0.entry == peer }
             || client.requests.values.contains { request in
@@ -168,7 +170,7 @@ public struct PipelineCore: ~Copyable, MessageCore {
             }
     }
 
-    /// The session with a peer ended, or could not be made.
+    /// Handles a session that ended or could not be established.
     public mutating func peerLost(
         _ peer: NodeID, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -178,7 +180,7 @@ public struct PipelineCore: ~Copyable, MessageCore {
     }
 }
 
-/// What was dropped or refused, and why.
+/// Counters for pipeline activity and for dropped or refused messages.
 public struct PipelineCounters: NamedCounters, Hashable {
     public var malformed: UInt64 = 0
     public var unsigned: UInt64 = 0
@@ -189,16 +191,16 @@ public struct PipelineCounters: NamedCounters, Hashable {
     public var stepsRun: UInt64 = 0
     public var stepsRefused: UInt64 = 0
     public var stagesExpired: UInt64 = 0
-    /// Rows that came a second time.
+    /// Steps and replays that arrived as duplicates.
     public var oldRows: UInt64 = 0
-    /// Rows of which only the hash was sent, and times that the next stage wanted rows then.
+    /// Tokens sent only as hashes, and prefix cache misses reported by the next stage.
     public var rowsHashed: UInt64 = 0
     public var hashesUnknown: UInt64 = 0
     public var stagesLost: UInt64 = 0
     public var stagesRevived: UInt64 = 0
     public var requestsRepaired: UInt64 = 0
     public var requestsRewound: UInt64 = 0
-    /// Requests of this entry that changed hands, and bytes of KV caches given and taken here.
+    /// Migrations in this entry's requests, and KV cache bytes sent and received by this node.
     public var migrations: UInt64 = 0
     public var cacheBytesGiven: UInt64 = 0
     public var cacheBytesTaken: UInt64 = 0

@@ -1,62 +1,60 @@
 public import Identity
 public import Primitives
 
-/// What the pipelines want from their node, or tell it.
+/// A notification or work item that `PipelineCore` hands to its node.
 public enum PipelineEvent: Sendable {
-    // The client's side.
+    // Client events.
 
-    /// Every stage of the request has said yes, for the first time.
+    /// All stages of the initial chain have accepted.
     case opened(RequestID)
-    /// A step takes longer than usual, and its stages are asked: one of them may be lost soon.
+    /// A step is late and the stages are being queried. One of them may be lost soon.
     case overdue(RequestID)
     /// Stages are lost: the node calls `replace` for each of `gaps(of:)`, or `cancel`.
     case broken(RequestID, [StageLoss])
-    /// The chain is whole again; steps go on by themselves.
+    /// The chain is connected again, and steps resume automatically.
     case repaired(RequestID)
-    /// The chain is whole again, and empty: all positions must be run anew, from 0.
+    /// The chain is connected again but its KV caches are empty: rerun all positions from 0.
     case rewound(RequestID)
-    /// A stage will be gone soon: the node names a successor with `migrate`, where it
-    /// knows one.
+    /// A stage is about to leave. If the node knows a successor, it calls `migrate`.
     case leaving(RequestID, NodeID, LayerRange)
-    /// A node that was to be a successor is none; where there is time for another, `leaving`
-    /// follows.
+    /// A successor failed. If there is time to try another, `leaving` follows.
     case successorLost(RequestID, NodeID, LossCause)
-    /// A leaving stage's successor has taken its place, KV cache and all.
+    /// A successor has received the KV cache and replaced a leaving stage.
     case migrated(RequestID, from: NodeID, to: NodeID)
-    /// A step came back from the last stage.
+    /// The last stage returned a step's result.
     case stepDone(Step)
-    /// The request is over, without its answer.
+    /// The request ended without completing.
     case failed(RequestID, RequestFailure)
     /// A stage's signed receipt, after the request was closed.
     case receipt(StageReceipt)
-    /// What the sender of a hop has measured, after the request was closed.
+    /// A hop's path measurements, after the request was closed.
     case hopReport(HopReport)
-    /// What a peer says of its part in a request; its signature was not looked at.
+    /// A peer's attestation of its work on a request. The signature has not been verified.
     case testimony(Attestation, from: NodeID)
 
-    // The stage's side.
+    // Server events.
 
-    /// Work for the shell, which answers with `finish`.
+    /// Work for the shell, which reports the result with `finish`.
     case stage(StageWork)
-    /// The stage after ours: the node connects before the first step needs it.
+    /// A peer that a stage is about to send to. The node connects ahead of time.
     case meet(NodeRecord)
-    /// Some entry's request lost every holder of these layers that it knew.
+    /// An entry has lost all known holders of these layers during a request.
     case layersWanted(model: Digest, layers: LayerRange)
 }
 
-/// Why a stage is of no more use to a request.
+/// The reason why a request lost a stage.
 public enum LossCause: Hashable, Sendable {
-    /// It said no to the offer.
+    /// The stage refused the offer.
     case refused(RefusalReason)
-    /// It said that it can't go on.
+    /// The stage reported a failure.
     case failed(RefusalReason)
-    /// The session with it ended, or that of the stage before it.
+    /// The stage's session with the entry or with the previous stage ended.
     case unreachable
-    /// It did not answer in time.
+    /// The stage did not reply in time.
     case silent
-    /// It answers, and gets on with nothing.
+    /// The stage replies but makes no progress.
     case stuck
-    /// It was well: its part is given to others, or run anew.
+    /// The stage was healthy, but its layers were reassigned or must be rerun.
     case givenUp
 }
 
@@ -73,9 +71,9 @@ public struct StageLoss: Hashable, Sendable {
     }
 }
 
-/// Why a request ended without its answer, and whose part it was.
+/// The reason why a request ended without completing.
 public enum RequestFailure: Hashable, Sendable {
-    /// A stage was lost, and nobody could take its place.
+    /// A stage was lost and no replacement was found.
     case stageLost(StageLoss)
     /// No step was sent for too long.
     case abandoned

@@ -2,7 +2,7 @@ public import Identity
 public import Primitives
 internal import Wire
 
-/// One prompt's request: the entry that serves it, and a number the entry never uses twice.
+/// Identifies a request by its entry and a number that the entry never reuses.
 public struct RequestID: Hashable, Comparable, Sendable, CustomStringConvertible {
     public var entry: NodeID
     public var number: UInt64
@@ -28,15 +28,15 @@ public struct RequestID: Hashable, Comparable, Sendable, CustomStringConvertible
     }
 }
 
-/// Why a stage does not take a request, or can't go on with it. Bytes on the wire.
+/// The reason why a stage refuses or abandons a request. The raw values go on the wire.
 public enum RefusalReason: UInt8, Sendable, CaseIterable {
     /// The layers are not loaded here.
     case layersNotHeld = 1
-    /// As many requests or steps are waiting as the node takes.
+    /// The node has reached its limit of requests or queued steps.
     case busy = 2
-    /// The KV cache does not fit into what the owner lends.
+    /// The KV cache does not fit in the memory that the owner lends.
     case memory = 3
-    /// The offer contradicts itself or the request it names.
+    /// The offer is inconsistent, or conflicts with the existing request.
     case badOffer = 4
     /// The owner is back, or the node is shutting down.
     case leaving = 5
@@ -44,13 +44,13 @@ public enum RefusalReason: UInt8, Sendable, CaseIterable {
     case nextUnreachable = 6
     /// The layers could not be computed.
     case computeFailed = 7
-    /// The stage knows no such request: it was freed, or never opened.
+    /// The stage does not know the request: it was freed or never opened.
     case unknownRequest = 8
-    /// More rows were sent than are kept: they can't be sent again.
+    /// The activations needed for a resend have been evicted from the replay buffer.
     case rowsNotKept = 9
 }
 
-/// Who runs which layers of a request.
+/// A node and the layers that it runs for a request.
 public struct StageAssignment: Hashable, Sendable {
     public var record: NodeRecord
     public var layers: LayerRange
@@ -63,35 +63,34 @@ public struct StageAssignment: Hashable, Sendable {
     public var node: NodeID { record.id }
 }
 
-/// The entry's signed offer of a stage: everything the stage needs for the request.
+/// The entry's signed invitation to serve as a stage, with all parameters of the request.
 public struct StageOffer: Hashable, Sendable {
     public var request: RequestID
     public var entryRecord: NodeRecord
     public var model: Digest
     public var layers: LayerRange
-    /// The stage's place in this request. Seats are numbered from 1 in the order of their offers;
-    /// of two offers of one request to one node, the one with the higher seat replaces the other.
+    /// The stage's number within the request. Seats are numbered from 1 in the order of their
+    /// offers. If a node gets two offers for one request, the higher seat replaces the lower.
     public var seat: Int
-    /// Floats in one position.
+    /// The number of floats per position.
     public var hiddenSize: Int
-    /// Positions for which the stage must have room in its KV cache.
+    /// The number of positions that the stage's KV cache must be able to hold.
     public var positionLimit: Int
-    /// The first step that the stage will be given ...
+    /// The index of the first step that the stage will receive.
     public var resumeIndex: Int
-    /// ... and the position at which that begins: rows of the positions before come as replays.
+    /// The position at which that step starts. Earlier positions arrive as replays.
     public var resumePosition: Int
-    /// Who sends the steps: the entry for the first stage; and that one's seat, 0 for the entry.
+    /// The node that sends the steps, and its seat. For the first stage, the entry and seat 0.
     public var previous: NodeID
     public var previousSeat: Int
     /// Where the results go.
     public var next: StageHop
-    /// The stage whose KV cache comes in place of replays, and whose part this node takes over.
+    /// For a migration, the stage being replaced. Its KV cache is transferred instead of replays.
     public var source: NodeID?
-    /// Whether the entry may come again with rows that begin like these, so that keeping what came
-    /// of them is worth its memory.
+    /// Whether the entry may send the same prefix again, which makes caching it worthwhile.
     public var allowsPrefixCache: Bool
     public var activations = ActivationFormat.f32
-    /// Who is charged for it; the stage notes that, it is not on the wire.
+    /// The party charged for the request. The stage fills this in; it is not on the wire.
     public var party: Party?
 
     func encode(keys: NodeKeys) -> [UInt8] {
@@ -117,7 +116,7 @@ public struct StageOffer: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Reads an offer behind its kind byte; the signature is `isSigned`'s matter.
+    /// Reads an offer after its kind byte. Use `isSigned` to verify the signature.
     init(from reader: inout ByteReader) throws(WireError) {
         entryRecord = try reader.readRecord()
         request = RequestID(entry: entryRecord.id, number: try reader.readUInt64())
@@ -170,7 +169,7 @@ public struct StageOffer: Hashable, Sendable {
     }
 }
 
-/// Whether `message` ends with the signature of `key` over all before it.
+/// Whether `message` ends with a valid signature by `key` over the preceding bytes.
 func isSigned(_ message: [UInt8], by key: PublicKey, suite: CryptoSuite) -> Bool {
     message.count > 64
         && suite.verify(
@@ -181,13 +180,13 @@ func isSigned(_ message: [UInt8], by key: PublicKey, suite: CryptoSuite) -> Bool
 struct StageAnswer: Hashable, Sendable {
     var number: UInt64
     var seat: Int
-    /// BLAKE2b-256 over the offer's bytes: what exactly was accepted or refused.
+    /// The BLAKE2b-256 hash of the offer, which binds the answer to its exact bytes.
     var offerDigest: Digest
-    /// Nil where the stage accepts.
+    /// Nil if the stage accepts.
     var refusal: RefusalReason?
-    /// Whether it has cached what it computed of earlier rows of this entry.
+    /// Whether the stage has prefix cache entries from this entry's earlier requests.
     var hasCachedRows = false
-    /// From a first stage that reads packed steps: the bytes of embeddings that it will keep.
+    /// The embedding table size granted by a first stage that reads packed steps.
     var tableByteCount: Int?
 
     static func digest(ofOffer bytes: [UInt8]) -> Digest { Digest.of(bytes, for: .token) }
@@ -237,15 +236,15 @@ struct StageAnswer: Hashable, Sendable {
     }
 }
 
-/// Where a seat's results go, and which of them: part of an offer, and of a relink.
+/// The destination of a stage's output, as given in an offer or a relink.
 ///
-/// Steps from `resumeIndex` on are sent as steps. Rows of positions below `replayPosition` are sent
-/// as replays: the seat that gets them rebuilds its KV cache. What is neither is not sent, because
-/// whoever gets the results has had it.
+/// Steps from `resumeIndex` on are sent as steps. Positions below `replayPosition` are sent as
+/// replays, from which the recipient rebuilds its KV cache. Nothing else is sent, because the
+/// recipient already has it.
 public struct StageHop: Hashable, Sendable {
-    /// Who gets the results; nil for the last stage, whose results go to the entry.
+    /// The recipient; nil for the last stage, whose results go to the entry.
     public var record: NodeRecord?
-    /// The seat that gets them; 0 is the entry.
+    /// The recipient's seat; 0 is the entry.
     public var seat: Int
     public var resumeIndex: Int
     public var replayPosition: Int
@@ -275,12 +274,13 @@ public struct StageHop: Hashable, Sendable {
     }
 }
 
-/// The entry tells a seat who stands beside it now.
+/// The entry's message that tells a stage about a new neighbor.
 struct StageRelink: Hashable, Sendable {
+    /// The neighbor that has changed.
     enum Side: Hashable, Sendable {
-        /// Steps come from this node, which has this seat; confirmed with `stageRelinked`.
+        /// Steps now come from this node and seat. The stage confirms with `stageRelinked`.
         case previous(NodeID, seat: Int)
-        /// Results go there.
+        /// Results now go to this hop.
         case next(StageHop)
     }
 
@@ -321,14 +321,14 @@ extension StageRelink {
     }
 }
 
-/// Small messages that name a request, a seat, and one number.
+/// The shared layout of small control messages: a request, a seat and an optional number.
 struct SeatMessage: Hashable, Sendable {
     var request: RequestID
-    /// The seat that is spoken to (`closeStage`, `cancel`, `askStage`, `replayTaken`,
-    /// `rowsWanted`), or that speaks (`stageRelinked`).
+    /// The recipient's seat (`closeStage`, `cancel`, `askStage`, `replayTaken`, `rowsWanted`) or
+    /// the sender's (`stageRelinked`).
     var seat: Int
-    /// `stageRelinked`: the seat now before it. `replayTaken`: the position up to which rows were
-    /// run. `rowsWanted`: the index of the step. Else 0.
+    /// The new previous seat for `stageRelinked`, the position reached for `replayTaken` and
+    /// `cacheTaken`, the step index for `rowsWanted`, and 0 otherwise.
     var number = 0
 
     func encode(_ kind: MessageKind) -> [UInt8] {
@@ -363,13 +363,14 @@ struct SeatMessage: Hashable, Sendable {
     }
 }
 
-/// What a stage says of itself when its entry asks.
+/// A stage's reply to a status query from the entry.
 struct StageStatus: Hashable, Sendable {
+    /// The stage's current activity. The raw values go on the wire.
     enum Phase: UInt8, Sendable {
-        /// Nothing is known of the request, or another seat has taken its place.
+        /// The stage does not know the request, or now holds a different seat in it.
         case unknown = 0
         case opening = 1
-        /// Rows of a replay are still to come or to run.
+        /// The KV cache is still being rebuilt from replays or migrated.
         case rebuilding = 2
         case waiting = 3
         case computing = 4
@@ -378,9 +379,9 @@ struct StageStatus: Hashable, Sendable {
     var request: RequestID
     var seat: Int
     var phase: Phase
-    /// The next step it will run.
+    /// The next step that the stage will run.
     var nextStepIndex: Int
-    /// Positions in its KV cache.
+    /// The number of positions in the stage's KV cache.
     var position: Int
 
     func encode() -> [UInt8] {
@@ -407,7 +408,7 @@ extension StageStatus {
     }
 }
 
-/// What a stage did for a request, with its signature.
+/// A stage's signed summary of the work that it did for a request.
 public struct StageReceipt: Hashable, Sendable {
     public var request: RequestID
     public var model: Digest
@@ -416,10 +417,10 @@ public struct StageReceipt: Hashable, Sendable {
     public var stepCount: Int
     public var positionCount: Int
     public var computeMicroseconds: UInt64
-    /// A chain over every output: `link = H(link, output rows)`, from 32 zero bytes.
+    /// A hash chain over all outputs: `link = H(link, output rows)`, starting from 32 zero bytes.
     public var outputChain: Digest
     public var activations = ActivationFormat.f32
-    /// The receipt as it crossed the wire, signature included.
+    /// The wire encoding, including the signature.
     public var encoded: [UInt8] = []
 
     init(request: RequestID, model: Digest, layers: LayerRange, seat: Int) {
@@ -433,7 +434,7 @@ public struct StageReceipt: Hashable, Sendable {
         outputChain = Digest(.zero)
     }
 
-    /// - Parameter transcript: up to this step.
+    /// - Parameter transcript: The transcript up to and including this step.
     mutating func add(_ step: Step, _ transcript: Transcript, microseconds: UInt32) {
         stepCount += 1
         positionCount += step.rowCount
@@ -480,7 +481,7 @@ public struct StageReceipt: Hashable, Sendable {
     }
 }
 
-/// An entry asks a node to hold layers: those of a running request whose holders it lost.
+/// An entry's plea that a node load layers whose holders a running request has lost.
 struct LayersWanted: Hashable, Sendable {
     var model: Digest
     var layers: LayerRange
@@ -506,11 +507,11 @@ extension LayersWanted {
     }
 }
 
-/// A stage tells its entry that it will be gone soon.
+/// A stage's notice to the entry that it is about to leave.
 struct StageLeaving: Hashable, Sendable {
     var request: RequestID
     var seat: Int
-    /// How long it keeps what it has.
+    /// How long the stage will keep the request's state.
     var milliseconds: Int
 
     func encode() -> [UInt8] {
@@ -532,13 +533,13 @@ extension StageLeaving {
     }
 }
 
-/// The entry tells a leaving stage to whom its KV cache goes.
+/// The entry's instruction to a leaving stage to send its KV cache to a successor.
 struct BeginMigration: Hashable, Sendable {
     var request: RequestID
     var seat: Int
     var successor: NodeRecord
     var successorSeat: Int
-    /// The oldest step that has not come back: results from it on go to the successor as well.
+    /// The oldest step in flight. The successor also receives the results from this step on.
     var resumeIndex: Int
 
     func encode() -> [UInt8] {
@@ -564,10 +565,10 @@ extension BeginMigration {
     }
 }
 
-/// Keys and values of some positions, from the leaving stage to its successor.
+/// A range of a KV cache, sent from a leaving stage to its successor.
 struct CachePart: Hashable, Sendable {
     var request: RequestID
-    /// The successor's.
+    /// The successor's seat.
     var seat: Int
     var position: Int
     var bytes: [UInt8]
@@ -593,12 +594,12 @@ extension CachePart {
     }
 }
 
-/// The leaving stage has run its last step: from here on the request is the successor's.
+/// The last message of a migration: the leaving stage has stopped, and the successor takes over.
 struct EndMigration: Hashable, Sendable {
     var request: RequestID
-    /// The successor's.
+    /// The successor's seat.
     var seat: Int
-    /// Positions that the successor has when every part is there.
+    /// The number of positions that the successor has once all parts have arrived.
     var position: Int
     /// The first step that the successor runs.
     var nextStepIndex: Int
@@ -646,8 +647,8 @@ extension EndMigration {
             let rows = try reader.readBlob(limit: Limits.messageByteCount)
             guard rowCount > 0, rows.count % rowCount == 0, !rows.isEmpty || resultCount == 0
             else { throw .invalid }
-            // One after the other, up to the first step of the successor; between those for the
-            // entry are rows whose results it does not want.
+            // The steps must be consecutive and end at the successor's first step. Positions can
+            // have gaps, because results for the entry omit tokens that it did not ask for.
             if let last = results.last {
                 guard index == last.index + 1, start >= last.end else { throw .invalid }
             }

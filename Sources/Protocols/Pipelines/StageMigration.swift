@@ -2,21 +2,21 @@ internal import Identity
 public import Primitives
 internal import Wire
 
-/// The side of a stage that leaves: it tells its entry, sends its KV cache to its successor while
-/// it still serves, runs its last step, and ends the migration.
+/// The source side of migration. A leaving stage notifies the entry, streams its KV cache to the
+/// successor while it keeps serving, then runs its last step and hands over.
 extension StageServer {
-    /// Every stage of this node leaves: its entry is told, new offers are refused.
+    /// Starts migrating all stages on this node: notifies their entries and refuses new offers.
     ///
     /// - Parameters:
-    ///   - computeUntil: no step begins afterwards.
-    ///   - until: what has not migrated by then is dropped.
+    ///   - computeUntil: No step starts after this time.
+    ///   - until: Requests that have not migrated by this time are dropped.
     public mutating func migrateAll(
         computeUntil: Instant, until: Instant, at now: Instant, into outgoing: inout MessageQueue
     ) {
         acceptsStages = false
         for id in requests.keys {
             guard let request = requests[id], request.migrationOut == nil else { continue }
-            // A stage that has no cache yet has nothing to migrate.
+            // A stage without a complete KV cache has nothing to migrate.
             guard request.phase != .opening, request.migrationIn == nil, !request.isRebuilding
             else {
                 abort(id, reason: .leaving, into: &outgoing)
@@ -50,7 +50,7 @@ extension StageServer {
         guard requests[id]?.migrationOut != nil else { return }
         emit(.meet(message.successor))
         requests.update(id) { request in
-            // A second successor takes the place of a lost one: it needs everything.
+            // If this successor replaces a lost one, the transfer starts over.
             request.migrationOut?.successor = MigrationOut.Successor(
                 node: message.successor.id, seat: message.successorSeat,
                 resumeIndex: message.resumeIndex)
@@ -62,7 +62,7 @@ extension StageServer {
         continueMigration(id, into: &outgoing)
     }
 
-    /// The next thing to do for a migration: another part of the cache, or its end.
+    /// Advances a migration by exporting the next cache part or sending the final message.
     mutating func continueMigration(_ id: RequestID, into outgoing: inout MessageQueue) {
         guard let request = requests[id], let migration = request.migrationOut,
             let successor = migration.successor, !migration.isExporting, !migration.hasEnded
@@ -70,15 +70,15 @@ extension StageServer {
         if migration.sentPosition < request.settledPosition {
             return export(id, from: migration.sentPosition, upTo: request.settledPosition)
         }
-        // What is under way is little: the rest can wait for it.
+        // Keep serving until the parts in flight are confirmed; there are only a few.
         guard migration.partsUnderWay.isEmpty || migration.isFrozen else { return }
         requests.update(id) { $0.migrationOut?.isFrozen = true }
         if case .computing = request.phase { return }
-        // No step comes any more that could overwrite the last one's rows.
+        // No further step can overwrite the last step's positions, so send them too.
         guard migration.sentPosition == request.position else {
             return export(id, from: migration.sentPosition, upTo: request.position)
         }
-        // Each row changes the states of recurrent layers: they go last.
+        // Recurrent states change with every token, so they are sent last.
         guard migration.sentStateCount == request.statePartCount else {
             guard migration.sentStateCount > 0 || migration.partsUnderWay.isEmpty else { return }
             let first = request.offer.positionLimit
@@ -93,7 +93,7 @@ extension StageServer {
         outgoing.send(end.encode(), to: successor.node, priority: .activation)
     }
 
-    /// Has the next positions or states read, if the window of parts is open.
+    /// Asks the shell to export the next positions or states, if the send window has room.
     private mutating func export(_ id: RequestID, from position: Int, upTo end: Int) {
         guard let migration = requests[id]?.migrationOut,
             migration.partsUnderWay.count < Limits.cachePartWindowCount
@@ -102,7 +102,7 @@ extension StageServer {
         emit(.stage(.exportCache(id, from: position, upTo: end)))
     }
 
-    /// Results that may not have arrived, as far as one message carries them.
+    /// The results that may not have been delivered; empty if they do not fit in one message.
     private func results(of id: RequestID, from index: Int, upTo end: Int) -> [Step] {
         let steps = senders[id]?.steps(from: index) ?? []
         let byteCount = steps.reduce(0) { $0 + $1.rows.count }
@@ -112,7 +112,7 @@ extension StageServer {
         return steps
     }
 
-    /// The shell read some positions of a cache; nil where it could not.
+    /// Handles an exported cache part from the shell. `bytes` is nil if the export failed.
     mutating func cacheExported(
         _ id: RequestID, from position: Int, upTo end: Int, bytes: [UInt8]?,
         into outgoing: inout MessageQueue
@@ -125,7 +125,7 @@ extension StageServer {
             abort(id, reason: .leaving, into: &outgoing)
             return
         }
-        // The successor may have changed meanwhile.
+        // The successor may have changed during the export.
         let stateCount = position - request.offer.positionLimit
         let isNext =
             stateCount < 0
@@ -147,7 +147,7 @@ extension StageServer {
         continueMigration(id, into: &outgoing)
     }
 
-    /// The successor has taken positions.
+    /// Handles the successor's confirmation of cache parts.
     mutating func receiveCacheTaken(
         _ message: SeatMessage, from peer: NodeID, into outgoing: inout MessageQueue
     ) {
@@ -164,7 +164,7 @@ extension StageServer {
         continueMigration(id, into: &outgoing)
     }
 
-    /// Leaving stages whose time is over.
+    /// Freezes or aborts leaving stages whose deadlines have passed.
     mutating func expireMigrations(at now: Instant, into outgoing: inout MessageQueue) {
         for id in requests.keys {
             guard let migration = requests[id]?.migrationOut else { continue }
@@ -178,7 +178,7 @@ extension StageServer {
     }
 }
 
-/// The successor's side: it takes the KV cache part by part, then the request is its own.
+/// The successor side of migration: imports the KV cache part by part, then takes over the request.
 extension StageServer {
     mutating func receiveCachePart(
         _ part: CachePart, from peer: NodeID, at now: Instant, into outgoing: inout MessageQueue
@@ -229,7 +229,7 @@ extension StageServer {
         importNext(id, into: &outgoing)
     }
 
-    /// Takes the next part, or, where all is there, the request.
+    /// Imports the next part, or takes over the request once the cache is complete.
     private mutating func importNext(_ id: RequestID, into outgoing: inout MessageQueue) {
         guard let request = requests[id], request.phase == .ready,
             let migration = request.migrationIn, !migration.isImporting
@@ -250,7 +250,7 @@ extension StageServer {
         requests.update(id) { request in
             request.migrationIn = nil
             request.nextStepIndex = end.nextStepIndex
-            // Where the source's last step is not known, any position may be overwritten yet.
+            // If the source's last step is unknown, any position may still be overwritten.
             request.settledPosition = end.results.last?.position ?? 0
         }
         var (sender, budget) = (
@@ -268,7 +268,7 @@ extension StageServer {
         outgoing.send(status.encode(), to: id.entry)
     }
 
-    /// The shell put positions into a cache: the position it ends at, or nil where it could not.
+    /// Handles a finished import. `position` is the new end of the cache, or nil on failure.
     mutating func cacheImported(
         _ id: RequestID, position: Int?, into outgoing: inout MessageQueue
     ) {
@@ -298,39 +298,40 @@ extension StageServer {
     }
 }
 
-/// A stage on its way out: what it still does, and how far its KV cache has gone to its successor.
+/// The state of a migration on the leaving stage.
 struct MigrationOut: Hashable, Sendable {
+    /// The node that receives the KV cache.
     struct Successor: Hashable, Sendable {
         var node: NodeID
         var seat: Int
         var resumeIndex: Int
     }
 
-    /// No step begins after this moment ...
+    /// No step starts after this time.
     var computeUntil: Instant
-    /// ... and nothing is kept after this one.
+    /// The request is dropped at this time.
     var until: Instant
     var successor: Successor?
-    /// Positions that were sent to the successor.
+    /// The number of positions sent to the successor.
     var sentPosition = 0
-    /// Parts of the recurrent layers' states that were sent, after all positions.
+    /// The number of recurrent state parts sent. They follow all positions.
     var sentStateCount = 0
-    /// Ends of the parts under way, oldest first.
+    /// The end positions of unconfirmed parts, oldest first.
     var partsUnderWay: [Int] = []
     var isExporting = false
-    /// No step begins any more: the steps that come are the successor's.
+    /// Whether the stage has stopped starting steps and leaves them to the successor.
     var isFrozen = false
     var hasEnded = false
 }
 
-/// A stage that gets its KV cache from the one it follows.
+/// The state of a migration on the successor.
 struct MigrationIn: Sendable {
     var source: NodeID
-    /// Parts that overtook earlier ones, by position.
+    /// Parts waiting to be imported, by position. They can arrive out of order.
     var parts = OrderedTable<Int, [UInt8]>()
-    /// Parts of the recurrent layers' states that are here.
+    /// The number of recurrent state parts imported.
     var stateCount = 0
     var isImporting = false
-    /// What the source said at the end, where that has come.
+    /// The source's final message, once it has arrived.
     var end: EndMigration?
 }

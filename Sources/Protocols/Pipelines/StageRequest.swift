@@ -1,54 +1,56 @@
 internal import Primitives
 
-/// A request as one of its stages sees it.
+/// A stage's state for one request.
 struct StageRequest: Sendable {
+    /// The shell's current activity for the request.
     enum Phase: Hashable, Sendable {
-        /// The shell is making room for the KV cache.
+        /// The shell is allocating the KV cache.
         case opening
         case ready
-        /// Rows from this position on are being run.
+        /// The shell is running a step that starts at this position.
         case computing(position: Int)
     }
 
     var offer: StageOffer
     var offerDigest: Digest
     var place: Place
-    /// Of the rows that the shell has.
+    /// The size of the activations currently handed to the shell.
     var handedByteCount = 0
     var phase = Phase.opening
-    /// Who sends rows now; the offer's, until the entry relinks the stage.
+    /// The current upstream node and seat. They come from the offer until the stage is relinked.
     var previous: NodeID
     var previousSeat: Int
     /// The next step to run.
     var nextStepIndex: Int
-    /// Whether the step under way has hashes in place of rows.
+    /// Whether the running step carries hashes instead of activations.
     private(set) var runsHashes = false
-    /// The hashes were unknown: rows come, and further hashes are dropped.
+    /// Set after a prefix cache miss: activations are expected, and further hashed steps are
+    /// dropped.
     private var wantsRows = false
-    /// Where the step begins that the shell has already, to run it behind the one under way.
+    /// The position of the step that the shell has queued behind the running one.
     var followingPosition: Int?
-    /// Positions in the KV cache.
+    /// The number of positions in the KV cache.
     var position = 0 {
         didSet { isRebuilt = isRebuilt || position >= offer.resumePosition }
     }
-    /// Positions that no step overwrites any more: where the last step that was begun starts. Its
-    /// own rows may have been drafted ahead, and come to nothing.
+    /// The positions that can no longer be overwritten: those before the most recently started
+    /// step. That step's own tokens may be drafts that get rejected.
     var settledPosition = 0
-    /// Parts in which the states of recurrent layers travel.
+    /// The number of parts in which the recurrent states are migrated.
     var statePartCount = 0
-    /// Stays so when a step overwrites what was drafted ahead.
+    /// Stays true even if a step rolls back draft tokens.
     private var isRebuilt = false
-    /// Steps that wait, by index, and replays that wait, by position: messages overtake each other.
+    /// Queued steps by index and queued replays by position. Messages can arrive out of order.
     var waiting = OrderedTable<Int, Step>()
     var waitingReplays = OrderedTable<Int, Step>()
     var receipt: StageReceipt
     var transcript = Transcript()
     var unpacker: RowUnpacker
-    /// The stage frees itself when nothing came from the entry's side until then.
+    /// When the stage frees the request unless it hears from the entry or the previous stage.
     var deadline: Instant
-    /// The node leaves: the request goes to a successor, or is dropped.
+    /// Set while this node is leaving. The request either migrates or is dropped.
     var migrationOut: MigrationOut?
-    /// The KV cache comes from the stage before this one in the same place.
+    /// Set while the KV cache is arriving from the stage that this one replaces.
     var migrationIn: MigrationIn?
 
     init(_ offer: StageOffer, digest: Digest, place: Place, tableByteCount: Int?, deadline: Instant)
@@ -70,9 +72,9 @@ struct StageRequest: Sendable {
     var seat: Int { offer.seat }
     var isRebuilding: Bool { !isRebuilt && position < offer.resumePosition }
 
-    /// Takes out the step that the shell gets while it runs the one before, so that it never waits
-    /// for this node to hand it the next; nil where that could change what the other rows mean, and
-    /// where nothing may come of the one before.
+    /// Dequeues the step after the running one, so that the shell can start it without waiting for
+    /// the core. Returns nil if running ahead could change the meaning of other steps, or if the
+    /// running step may produce no result.
     mutating func takeFollowing() -> Step? {
         guard case .computing = phase, followingPosition == nil, !isRebuilding, migrationOut == nil,
             !runsHashes, waiting[nextStepIndex + 1]?.isHashed == false,
@@ -82,7 +84,7 @@ struct StageRequest: Sendable {
         return step
     }
 
-    /// The shell's next rows are under way, or none are.
+    /// Records that the shell is running a step at `position`, or is idle if that is nil.
     mutating func begin(at position: Int?, isHashed: Bool = false) {
         followingPosition = nil
         runsHashes = isHashed
@@ -90,10 +92,10 @@ struct StageRequest: Sendable {
         if let position { settledPosition = position }
     }
 
-    /// The rows of the step under way were not kept: it and those that wait are run once their rows
-    /// are here.
+    /// Handles a prefix cache miss. The running step and all queued hashed steps must wait for
+    /// their activations.
     ///
-    /// - Returns: whether the rows are here already.
+    /// - Returns: Whether the activations of the next step have already arrived.
     mutating func forgetHashes() -> Bool {
         begin(at: nil)
         wantsRows = true
@@ -101,8 +103,8 @@ struct StageRequest: Sendable {
         return waiting.contains(nextStepIndex)
     }
 
-    /// Whether the stage has run a step, or has it already. A step with rows replaces the same step
-    /// with hashes, also while these are looked up.
+    /// Whether a step has already been run or received. A step with activations supersedes its
+    /// hashed form, even while the hashes are being looked up.
     func isOld(_ step: Step) -> Bool {
         if step.isHashed, wantsRows { return true }
         let waitsAlready = waiting[step.index].map { step.isHashed || !$0.isHashed } ?? false
@@ -110,13 +112,13 @@ struct StageRequest: Sendable {
         return step.index < nextStepIndex + handedCount || waitsAlready
     }
 
-    /// Steps that the shell has: the next ones.
+    /// The number of steps handed to the shell, starting at `nextStepIndex`.
     var handedCount: Int {
         guard case .computing = phase, !isRebuilding else { return 0 }
         return followingPosition == nil ? 1 : 2
     }
 
-    /// Takes out the rows to run next: replays until the cache is rebuilt, then steps.
+    /// Dequeues the next work: replays until the cache is rebuilt, then steps.
     mutating func takeNext() -> Step? {
         guard isRebuilding else { return waiting.remove(nextStepIndex) }
         while let start = waitingReplays.keys.first, start <= position,

@@ -2,26 +2,27 @@ internal import Identity
 public import Primitives
 public import Wire
 
-/// The side that serves: this node as a stage of other nodes' requests, and of its own.
+/// The server side of the pipeline protocol: runs this node's stages for any entry, including
+/// itself.
 ///
-/// It takes offers, runs steps in their order and sends results to the next stage. It never
-/// computes: `StageWork` is for the shell (or a simulated one), which answers with `StageResult`.
-/// StageMigration.swift has how a stage that leaves hands its KV cache to another node.
+/// It accepts offers, orders steps and forwards results to the next stage. It does no computation:
+/// it emits `StageWork` for the real or simulated shell, which returns a `StageResult`.
+/// StageMigration.swift hands the KV cache of a leaving stage to another node.
 public struct StageServer: ~Copyable {
     private let place = InMemory()
     let keys: NodeKeys
     let puzzleBitCount: Int
-    /// For rows that wait to be run, of all requests together.
+    /// The size limit for queued steps across all requests.
     let bufferByteLimit: Int
     var requests = OrderedTable<RequestID, StageRequest>()
-    /// Towards the next stages. Changed in place only: copies would double many megabytes.
+    /// The senders to the next stages. Mutate them in place: a copy would duplicate many megabytes.
     var senders = OrderedTable<RequestID, HopSender>()
-    /// What can be computed here; set by the node when layers are loaded or given up.
+    /// The layers that can run here. The node updates this when it loads or unloads layers.
     private var holdings: [Holding] = []
-    /// False while the owner is back or the node is leaving: nothing new is taken.
+    /// False while the owner is back or the node is leaving. New offers are then refused.
     var acceptsStages = true
     private var servesOthers = true
-    /// What may be kept to be sent again; `PipelineCore` sets it before each input.
+    /// The replay buffer budget. `PipelineCore` sets it before each input.
     var budget = RowBudget(perRequest: 0, left: 0)
     var events: [PipelineEvent] = []
     var counters = PipelineCounters()
@@ -32,7 +33,7 @@ public struct StageServer: ~Copyable {
         self.puzzleBitCount = puzzleBitCount
     }
 
-    /// - Parameter servesOthers: false where the layers are for this node's own requests alone.
+    /// - Parameter servesOthers: False if the layers are reserved for this node's own requests.
     public mutating func setHoldings(
         _ holdings: [Holding], acceptsStages: Bool, servesOthers: Bool = true
     ) {
@@ -41,22 +42,22 @@ public struct StageServer: ~Copyable {
         self.servesOthers = servesOthers
     }
 
-    /// Requests being served here.
+    /// The number of requests being served.
     public var stageCount: Int { requests.count }
 
-    /// Requests that this node serves as a stage of one model.
+    /// The number of requests being served for one model.
     public func stageCount(of model: Digest) -> Int {
         requests.values.count { $0.offer.model == model }
     }
 
-    /// Bytes of rows kept to be sent again.
+    /// Bytes of activations buffered for retransmission.
     public var keptByteCount: Int { senders.values.reduce(0) { $0 + $1.keptByteCount } }
 
     mutating func emit(_ event: PipelineEvent) { events.append(event) }
 
-    /// The shell has done what it was asked to do.
+    /// Handles the result of a `StageWork` item from the shell.
     ///
-    /// - Returns: whether the request is here still; its KV cache is for nobody otherwise.
+    /// - Returns: Whether the request still exists. If not, its KV cache is no longer needed.
     mutating func finish(
         _ result: StageResult, at now: Instant, into outgoing: inout MessageQueue
     ) -> Bool {
@@ -65,7 +66,7 @@ public struct StageServer: ~Copyable {
             requests.update(id) { $0.statePartCount = statePartCount }
             cacheOpened(id, refusal: refusal, hasCachedRows: hasCachedRows, into: &outgoing)
         case .cacheDropped(let id):
-            // While it opens, the word is about an earlier seat.
+            // While the request is opening, the result refers to an earlier seat.
             if let request = requests[id], request.phase != .opening {
                 abort(id, reason: .memory, into: &outgoing)
             }
@@ -109,7 +110,7 @@ public struct StageServer: ~Copyable {
         }
     }
 
-    /// A message of a few numbers: from the entry, or from the next stage about the rows it got.
+    /// Handles a control message from the entry, the next stage or a successor.
     mutating func receive(
         _ message: SeatMessage, _ kind: MessageKind, from peer: NodeID, at now: Instant,
         into outgoing: inout MessageQueue
@@ -144,7 +145,7 @@ public struct StageServer: ~Copyable {
         expireMigrations(at: now, into: &outgoing)
     }
 
-    /// Every stage of this node ends: the owner is back, or the node is leaving.
+    /// Aborts all stages on this node, because the owner is back or the node is leaving.
     public mutating func refuseAll(into outgoing: inout MessageQueue) {
         acceptsStages = false
         while let id = requests.keys.last { abort(id, reason: .leaving, into: &outgoing) }
@@ -163,7 +164,7 @@ public struct StageServer: ~Copyable {
             counters.wrongSender += 1
             return
         }
-        // The session has proven who asks: what is refused anyway needs no signature checked.
+        // The session authenticates the sender, so a refusal needs no signature check.
         let digest = StageAnswer.digest(ofOffer: bytes)
         if let reason = refusalReason(for: offer) {
             return answer(offer, digest: digest, refusal: reason, into: &outgoing)
@@ -197,7 +198,7 @@ public struct StageServer: ~Copyable {
     private func refusalReason(for offer: StageOffer) -> RefusalReason? {
         guard acceptsStages else { return .leaving }
         let known = requests[offer.request]
-        // A node stands once in a chain; beside itself only where it is the entry as well.
+        // A node appears once per chain. It can be its own neighbor only as the entry.
         guard known.map({ $0.seat < offer.seat }) ?? true,
             offer.next.record?.id != keys.id,
             offer.previousSeat == 0 || offer.previous != keys.id
@@ -222,9 +223,9 @@ public struct StageServer: ~Copyable {
         outgoing.send(answer.encode(keys: keys), to: offer.request.entry)
     }
 
-    /// The shell made room for the request's KV cache, or says why not.
+    /// Answers the offer once the shell has allocated the KV cache or refused to.
     ///
-    /// - Parameter hasCachedRows: whether it has cached what came of earlier rows of the entry.
+    /// - Parameter hasCachedRows: Whether the prefix cache has data from this entry.
     private mutating func cacheOpened(
         _ id: RequestID, refusal: RefusalReason?, hasCachedRows: Bool,
         into outgoing: inout MessageQueue
@@ -244,7 +245,7 @@ public struct StageServer: ~Copyable {
 
     // MARK: running steps
 
-    /// A packed step or replay, from the stage before.
+    /// Handles a packed step or replay from the previous stage.
     mutating func receivePacked(
         _ packed: PackedStep, from peer: NodeID, at now: Instant, into outgoing: inout MessageQueue
     ) throws(WireError) {
@@ -262,14 +263,14 @@ public struct StageServer: ~Copyable {
         for step in try steps.get() { receiveRows(step, from: peer, at: now, into: &outgoing) }
     }
 
-    /// A step or a replay, from the stage before.
+    /// Handles a step or replay from the previous stage.
     mutating func receiveRows(
         _ step: Step, from peer: NodeID, at now: Instant, into outgoing: inout MessageQueue
     ) {
         let id = step.request
         guard let request = requests[id] else {
             counters.unknownRequests += 1
-            // The entry may live on: it must not wait for rows that nobody runs.
+            // The entry may still be alive, and must not wait for a step that will never run.
             let failure = StepFailure(id, seat: 0, reason: .unknownRequest)
             outgoing.send(failure.encode(), to: id.entry)
             return
@@ -308,7 +309,7 @@ public struct StageServer: ~Copyable {
         runNext(of: id, into: &outgoing)
     }
 
-    /// Whether the stage has run these rows, or has them: sent again to be sure.
+    /// Whether a step or replay duplicates one that the stage has run or queued.
     private func isOld(_ step: Step, for request: StageRequest) -> Bool {
         if step.isReplay {
             let known = request.waitingReplays[step.position]
@@ -318,7 +319,7 @@ public struct StageServer: ~Copyable {
         return request.isOld(step)
     }
 
-    /// Hands the next rows to the shell, when they are there: one step to run, and one behind it.
+    /// Hands available steps to the shell: one to run now and one to follow it.
     mutating func runNext(of id: RequestID, into outgoing: inout MessageQueue) {
         guard let request = requests[id], request.phase != .opening,
             request.migrationIn == nil, request.migrationOut?.isFrozen != true
@@ -337,7 +338,7 @@ public struct StageServer: ~Copyable {
         if let next { _ = hand(next, of: id, into: &outgoing) }
     }
 
-    /// Gives a step to the shell; false where the stage ends instead.
+    /// Hands a step to the shell. Returns false if the stage was aborted instead.
     private mutating func hand(_ step: Step, of id: RequestID, into outgoing: inout MessageQueue)
         -> Bool
     {
@@ -352,7 +353,8 @@ public struct StageServer: ~Copyable {
         return true
     }
 
-    /// No entry goes back behind a step whose result it had: a successor may have these positions.
+    /// Aborts the stage and returns false if a step would overwrite positions already sent to a
+    /// successor. A correct entry never rolls back that far.
     private mutating func isAheadOfSuccessor(
         _ position: Int, of id: RequestID, into outgoing: inout MessageQueue
     ) -> Bool {
@@ -363,7 +365,7 @@ public struct StageServer: ~Copyable {
         return true
     }
 
-    /// The shell ran rows through the stage's layers; nil where it could not.
+    /// Handles a computed step from the shell. `output` is nil if the step did not complete.
     private mutating func computed(
         _ step: Step, output: [UInt8]?, microseconds: UInt32, at now: Instant,
         into outgoing: inout MessageQueue
@@ -373,14 +375,14 @@ public struct StageServer: ~Copyable {
             request.phase == .computing(position: step.position)
         else { return }
         guard let output else {
-            // Abandoned, because the owner is back: the step is the successor's.
+            // During a migration, the step was abandoned for the owner. The successor runs it.
             guard request.migrationOut != nil else {
                 abort(id, reason: .computeFailed, into: &outgoing)
                 return
             }
             requests.update(id) { request in
                 request.begin(at: nil)
-                // What it was to overwrite is gone.
+                // The positions that the step was overwriting are no longer valid.
                 request.position = min(request.position, step.position)
                 request.migrationOut?.isFrozen = true
             }
@@ -397,7 +399,7 @@ public struct StageServer: ~Copyable {
             request.place.use(at: now)
             request.position = step.end
             if !step.isReplay { request.nextStepIndex = step.index + 1 }
-            // Its rows may have come while its hashes were looked up.
+            // The step's activations may have arrived while its hashes were being looked up.
             if step.isHashed { request.waiting[step.index] = nil }
             request.begin(at: request.followingPosition)
             request.deadline = now + PipelineSettings.stageIdleTimeout
@@ -413,8 +415,7 @@ public struct StageServer: ~Copyable {
         continueMigration(id, into: &outgoing)
     }
 
-    /// The shell has not kept the results of the rows whose hashes a step has: its sender is asked
-    /// to send them.
+    /// Handles a prefix cache miss by asking the previous stage for the step's activations.
     private mutating func rowsNotKnown(_ step: Step, into outgoing: inout MessageQueue) {
         let id = step.request
         guard let request = requests[id], request.seat == step.seat, step.isHashed,
@@ -423,7 +424,7 @@ public struct StageServer: ~Copyable {
         var isHere = false
         requests.update(id) { request in
             isHere = request.forgetHashes()
-            // What the step was to overwrite is gone.
+            // The positions that the step was overwriting are no longer valid.
             request.position = min(request.position, step.position)
         }
         if !isHere {
@@ -434,8 +435,8 @@ public struct StageServer: ~Copyable {
         continueMigration(id, into: &outgoing)
     }
 
-    /// The next stage wants the rows of a step that it only got the hashes of, and of those
-    /// behind.
+    /// Handles a prefix cache miss at the next stage, which now needs the activations of a hashed
+    /// step and of all later steps.
     private mutating func receiveRowsWanted(
         _ message: SeatMessage, from peer: NodeID, into outgoing: inout MessageQueue
     ) {
@@ -453,11 +454,12 @@ public struct StageServer: ~Copyable {
         }
     }
 
-    // MARK: sending on, and to whom
+    // MARK: forwarding and relinking
 
-    /// Keeps a result, and sends it on where the next stage lacks it.
+    /// Buffers a result, and forwards it unless the next stage already has it.
     ///
-    /// - Parameter mayBeCached: it was cached here, and may be cached there as well.
+    /// - Parameter mayBeCached: Whether it was a prefix cache hit here, and so may be one there
+    ///   too.
     private mutating func sendOn(
         _ result: Step, mayBeCached: Bool, of id: RequestID, into outgoing: inout MessageQueue
     ) {
@@ -477,7 +479,7 @@ public struct StageServer: ~Copyable {
         outgoing.send(failure.encode(), to: id.entry)
     }
 
-    /// The entry tells who stands beside this stage now.
+    /// Handles the entry's notice of a new neighbor.
     mutating func receiveRelink(
         _ relink: StageRelink, from peer: NodeID, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -492,7 +494,7 @@ public struct StageServer: ~Copyable {
             requests.update(id) { request in
                 request.previous = node
                 request.previousSeat = seat
-                // Whoever stands there now sends them again.
+                // The new predecessor will resend them.
                 request.waitingReplays = OrderedTable()
             }
             let reply = SeatMessage(id, seat: relink.seat, number: seat)
@@ -504,7 +506,7 @@ public struct StageServer: ~Copyable {
                 counters.unsigned += 1
                 return
             }
-            // Whose results go to the entry has the last layers, and keeps only what is wanted.
+            // Only the last stage sends to the entry, and it buffers only the requested results.
             guard (hop.record == nil) == (senders[id]?.hop.record == nil) else {
                 counters.malformed += 1
                 return
@@ -516,14 +518,14 @@ public struct StageServer: ~Copyable {
         }
     }
 
-    /// Tells the stage before that a replay was run, or was not needed.
+    /// Tells the previous stage that a replay has been run or was not needed.
     func confirmReplay(_ step: Step, of request: StageRequest, into outgoing: inout MessageQueue) {
         let message = SeatMessage(
             request.offer.request, seat: request.previousSeat, number: step.end)
         outgoing.send(message.encode(.replayTaken), to: request.previous)
     }
 
-    /// The next stage has run replayed rows: more may follow.
+    /// Handles the next stage's confirmation of a replay, which lets more replays follow.
     mutating func receiveReplayTaken(
         _ message: SeatMessage, from peer: NodeID, into outgoing: inout MessageQueue
     ) {
@@ -539,7 +541,7 @@ public struct StageServer: ~Copyable {
         if !isServed { reportRowsNotKept(id, into: &outgoing) }
     }
 
-    /// The entry asks how far its request has come. The question also shows that the entry lives.
+    /// Answers the entry's status query, which also serves as a keepalive.
     mutating func receiveQuestion(
         _ message: SeatMessage, from peer: NodeID, at now: Instant,
         into outgoing: inout MessageQueue
@@ -556,7 +558,8 @@ public struct StageServer: ~Copyable {
         outgoing.send(status.encode(), to: peer)
     }
 
-    /// A lost entry ends its stages here; a lost next stage is the entry's to replace.
+    /// Drops the requests of a lost entry, and reports a lost next stage so that its entry can
+    /// replace it.
     mutating func peerLost(_ peer: NodeID, into outgoing: inout MessageQueue) {
         for id in requests.keys {
             guard let request = requests[id] else { continue }
@@ -587,7 +590,8 @@ public struct StageServer: ~Copyable {
         forget(message.request)
     }
 
-    /// Ends a request with a testimony. A stage that was given its KV cache does not vouch for it.
+    /// Ends a request and sends an attestation. A stage that got its KV cache by migration cannot
+    /// vouch for it and sends none.
     private mutating func testify(
         _ message: SeatMessage, to peer: NodeID, into outgoing: inout MessageQueue
     ) {
@@ -608,7 +612,8 @@ public struct StageServer: ~Copyable {
         forget(message.request)
     }
 
-    /// The request that its entry speaks of; nil where this node has another seat by now.
+    /// The request that a message refers to; nil unless `peer` is its entry and the seat is
+    /// current.
     func request(of message: SeatMessage, from peer: NodeID) -> StageRequest? {
         guard message.request.entry == peer, let request = requests[message.request],
             request.seat == message.seat
@@ -616,7 +621,7 @@ public struct StageServer: ~Copyable {
         return request
     }
 
-    /// Forgets a request, and lets the shell free its KV cache.
+    /// Forgets a request and tells the shell to free its KV cache.
     mutating func forget(_ id: RequestID) {
         guard remove(id) != nil else { return }
         emit(.stage(.closeCache(id)))

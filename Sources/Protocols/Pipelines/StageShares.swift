@@ -1,8 +1,8 @@
 internal import Identity
 public import Primitives
 
-/// A request's hold on a stage. Places and memory are shared evenly between parties as soon as
-/// they are short, and what is not used is not kept.
+/// A request's slot on a stage. When slots or memory run short, they are shared evenly between
+/// parties, and idle slots are reclaimed.
 public struct Place: Sendable {
     public let party: Party
     private let takenAt: Instant
@@ -14,11 +14,11 @@ public struct Place: Sendable {
         unusedAt = now + Limits.unusedPlaceTimes.new
     }
 
-    /// A step was run.
+    /// Records that a step was run.
     public mutating func use(at now: Instant) { unusedAt = now + Limits.unusedPlaceTimes.begun }
 
-    /// Which of some places gives way to a party: an unused one, or else the latest of a party
-    /// that has more than this one would have.
+    /// Picks the slot to evict for `party`: an idle one, or else the newest slot of a party that
+    /// holds more than `party` would.
     public static func yielding(
         among places: [Place], to party: Party, wanting: Int, at now: Instant
     ) -> Int? {
@@ -30,7 +30,8 @@ public struct Place: Sendable {
 }
 
 extension StageServer {
-    /// Whether there is a place for one more request. Who has to give way waits in line.
+    /// Finds a slot for one more request, evicting another if that is fair. The evicted request's
+    /// entry queues it again.
     mutating func makePlace(
         for party: Party, at now: Instant, into outgoing: inout MessageQueue
     ) -> Bool {
@@ -43,8 +44,9 @@ extension StageServer {
         return true
     }
 
-    /// The embedding table that a request gets; nil unless a link-aware entry sends its rows here.
-    /// Each takes at most a quarter of what is left of half a buffer, so a grant is never revoked.
+    /// The embedding table size for a request; nil unless this is the first stage of a link-aware
+    /// entry. Tables share half a buffer and each gets at most a quarter of the remainder, so a
+    /// grant never has to be revoked.
     func tableGrant(for offer: StageOffer) -> Int? {
         guard offer.previousSeat == 0, offer.entryRecord.isLinkAware, offer.request.entry != keys.id
         else { return nil }
@@ -55,7 +57,8 @@ extension StageServer {
         return min(left / 4, Limits.embeddingTableByteCount) / unit * unit
     }
 
-    /// Makes room for bytes that wait to be run; false where their own request has ended for it.
+    /// Frees buffer space for `byteCount` queued bytes by aborting requests. Returns false if
+    /// request `id` itself was aborted.
     mutating func makeRoom(
         for byteCount: Int, of id: RequestID, into outgoing: inout MessageQueue
     ) -> Bool {

@@ -1,37 +1,37 @@
 internal import Primitives
 
-/// What a stage wants done by its shell, which has the layers and the KV caches. All but
-/// `closeCache` are answered with a `StageResult`.
+/// Work that a stage hands to its shell, which owns the layers and KV caches. The shell answers
+/// every case except `closeCache` with a `StageResult`.
 public enum StageWork: Sendable {
-    /// Make room for a request's KV cache.
+    /// Allocate a request's KV cache.
     case openCache(StageOffer)
-    /// Run the stage's layers over a step's rows.
+    /// Run the stage's layers on a step's activations.
     case compute(StageOffer, Step)
-    /// Read keys and values of some of these positions, as many as `Limits.cachePartByteCount`
-    /// carries and one at least. From the request's position limit on they are parts of the states
-    /// of recurrent layers.
+    /// Read the keys and values of as many of these positions as fit in
+    /// `Limits.cachePartByteCount`, and at least one. Positions at or above the request's position
+    /// limit denote parts of the recurrent states.
     case exportCache(RequestID, from: Int, upTo: Int)
-    /// Put positions into a KV cache, behind those it has.
+    /// Append positions to a KV cache.
     case importCache(RequestID, from: Int, bytes: [UInt8])
-    /// Forget a request and its KV cache.
+    /// Free a request's KV cache.
     case closeCache(RequestID)
 }
 
-/// What came of a stage's work.
+/// The shell's answer to a `StageWork` item.
 public enum StageResult: Sendable {
-    /// `hasCachedRows` says whether what came of earlier rows of the same entry was cached,
-    /// `statePartCount` in how many parts the states of recurrent layers travel.
+    /// `hasCachedRows` says whether the prefix cache has data from the same entry. `statePartCount`
+    /// is the number of parts in which the recurrent states are migrated.
     case cacheOpened(
         RequestID, refusal: RefusalReason?, hasCachedRows: Bool, statePartCount: Int = 0)
-    /// The memory of its KV cache went to a request that began before it.
+    /// The request's KV cache was evicted in favor of an older request.
     case cacheDropped(RequestID)
-    /// The output is nil where the step could not be run.
+    /// `output` is nil if the step could not be run.
     case computed(Step, output: [UInt8]?, microseconds: UInt32)
-    /// The step has hashes in place of its rows, and what came of these rows was not kept.
+    /// A hashed step missed the prefix cache.
     case rowsNotKnown(Step)
-    /// The bytes are nil where the positions could not be read.
+    /// `bytes` is nil if the positions could not be read.
     case cacheExported(RequestID, from: Int, upTo: Int, bytes: [UInt8]?)
-    /// Where the cache ends now; nil where the bytes did not fit.
+    /// `position` is the new end of the cache, or nil if the bytes did not fit.
     case cacheImported(RequestID, position: Int?)
 
     public var request: RequestID {

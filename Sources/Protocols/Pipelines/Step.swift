@@ -2,39 +2,40 @@ internal import Identity
 public import Primitives
 internal import Wire
 
-/// One pass of new positions through the chain: rows of the residual stream, Float32 little-endian.
+/// One forward pass of new tokens through the chain. It carries one row of the residual stream per
+/// token, as little-endian Float32.
 public struct Step: Hashable, Sendable {
     public var request: RequestID
-    /// The seat it comes from, 0 for the entry; in the hands of a shell, the seat that runs it.
+    /// The sender's seat, 0 for the entry. When handed to the shell, the seat that runs the step.
     public var seat: Int
-    /// Counts the steps of a request from 0; each stage runs them in this order. A replay has the
-    /// index of the step that follows it.
+    /// The step's number within the request, from 0. Each stage runs steps in this order. A replay
+    /// has the index of the step that follows it.
     public var index: Int
     /// The position of the first row.
     public var position: Int
     public var rowCount: Int
-    /// Of those the last ones, whose results the entry wants. A result has no others; where none is
-    /// wanted, it says without a row that all are in the KV caches.
+    /// The number of trailing tokens whose results the entry needs. A result holds only these rows.
+    /// If the count is 0, an empty result confirms that the tokens are in all KV caches.
     public var resultCount: Int
-    /// Time each stage took so far, first stage first: what a client sees as compute.
+    /// The compute time of each stage so far, in chain order. Clients report it as compute time.
     public var stageMicroseconds: [UInt32]
-    /// `rowCount` rows of `hiddenSize` floats; none where it has hashes, or is a result of which
-    /// none is wanted.
+    /// `rowCount` rows of `hiddenSize` floats. Empty in a hashed step, and in a result whose
+    /// `resultCount` is 0.
     public var rows: [UInt8]
-    /// In place of rows: their hashes, for a stage that may have kept what it computed of them.
+    /// Prefix hashes that replace the rows, for a stage that may have their outputs cached.
     public var hashes: [Digest] = []
-    /// At the entry: each row in the form in which the model stores its embedding; or empty.
+    /// At the entry, each row's embedding in the model's storage format. May be empty.
     public var embeddings: [PackedRow] = []
-    /// Rows that another node ran before: they fill a KV cache, and what comes of them goes no
-    /// farther than to seats that rebuild theirs.
+    /// Whether another node has already run these tokens. A replay only rebuilds a KV cache, and
+    /// its output is forwarded only to stages that are rebuilding too.
     public var isReplay: Bool
-    /// In the hands of a shell: whether what comes of it goes to the entry.
+    /// When handed to the shell, whether the output goes to the entry.
     public var isLast = false
 
-    /// Whether it has hashes in place of rows.
+    /// Whether the step carries hashes instead of rows.
     public var isHashed: Bool { !hashes.isEmpty }
 
-    /// The results of all rows are wanted where `resultCount` is nil.
+    /// A nil `resultCount` requests the results of all tokens.
     public init(
         request: RequestID, seat: Int = 0, index: Int, position: Int, rowCount: Int,
         resultCount: Int? = nil, stageMicroseconds: [UInt32] = [], rows: [UInt8],
@@ -51,13 +52,13 @@ public struct Step: Hashable, Sendable {
         self.rows = rows
     }
 
-    /// Rows that one step may have: those of a message, beside the step's other fields.
+    /// The most tokens that one step can carry, given the message size limit and the header.
     public static func rowCountMaximum(hiddenSize: Int) -> Int {
         let room = Limits.messageByteCount - Limits.stepHeaderByteCount
         return max(1, min(Limits.rowsPerStep, room / (4 * hiddenSize)))
     }
 
-    /// To the next stage, or, where `isDone`, from the last one back to the entry.
+    /// Encodes the step for the next stage or, if `isDone`, as a result for the entry.
     func encode(isDone: Bool) -> [UInt8] {
         var writer = ByteWriter(reserving: rows.count + 64)
         writeHeader(kind(isDone: isDone), into: &writer)
@@ -82,7 +83,7 @@ public struct Step: Hashable, Sendable {
         for time in stageMicroseconds { writer.write(time) }
     }
 
-    /// The same step, with hashes in place of its rows.
+    /// A copy with `hashes` instead of rows.
     func hashed(_ hashes: [Digest]) -> Step {
         var step = self
         step.hashes = hashes
@@ -90,7 +91,7 @@ public struct Step: Hashable, Sendable {
         return step
     }
 
-    /// The rows from a position inside the step on.
+    /// A copy without the rows before position `start`.
     func dropping(below start: Int) -> Step {
         guard start > position else { return self }
         var rest = self
@@ -102,7 +103,8 @@ public struct Step: Hashable, Sendable {
         return rest
     }
 
-    /// What came of its last rows, as a step on its way: all outputs, or those that are wanted.
+    /// The outgoing step that carries `output`: all tokens for the next stage, or only the
+    /// requested ones for the entry.
     func result(_ output: [UInt8], microseconds: UInt32) -> Step {
         var result = self
         result.rows = output
@@ -114,7 +116,7 @@ public struct Step: Hashable, Sendable {
         return result
     }
 
-    /// Rows at its end whose output is to be given.
+    /// The number of trailing tokens for which the stage must produce output.
     public var outputCount: Int { isLast ? resultCount : rowCount }
 
     var end: Int { position + rowCount }
@@ -137,7 +139,7 @@ public struct Step: Hashable, Sendable {
         guard rowCount > 0 else { throw .invalid }
     }
 
-    /// Reads a step behind its kind byte; the rows, or their hashes, are what remains.
+    /// Reads a step after its kind byte. The rest of the message is the rows or their hashes.
     init(from reader: inout ByteReader, _ kind: MessageKind) throws(WireError) {
         try self.init(header: &reader, kind)
         if kind == .hashedStep {
@@ -151,10 +153,10 @@ public struct Step: Hashable, Sendable {
     }
 }
 
-/// A stage tells the entry that a step will not come back.
+/// A stage's notice to the entry that a step will not complete.
 struct StepFailure: Hashable, Sendable {
     var request: RequestID
-    /// The stage's own seat; 0 where it knows nothing of the request.
+    /// The stage's own seat; 0 if it does not know the request.
     var seat: Int
     var reason: RefusalReason
     /// For `nextUnreachable`, the seat that can't be reached.
@@ -187,26 +189,27 @@ struct StepFailure: Hashable, Sendable {
     }
 }
 
-/// Hashes of a request's rows in front of a layer: each is a digest of all rows up to that one.
+/// The prefix cache keys for a request's input to one layer. Each hash covers all rows up to and
+/// including its position.
 ///
-/// Equal hashes are equal rows of one entry, so a stage that has kept what it computed for an
-/// earlier request needs the hashes alone. Requests of different entries never share a hash: how
-/// long an answer takes must not tell one client what another asked.
+/// Equal hashes imply equal activations from the same entry, so a stage that cached an earlier
+/// request needs only the hashes. Different entries never share a hash, so that response times
+/// cannot reveal one client's prompt to another.
 public struct PrefixHashes: Sendable {
-    /// What the first row's hash begins with.
+    /// The seed of the hash chain.
     public let origin: Digest
-    /// By position.
+    /// Indexed by position.
     public private(set) var digests: [Digest] = []
 
-    /// Of rows that layer `layer` gets. Equal embeddings lead to other results in another
-    /// activation format, so the format is hashed too.
+    /// Starts the hashes for the input to `layer`. The activation format is part of the seed,
+    /// because the same embeddings give different results in different formats.
     public init(entry: NodeID, model: Digest, layer: Int, activations: ActivationFormat = .f32) {
         let format = activations == .f32 ? [] : [activations.rawValue]
         let scope = Digest.of(entry.bytes + model.bytes + format, for: .prefix)
         origin = Digest.of(scope, layer, for: .prefix)
     }
 
-    /// Takes a step's rows for the next ones, or the hashes that somebody else computed.
+    /// Appends a step, by hashing its rows or adopting the hashes that it carries.
     public mutating func add(_ step: Step) {
         if step.isHashed {
             digests += step.hashes

@@ -1,14 +1,14 @@
 internal import Primitives
 
-/// How long a chain takes for a step, and with it how long to wait before asking what became of
-/// one.
+/// Estimates a chain's round-trip time per step, and derives the failure detection timeouts from
+/// it.
 struct StepTimeout: Sendable {
     private var roundTrip = RoundTripEstimator()
-    /// How often the time for an answer was doubled.
+    /// How many times the answer timeout has been doubled.
     private var doublingCount = 0
 
-    /// Counts a step that went through the chain undisturbed (Karn's rule leaves out those that
-    /// were sent again).
+    /// Adds the round-trip time of an undisturbed step. Following Karn's algorithm, resent steps
+    /// are not sampled.
     mutating func add(_ sample: Interval) {
         roundTrip.add(sample)
         doublingCount = 0
@@ -19,19 +19,20 @@ struct StepTimeout: Sendable {
             ? roundTrip.smoothed + roundTrip.variation * 4 : PipelineSettings.stepTimeoutInitial
     }
 
-    /// After so long without anything the stages are asked.
+    /// How long a step may take before the stages are queried.
     var forStep: Interval {
         min(max(expected, PipelineSettings.stepTimeoutLowest), PipelineSettings.stepTimeoutHighest)
     }
 
-    /// An asked stage is lost after this much silence: time for several probes of its session.
+    /// How long a queried stage may stay silent before it is lost. This allows its session several
+    /// probes.
     func forSilence(on path: PathStatus, isOpening: Bool) -> Interval {
         let probes = path.probeTimeout * PipelineSettings.silenceProbeCount
         return max(probes, isOpening ? forAnswer : PipelineSettings.answerTimeoutLowest)
     }
 
-    /// The same for a stage without a session, whose path is unknown. No stage is farther away
-    /// than the whole chain is long.
+    /// The silence timeout for a stage without a session, whose path is unknown. The whole chain's
+    /// round trip is an upper bound for any one stage.
     var forAnswer: Interval {
         min(
             max(expected * 2, PipelineSettings.answerTimeoutLowest),
@@ -39,6 +40,6 @@ struct StepTimeout: Sendable {
             * (1 << doublingCount)
     }
 
-    /// Nobody answered in time, at the beginning of a request.
+    /// Backs off after a stage failed to answer while a request was opening.
     mutating func doubleAnswerTime() { doublingCount = min(doublingCount + 1, 3) }
 }
