@@ -1,12 +1,12 @@
-/// Packet numbers that arrived, as ranges, highest first: what an ack frame tells.
+/// The received packet numbers as ranges, highest first, which is how an ack frame reports them.
 struct AckRanges {
     private(set) var ranges: [ClosedRange<UInt64>] = []
     private var reportCount = 0
-    /// The highest number when ranges were last dropped.
+    /// The highest packet number at the time ranges were last dropped.
     private var mark: UInt64 = 0
 
-    /// An ack frame was written. Ranges that many frames have repeated are dropped: on a lossy
-    /// path they would double the size of every ack.
+    /// Records that an ack frame was written. Ranges that many frames have repeated are dropped,
+    /// because on a lossy path they would double the size of every ack.
     mutating func reported() {
         reportCount += 1
         guard reportCount >= ProtocolConstants.ackRepeatCount, let first = ranges.first else {
@@ -16,8 +16,8 @@ struct AckRanges {
         (reportCount, mark) = (0, first.upperBound)
     }
 
-    /// Adds a number that the replay window let pass; false where it left or closed a gap, which
-    /// the sender should hear of at once (RFC 9000 section 13.2.1).
+    /// Adds a packet number that passed the replay window. Returns false if it opened or filled a
+    /// gap, which calls for an immediate ack (RFC 9000 section 13.2.1).
     mutating func add(_ number: UInt64) -> Bool {
         guard let first = ranges.first else {
             ranges.append(number...number)

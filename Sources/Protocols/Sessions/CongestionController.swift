@@ -13,25 +13,26 @@ protocol CongestionController {
     /// Bytes that may be sent back to back after a pause.
     func burstByteCount(pacingRate: Int) -> Int
 
-    /// A round trip has ended.
+    /// Called at the end of each round trip.
     mutating func roundEnded(_ round: Round, share: UplinkShare, at now: Instant)
     mutating func acknowledged(packetCount: Int)
     mutating func lost(sentAt: Instant, at now: Instant)
 }
 
-/// What one ack frame tells about the path.
+/// The measurements that one ack frame provides.
 struct AckSample {
-    /// Newly acknowledged.
+    /// The newly acknowledged bytes and packets.
     var byteCount = 0
     var packetCount = 0
-    /// Timing of the highest acknowledged packet; nil if it did not ask for an acknowledgement.
+    /// Timing of the highest acknowledged packet; nil if that packet was not ack-eliciting.
     var timing: Timing?
 
+    /// The send time, round-trip time and arrival time of one packet.
     struct Timing {
         var sentAt: Instant
-        /// Without the time that the peer held the acknowledgement back.
+        /// Excludes the peer's ack delay.
         var roundTrip: Interval
-        /// On the peer's clock; nil if the peer sends no timestamps.
+        /// The arrival time on the peer's clock; nil if the peer sends no timestamps.
         var receivedAt: Instant?
     }
 }
@@ -76,7 +77,7 @@ struct Congestion<Controller: CongestionController> {
 
     mutating func ranOutOfData() { model.ranOutOfData() }
 
-    /// - Returns: the round trip that this acknowledgement ended, if any.
+    /// - Returns: The round that this acknowledgement ended, if any.
     mutating func acknowledged(_ sample: AckSample, share: UplinkShare, at now: Instant) -> Round? {
         inFlight -= sample.byteCount
         let round = model.add(sample, at: now)
@@ -91,7 +92,7 @@ struct Congestion<Controller: CongestionController> {
         controller.lost(sentAt: sentAt, at: now)
     }
 
-    /// The session has moved to another path. Packets in flight still count.
+    /// Resets the state after the session has moved to another path. Packets in flight still count.
     mutating func restart() {
         let kept = inFlight
         self = Congestion()

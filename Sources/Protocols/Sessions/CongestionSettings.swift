@@ -1,19 +1,20 @@
 internal import Primitives
 
-/// The parameters of congestion control. They are a sender's own choice: no peer depends on them.
+/// Congestion control parameters. They are local to the sender: no peer depends on them.
 enum CongestionSettings {
     static let initialPacketCount = 10
-    /// The standing queue that activations, and model downloads, aim for at the bottleneck.
+    /// The target standing queue at the bottleneck, for activations and for model downloads.
     static let interactiveDelay = Interval.milliseconds(5)
     static let backgroundDelay = Interval.milliseconds(2)
     /// A standing queue this long shows that the bottleneck is busy.
     static let saturationDelay = Interval.milliseconds(2)
     /// The queue that one round of growth may add if the link turns out to be full.
     static let growthDelay = Interval.milliseconds(6)
-    /// What the pacer lets out back to back.
+    /// The longest burst that the pacer allows.
     static let burstTime = Interval.milliseconds(2)
 
-    /// A base delay is the minimum of two such periods. Each contains a drained queue.
+    /// The base delay is the minimum over two such periods. The queue is drained at least once in
+    /// each.
     static let baseDelayPeriod = Interval.seconds(6)
     static let drainPeriod = Interval.seconds(4)
 
@@ -21,22 +22,24 @@ enum CongestionSettings {
     static let rateSampleByteCount = 5 * Limits.datagramByteCount
     static let rateSampleTime = Interval.microseconds(500)
 
-    /// One loss in this many packets counts as random. Congestion is assumed once the losses
-    /// exceed that share by the limit, which 2 % of random loss does once in some 100,000 packets.
+    /// One loss in this many packets counts as random. Congestion is assumed once losses exceed
+    /// that share by the limit. With 2% random loss, that happens about once in 100,000 packets.
     static let packetsPerToleratedLoss = 20
     static let lossExcessLimit = 6 * packetsPerToleratedLoss
     /// Packets after which half of the loss history is forgotten.
     static let lossMemoryCount = 8_192
 
-    /// Sessions that ended a round within the last such period share the uplink.
+    /// Sessions that ended a round within this period count as sharing the uplink.
     static let sharingPeriod = Interval.milliseconds(500)
-    /// How long after an activation packet a session, and the uplink, count as carrying them.
+    /// How long a session, and the uplink, count as carrying activations after the last such
+    /// packet.
     static let interactiveTime = Interval.seconds(1)
     static let activationHoldTime = Interval.milliseconds(20)
-    /// Activations that were sent without such a pause for this long make relaying yield.
+    /// Relayed traffic yields once activations have been sent continuously for this long.
     static let relayYieldTime = Interval.milliseconds(200)
 
-    /// One parity packet protects this many fragments, and a message gets at most so many.
+    /// The number of fragments that one parity packet protects, and the most parity packets per
+    /// message.
     static let parityFragmentCount = 16
     static let parityPacketCount = 4
 }

@@ -1,12 +1,12 @@
 public import Identity
 public import Primitives
 
-/// Whom this node calls, and where: what it learns of peers' records and addresses.
+/// Dialing: choosing addresses for a peer, and reacting to new records and addresses.
 extension SessionCore {
-    // MARK: sessions with the owners of records
+    // MARK: dialing by record
 
-    /// Begins a handshake with a record's owner, unless there is a session with it already that its
-    /// record does not contradict. `address` is tried first, then all addresses of the record.
+    /// Starts a handshake with a record's owner, unless a session exists that is consistent with
+    /// the record. Tries `address` first, then all of the record's addresses.
     public mutating func connect(
         to record: NodeRecord, address: PeerAddress?, at now: Instant, into outbox: inout Outbox
     ) {
@@ -34,8 +34,8 @@ extension SessionCore {
         beginHandshake(slot, with: candidates, at: now, into: &outbox)
     }
 
-    /// A peer's record came from somebody else. Where it is newer than the one that a session or
-    /// handshake was made with, the peer may have restarted.
+    /// Handles a peer's record received from a third party. If it is newer than the one that the
+    /// session or handshake used, the peer may have restarted.
     public mutating func learn(
         _ record: NodeRecord, at now: Instant, into outbox: inout Outbox
     ) {
@@ -58,8 +58,8 @@ extension SessionCore {
         }
     }
 
-    /// This machine is in another network: each peer gets a packet from there, and moves the
-    /// session once it has checked the new path. Inquiries that nobody answered begin anew.
+    /// Handles a change of this machine's network. Pings every peer, so that it validates the new
+    /// path and migrates the session, and restarts unanswered inquiries.
     public mutating func showPath(at now: Instant, into outbox: inout Outbox) {
         context.calls.forgetSilences()
         for index in inquiries.indices {
@@ -72,13 +72,13 @@ extension SessionCore {
         }
     }
 
-    /// A relay has opened a channel to a peer that is being called: the tries begin anew through
-    /// it. A second relay only adds to the addresses of later tries.
+    /// Restarts a pending handshake through a newly opened relay circuit. A second relay is only
+    /// added to the candidates for later attempts.
     mutating func callThroughRelay(
         _ slot: Int, at address: PeerAddress, now: Instant, into outbox: inout Outbox
     ) {
         let known = sessions.entries[slot].candidates
-        // Each unanswered try asks the relay again; starting over each time would never end.
+        // Each unanswered attempt asks the relay again; restarting every time would never end.
         guard !known.contains(address) else { return }
         guard sessions.entries[slot].handshake != nil, known.first?.isRelayed != true else {
             sessions.entries[slot].candidates = known + [address]
@@ -87,7 +87,7 @@ extension SessionCore {
         beginHandshake(slot, with: [address] + known, at: now, into: &outbox)
     }
 
-    /// The tries made so far by the handshake that dials a peer; 0 if there is none.
+    /// The number of attempts made so far to dial a peer; 0 if it is not being dialed.
     public func dialTryCount(to peer: NodeID) -> Int {
         guard let slot = sessions.slot(of: peer), sessions.entries[slot].phase == .connecting
         else { return 0 }
@@ -116,7 +116,7 @@ extension SessionCore {
             && !record.places.contains(session.address) && !isRoutineUpdate(record, slot: slot)
     }
 
-    /// Restarts a handshake that is under way where there are new addresses to try.
+    /// Restarts a pending handshake if there are new addresses or a new key to try.
     private mutating func redirect(
         _ slot: Int, record: NodeRecord?, to told: [PeerAddress], at now: Instant,
         into outbox: inout Outbox
@@ -131,8 +131,8 @@ extension SessionCore {
         beginHandshake(slot, with: merge(fresh, before: known), at: now, into: &outbox)
     }
 
-    /// Renews the keys of a session whose peer has a newer record. A peer that has not restarted
-    /// continues the session; with one that has, a new session begins at once.
+    /// Rekeys a session whose peer has a newer record. If the peer has restarted, a new session
+    /// starts immediately; otherwise the existing one continues.
     private mutating func askAgain(
         _ slot: Int, record: NodeRecord, at now: Instant, into outbox: inout Outbox
     ) {
@@ -150,8 +150,8 @@ extension SessionCore {
         beginHandshake(slot, with: candidates, at: now, into: &outbox)
     }
 
-    /// Replaces the session with a peer that has restarted elsewhere. No event tells of the old
-    /// one's end: what is sent to the peer now waits for the new one.
+    /// Replaces the session with a peer that has restarted at another address. No `closed` event is
+    /// emitted, and messages sent from now on wait for the new session.
     private mutating func startOver(
         _ slot: Int, with record: NodeRecord, to told: [PeerAddress], at now: Instant,
         into outbox: inout Outbox
@@ -163,7 +163,8 @@ extension SessionCore {
         beginHandshake(slot, with: candidates, at: now, into: &outbox)
     }
 
-    /// Both lists without repetitions, cut to one address more than a record has.
+    /// Concatenates two address lists, removes duplicates, and keeps at most one address more than
+    /// a record can hold.
     private func merge(_ first: [PeerAddress], before others: [PeerAddress]) -> [PeerAddress] {
         var merged: [PeerAddress] = []
         for address in first + others
@@ -175,11 +176,10 @@ extension SessionCore {
 
     // MARK: inquiries
 
-    /// Asks whoever listens at an address for its record: a handshake needs the peer's key, and a
-    /// newcomer knows only an address. The answer is signed but nobody vouches for it: trust on
-    /// first use.
+    /// Asks the node at an address for its record. A handshake needs the peer's key, but a joining
+    /// node knows only an address. The reply is self-signed, so this is trust on first use.
     ///
-    /// - Parameter isHearsay: the address is from somebody's record, and not from the owner.
+    /// - Parameter isHearsay: Whether the address came from a record rather than from the owner.
     public mutating func inquire(
         _ address: PeerAddress, isHearsay: Bool = false, at now: Instant, into outbox: inout Outbox
     ) {
@@ -228,7 +228,8 @@ extension SessionCore {
         inquiries = kept
     }
 
-    /// Answers with this node's record: never longer than the question, no state, no secrets.
+    /// Replies with this node's record. The reply is stateless, uses no secrets, and is never
+    /// longer than the inquiry.
     mutating func receiveInquiry(
         _ bytes: Span<UInt8>, from address: PeerAddress, at now: Instant, into outbox: inout Outbox
     ) {
@@ -288,7 +289,7 @@ extension SessionCore {
             inquiry.hasReachedSelf ? .reachedSelf(address) : .keyUsed(at: address))
     }
 
-    /// The record that fills `bytes` to the end, or nil.
+    /// Decodes a record that takes up all of `bytes`; nil if that fails.
     private func decodeRecord(_ bytes: [UInt8]) -> NodeRecord? {
         var reader = ByteReader(bytes)
         guard let record = try? reader.readRecord(), reader.isAtEnd else { return nil }
@@ -296,18 +297,19 @@ extension SessionCore {
     }
 }
 
-/// A question to an address: who are you?
+/// A pending request for the record of the node at an address.
 struct Inquiry {
     var address: PeerAddress
     var isHearsay: Bool
     var nonce: UInt64
     var tryCount: Int
     var retryAt: Instant
-    /// It arrived at the node that sent it.
+    /// Whether the inquiry looped back to this node.
     var hasReachedSelf = false
 }
 
 extension NodeRecord {
-    /// Its addresses; those that stand for relayed paths here mean nothing in it.
+    /// The record's addresses, excluding the range that this module uses internally for relayed
+    /// paths.
     fileprivate var places: [PeerAddress] { addresses.filter { !$0.isRelayed } }
 }

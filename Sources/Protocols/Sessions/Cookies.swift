@@ -1,24 +1,25 @@
 internal import Identity
 internal import Primitives
 
-/// Limits the handshakes that this node answers under load (WireGuard section 5.3): an initiator
-/// must first show with a cookie that it receives at its address.
+/// Limits the handshakes that this node answers under load (WireGuard section 5.3). An initiator
+/// must first prove with a cookie that it can receive at its address.
 struct CookieGate {
+    /// The response to an initiation: answer it, demand a cookie first, or drop it.
     enum Verdict { case welcome, askCookie, refuse }
 
-    /// The handshakes of an address: 20 in a second, 5 at once.
+    /// The handshake rate limiter of one address: 20 per second, in bursts of up to 5.
     private struct Rate {
         var owner = PeerAddress(high: 0, low: 0, port: 0)
         var bucket = TokenBucket(burst: 5, each: .milliseconds(50), at: .origin)
     }
 
-    /// Initiations in a second that need no cookie.
+    /// The number of initiations per second that need no cookie.
     private let limit: Int
     private var initiations = SecondCounter()
     private var secret: [UInt8]
     private var previousSecret: [UInt8]
     private var secretUntil = Instant.origin
-    /// By a hash of their owners; a newcomer takes another's place.
+    /// Indexed by a hash of the address. On a collision, the new address replaces the old one.
     private var rates: [Rate] = []
 
     init(limit: Int, entropy: inout EntropyStream) {
@@ -27,7 +28,7 @@ struct CookieGate {
         previousSecret = entropy.next32().bytes
     }
 
-    /// Judges an initiation whose mac1 is right.
+    /// Decides how to treat an initiation with a valid mac1.
     mutating func judge(
         _ packet: [UInt8], from address: PeerAddress, at now: Instant,
         entropy: inout EntropyStream
@@ -43,7 +44,7 @@ struct CookieGate {
         return draw(address, at: now) ? .welcome : .refuse
     }
 
-    /// The cookie of an address and port, as long as the secret lives.
+    /// The cookie for an address and port. It stays the same until the secret rotates.
     mutating func cookie(
         for address: PeerAddress, at now: Instant, entropy: inout EntropyStream
     ) -> [UInt8] {
@@ -64,8 +65,8 @@ struct CookieGate {
         secretUntil = now + ProtocolConstants.cookieLifetime
     }
 
-    /// Limits each IPv4 address or IPv6 /64. Many nodes share a loopback address, where nobody can
-    /// forge one: there the port tells them apart.
+    /// Applies the rate limit per IPv4 address or IPv6 /64. Loopback addresses cannot be spoofed
+    /// and are shared by many nodes, so they are limited per port.
     private mutating func draw(_ address: PeerAddress, at now: Instant) -> Bool {
         if rates.isEmpty { rates = Array(repeating: Rate(), count: Limits.limiterCount) }
         var owner = address
@@ -82,12 +83,12 @@ struct CookieGate {
     }
 }
 
-/// Counts how often something happens within a second.
+/// Counts events in one-second windows.
 struct SecondCounter {
     private var start = Instant.origin
     private var count = 0
 
-    /// The count of the running second, this time included.
+    /// Counts an event and returns the total for the current window.
     mutating func add(at now: Instant) -> Int {
         if now.since(start) >= .seconds(1) { (start, count) = (now, 0) }
         count += 1
@@ -123,8 +124,9 @@ extension SessionCore {
         sessions.entries[slot].handshake = handshake
     }
 
-    /// Under load the peer wants to see that this node receives at its address. The answer is
-    /// longer than the cookie, so it goes only where the initiation went before.
+    /// Handles a cookie reply from a loaded peer by resending the initiation with mac2. The
+    /// initiation is larger than the cookie reply, so it goes only to an address that was already
+    /// dialed.
     mutating func receiveCookie(
         _ bytes: Span<UInt8>, from address: PeerAddress, at now: Instant, into outbox: inout Outbox
     ) {
@@ -152,8 +154,7 @@ extension SessionCore {
         }
         context.counters.cookiesReceived += 1
         sessions.entries[slot].handshake?.cookie = cookie
-        // Five seconds less than the secret's lifetime, for the time that the cookie was on its
-        // way.
+        // Expire five seconds before the secret does, to allow for the cookie's time in transit.
         sessions.entries[slot].handshake?.cookieExpires =
             now + (ProtocolConstants.cookieLifetime - .seconds(5))
         sessions.entries[slot].handshake?.wasResent = true

@@ -17,10 +17,10 @@ struct Copa: CongestionController {
     /// The window under which most packets of the current round were sent.
     private var previousWindow = CongestionSettings.initialPacketCount * packet
     private var isInSlowStart = true
-    /// The highest delivery rate so far. It tells slow start where to stop.
+    /// The highest delivery rate so far, which determines where slow start ends.
     private var peakRate: Int?
     private var targetDelay = CongestionSettings.interactiveDelay
-    /// Rounds in a row without a queue. Growth speeds up with it: Copa's velocity.
+    /// Consecutive rounds without a queue. Growth accelerates with this count (Copa's velocity).
     private var emptyRoundCount = 0
 
     /// The queue is drained once per period, so that the base delay can be measured again.
@@ -32,9 +32,10 @@ struct Copa: CongestionController {
     private var lossReactedAt = Instant.origin
     private var ceiling = Limits.congestionWindowByteCount
     private var ceilingRoundCount = 0
-    /// Delivery rate times round-trip time, of the latest round that had a rate.
+    /// The delivery rate times the round-trip time, from the latest round with a rate sample.
     private var bandwidthDelayProduct = 0
 
+    /// The phase of the periodic queue drain.
     private enum Drain {
         case notDue
         case draining(window: Int)
@@ -53,7 +54,7 @@ struct Copa: CongestionController {
     }
 
     func burstByteCount(pacingRate: Int) -> Int {
-        // The first flight leaves unpaced: how far it spreads shows the bottleneck's rate.
+        // The first flight is unpaced: its dispersion reveals the bottleneck rate.
         let least = isInSlowStart && peakRate == nil ? CongestionSettings.initialPacketCount : 2
         return max(least * Self.packet, CongestionSettings.burstTime.byteCount(at: pacingRate))
     }
@@ -67,8 +68,8 @@ struct Copa: CongestionController {
         lossExcess += CongestionSettings.packetsPerToleratedLoss
         guard lossExcess >= CongestionSettings.lossExcessLimit else { return }
         (lossExcess, lossReactedAt, isInSlowStart) = (0, now, false)
-        // What was delivered shows what the link carries: a burst of loss costs little more than
-        // the queue.
+        // The delivery rate shows what the link can carry, so a burst of loss costs little more
+        // window than the queue took up.
         let proven = min(max(bandwidthDelayProduct, steadyWindow / 2), steadyWindow * 7 / 8)
         ceiling = max(proven, 2 * Self.packet)
         (ceilingRoundCount, bandwidthDelayProduct) = (0, 0)
@@ -100,8 +101,8 @@ struct Copa: CongestionController {
         return max(delivered, 2 * round.byteCount + Self.packet)
     }
 
-    /// Doubles the window until it covers the rate at which its bursts arrive. Waiting for the
-    /// queue to say so would overshoot by a whole round trip.
+    /// Doubles the window until it covers the rate at which its bursts are delivered. Waiting for a
+    /// queue to form would overshoot by a whole round trip.
     private mutating func slowStartWindow(_ round: Round, _ share: UplinkShare) -> Int {
         guard isBusy(round) || peakRate == nil else { return steadyWindow }
         guard round.queueDelay < targetDelay * 2 else {
@@ -111,7 +112,7 @@ struct Copa: CongestionController {
         guard let peakRate else { return 2 * steadyWindow }
         let rate = max(peakRate, share.fairRate * 3 / 4)
         let full = (round.roundTrip - round.queueDelay).byteCount(at: rate)
-        // The rate of a window shows one round after the window.
+        // A window's delivery rate is known only one round later.
         if full < previousWindow + previousWindow / 8 { isInSlowStart = false }
         return min(2 * steadyWindow, max(steadyWindow, full))
     }
@@ -128,20 +129,20 @@ struct Copa: CongestionController {
         let own = min(share.queuedByteCount, max(steadyWindow / 4, Self.packet))
         let balanced = previousWindow.scaled(by: wanted, over: roundTrip) + own
         emptyRoundCount = round.queueDelay * 4 < targetDelay ? emptyRoundCount + 1 : 0
-        // Small corrections are damped, because they show only two rounds later.
+        // Small corrections are damped, because they take effect only two rounds later.
         guard balanced > steadyWindow * 7 / 8 else { return max(balanced, steadyWindow / 2) }
         let smoothed = min((steadyWindow + balanced) / 2, 2 * steadyWindow)
         guard emptyRoundCount >= 2 else { return smoothed }
-        // An overshoot adds no more queue than this step, which stays short until the link has
-        // been empty for long.
+        // An overshoot adds at most this step to the queue. The step stays small until the queue
+        // has been empty for a long time.
         let step = CongestionSettings.growthDelay * (1 << min((emptyRoundCount - 2) / 3, 4))
         let growth = steadyWindow.scaled(by: Int(step.microseconds), over: roundTrip)
-        // What other sessions have measured of the uplink needs no careful approach.
+        // Uplink capacity that other sessions have measured needs no gradual probing.
         let known = min(round.roundTrip.byteCount(at: share.fairRate) * 3 / 4, 2 * steadyWindow)
         return max(smoothed, known, steadyWindow + min(growth, steadyWindow / 4))
     }
 
-    /// Probes above a loss ceiling: by one packet at first, then ever faster.
+    /// Probes above the loss ceiling: by one packet at first, then exponentially.
     private mutating func raiseCeiling() {
         guard ceiling < Limits.congestionWindowByteCount, steadyWindow >= ceiling else { return }
         ceiling += (Self.packet / 2) << min(ceilingRoundCount / 2, 12)
@@ -149,9 +150,10 @@ struct Copa: CongestionController {
         ceilingRoundCount += 1
     }
 
-    /// All sessions of a computer share a clock, and so drain a shared queue together.
+    /// Advances the periodic queue drain. All sessions on a computer share a clock, so they drain a
+    /// shared queue together.
     ///
-    /// - Returns: whether the window stays as it is for this round.
+    /// - Returns: Whether the window must stay unchanged in this round.
     private mutating func advanceDrain(_ round: Round, isShared: Bool, at now: Instant) -> Bool {
         let period = now.nanoseconds / CongestionSettings.drainPeriod.nanoseconds
         defer { drainPeriod = period }
@@ -159,7 +161,7 @@ struct Copa: CongestionController {
         case .draining: drain = .refilling
         case .refilling: drain = .notDue
         case .notDue:
-            // A latecomer takes the others' queue for the base delay, and sees none of its own.
+            // A late starter mistakes the existing queue for base delay, and so sees no queue.
             guard period != drainPeriod ?? period, round.isSaturated || isShared else {
                 return false
             }

@@ -1,19 +1,20 @@
 internal import Primitives
 
-/// Keeps a node from being aimed at others. A record may name any address, and anybody can make
-/// records: so only addresses that make sense from here are called, and silent ones seldom.
+/// Prevents a node from being used to flood or scan third parties. Anyone can create a record with
+/// any address, so only addresses that are plausible from here are dialed, and silent ones are rate
+/// limited.
 struct DialGuard {
     private static let memory = Interval.hours(24)
 
-    /// Whether somebody outside of private networks may have told this node an address.
+    /// Whether a peer on a public address has answered, so that addresses may come from outsiders.
     private(set) var hasMetStrangers = false
-    /// Private networks in which peers were met; of this computer itself, each port by itself.
+    /// The private networks in which peers have answered. Loopback is tracked per port.
     private var shared = ExpiringSet<PeerAddress>(limit: Limits.accountCount)
     private var unanswered = RateLimits<PeerAddress>(limit: Limits.accountCount)
     private var repeated = TokenBucket(
         burst: Limits.repeatedCalls.burst, each: Limits.repeatedCalls.interval, at: .origin)
 
-    /// Whether a peer can be at an address, seen from this node's own ones.
+    /// Whether an address is plausible for a peer, given this node's own addresses.
     func allows(_ address: PeerAddress, from own: [PeerAddress], at now: Instant) -> Bool {
         guard address.isPrivate, hasMetStrangers else { return !address.isOfNoHost }
         if address.isLoopback { return shared.contains(address, at: now) }
@@ -21,7 +22,7 @@ struct DialGuard {
             || own.contains { $0.prefix == address.prefix }
     }
 
-    /// Whether one more call goes to an address.
+    /// Charges one dial attempt to the rate limits. Returns whether it may be sent.
     mutating func takeCall(to address: PeerAddress, isFirstTry: Bool, at now: Instant) -> Bool {
         guard !address.isRelayed else { return true }
         let rate =
@@ -31,7 +32,7 @@ struct DialGuard {
             && (isFirstTry || repeated.take(at: now))
     }
 
-    /// A node of this swarm has shown that it receives at an address.
+    /// Records that a node of this swarm has proven that it receives at an address.
     mutating func answered(at address: PeerAddress, now: Instant) {
         guard !address.isRelayed else { return }
         unanswered.forgive(Self.target(address))
@@ -40,7 +41,7 @@ struct DialGuard {
             address.isLoopback ? address : Self.network(of: address), until: now + Self.memory)
     }
 
-    /// This machine is in another network: what was silent may answer now.
+    /// Resets the limits after a network change, since silent addresses may answer now.
     mutating func forgetSilences() { unanswered = RateLimits(limit: Limits.accountCount) }
 
     private static func target(_ address: PeerAddress) -> PeerAddress {

@@ -1,10 +1,11 @@
 internal import Primitives
 
-/// Hosts that this node has sent to in the last five to ten minutes. They have a way through its
-/// router, so their calls don't show that strangers reach it.
+/// The hosts that this node has sent to in the last five to ten minutes. The NAT lets them in, so
+/// their handshakes do not prove that this node is publicly reachable.
 ///
-/// A node that joins calls hundreds, and a single forgotten one would make it say that it is open.
-/// So each host sets a bit: some strangers are taken for acquaintances, never the other way round.
+/// A joining node dials hundreds of hosts, and forgetting just one could make it claim to be
+/// reachable. This is therefore a one-hash Bloom filter, with false positives but no false
+/// negatives.
 struct DialedHosts {
     private static let period = Interval.minutes(5)
     private static let empty = [UInt64](repeating: 0, count: 128)

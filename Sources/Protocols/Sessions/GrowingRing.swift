@@ -1,13 +1,13 @@
-/// A first-in first-out queue whose storage doubles when it is full and is reached by index.
-/// Whoever uses it limits it: it has no limit of its own.
+/// An indexable FIFO ring buffer that doubles its storage when full. It is unbounded, so callers
+/// must enforce their own limit.
 struct GrowingRing<Element> {
     private let vacant: Element
     private(set) var count = 0
     private var head = 0
-    /// Change elements in place at `slots[position(of: index)]`.
+    /// Mutate elements in place through `slots[position(of: index)]`.
     var slots: [Element]
 
-    /// `vacant` fills unused slots; its storage is shared.
+    /// Unused slots hold copies of `vacant`, which share its storage.
     init(vacant: Element, capacity: Int = 0) {
         self.vacant = vacant
         slots = Array(repeating: vacant, count: capacity)

@@ -1,13 +1,13 @@
 internal import Identity
 internal import Primitives
 
-/// The handshake, from the first initiation to keys in use: this node's part where it calls, then
-/// where it is called (Protocol.md, "Handshake rules").
+/// The handshake, from the first initiation to confirmed keys: first the initiator's side, then the
+/// responder's (see Protocol.md).
 extension SessionCore {
-    // MARK: calling
+    // MARK: initiator
 
-    /// Makes an initiation and sends it: the first try of a handshake, or a renewal of keys.
-    /// `candidates`: where to, the likeliest first.
+    /// Sends the first initiation of a new handshake or a rekey to `candidates`, which are ordered
+    /// most likely first.
     mutating func beginHandshake(
         _ slot: Int, with candidates: [PeerAddress], at now: Instant, into outbox: inout Outbox
     ) {
@@ -18,7 +18,8 @@ extension SessionCore {
         sessions.setDeadline(slot, sessions.entries[slot].nextDeadline(context.settings))
     }
 
-    /// Fresh keys for each try: nothing of an initiation is sent twice, but for a cookie's sake.
+    /// Builds an initiation with fresh ephemeral keys. Retries never reuse an earlier initiation,
+    /// except in reply to a cookie.
     private mutating func makeInitiation(
         _ slot: Int, tryCount: Int, continuing continuedIndex: UInt32, at now: Instant
     ) {
@@ -44,7 +45,7 @@ extension SessionCore {
                 repeating: 0, count: ProtocolConstants.initiationPayloadByteCount - payload.count))
         var writer = ByteWriter(packet: .initiation)
         writer.write(index)
-        // A record with a key of small order can't be spoken to: the tries run out.
+        // If the record's key has small order, send zeros and let the attempts run out.
         writer.write(
             noise.writeInitiation(pass + payload.bytes)
                 ?? [UInt8](repeating: 0, count: 96 + pass.count + payload.count))
@@ -53,7 +54,7 @@ extension SessionCore {
         writer.write(keyedHash16(key: macKey, writer.bytes))
         writer.write([UInt8](repeating: 0, count: ProtocolConstants.macByteCount))
         precondition(writer.count == ProtocolConstants.initiationByteCount + pass.count)
-        // The next try makes the answer to this one void, and the way by a relay is long.
+        // A retry invalidates the response to this attempt, and relayed round trips are long.
         let isRelayed = sessions.entries[slot].candidates.first?.isRelayed == true
         let wait = max(
             context.settings.handshakeWaits[tryCount - 1],
@@ -66,7 +67,7 @@ extension SessionCore {
         sealWithCookie(slot, at: now)
     }
 
-    /// The first try goes to the likeliest address, later ones to all.
+    /// Sends the first attempt to the most likely address, and later attempts to all candidates.
     mutating func sendInitiation(_ slot: Int, at now: Instant, into outbox: inout Outbox) {
         guard let handshake = sessions.entries[slot].handshake else { return }
         let session = sessions.entries[slot]
@@ -90,7 +91,7 @@ extension SessionCore {
         sessions.entries[slot].handshake?.calledAddresses = called
     }
 
-    /// The next try, or the end of trying; false where the session is gone.
+    /// Retries a handshake or gives up. Returns false if the session was removed.
     mutating func retryHandshake(
         _ slot: Int, at now: Instant, into outbox: inout Outbox
     ) -> Bool {
@@ -117,7 +118,7 @@ extension SessionCore {
             sessions.entries[slot].renewalBlockedUntil = now + .seconds(5)
             return true
         case .connecting where sessions.entries[slot].next != nil:
-            // The peer asked too, and was answered: its confirmation may still come.
+            // We also answered the peer's own initiation, and it may still confirm that one.
             sessions.entries[slot].phase = .answering
             return true
         default:
@@ -132,9 +133,9 @@ extension SessionCore {
         sessions.entries[slot].handshake = nil
     }
 
-    /// The peer accepted. A response proves that the initiation was received, not that it comes
-    /// from where it says: where the initiation went to one address, the peer is there; where it
-    /// went to several, only path challenges go out until one is answered.
+    /// Handles a handshake response. It proves that the initiation was received, but its source
+    /// address may be spoofed. If the initiation went to a single address, that address is proven.
+    /// Otherwise only path challenges are sent until one is answered.
     mutating func receiveResponse(
         _ bytes: Span<UInt8>, from source: PeerAddress, at now: Instant, into outbox: inout Outbox
     ) {
@@ -149,7 +150,7 @@ extension SessionCore {
             context.counters.droppedUnknownIndex += 1
             return
         }
-        // The copy is thrown away where the response is forged.
+        // Work on a copy, so that a forged response cannot corrupt the handshake.
         var noise = handshake.noise
         guard let payload = noise.readResponse(array(bytes, 12..<bytes.count)) else {
             context.counters.droppedUnauthentic += 1
@@ -172,7 +173,7 @@ extension SessionCore {
         let called = handshake.calledAddresses
         let proven = called.count == 1 ? called[0] : nil
         if let proven { context.calls.answered(at: proven, now: now) }
-        // The index now names the keys, not the handshake.
+        // The index now identifies the keys instead of the handshake.
         sessions.entries[slot].handshake = nil
         let isNew = adopt(
             newKeys, continues: answer.continues && handshake.continuedIndex != 0,
@@ -183,7 +184,7 @@ extension SessionCore {
                 at: source, isElsewhere: proven != nil, now: now, context: &context, into: &outbox)
         }
         context.events.append(.observed(answer.observed, by: sessions.entries[slot].id))
-        // The first packet under the new keys tells the peer that they work.
+        // The first packet under the new keys confirms them to the peer.
         sessions.entries[slot].transport.wantsPing = true
         service(slot, at: now, into: &outbox)
     }
@@ -204,9 +205,9 @@ extension SessionCore {
         return (flags == 1, observed, record)
     }
 
-    // MARK: being called
+    // MARK: responder
 
-    /// What an initiation says once it is opened and its record verified.
+    /// The contents of a decrypted initiation whose record has been verified.
     private struct Request {
         var noise: NoiseIK
         var remoteIndex: UInt32
@@ -339,7 +340,7 @@ extension SessionCore {
     }
 
     /// An address-restricted NAT admits every port of a host that this node is talking to, however
-    /// long ago the session was dialled.
+    /// long ago the session was dialed.
     private func hasSession(onHostOf address: PeerAddress) -> Bool {
         !address.isPrivate
             && sessions.slots.contains {
@@ -348,8 +349,8 @@ extension SessionCore {
             }
     }
 
-    /// Two initiations crossed: the lower id's stands. It goes out again to where the other came
-    /// from, which is an address that works.
+    /// Resolves a simultaneous open, which the lower ID wins. This node's initiation is resent to
+    /// the source of the peer's, since that address is known to work.
     private mutating func insist(
         _ slot: Int, at address: PeerAddress, now: Instant, into outbox: inout Outbox
     ) {
@@ -384,9 +385,9 @@ extension SessionCore {
         return slot
     }
 
-    /// Whether one more handshake may be answered. At the limit one whose confirmation is overdue
-    /// gives way; while all are young the newcomer waits for its next try: an initiator that was
-    /// answered believes in its session, and would lose what it sends there.
+    /// Whether another handshake may be answered. At the limit, the oldest unconfirmed one is
+    /// evicted if it is overdue. If none is, the new initiator has to retry, because an initiator
+    /// that got a response considers its session open and would lose whatever it sends.
     private mutating func makeRoomForAnswer(at now: Instant) -> Bool {
         var (count, oldest) = (0, 0)
         for slot in sessions.slots where sessions.entries[slot].phase == .answering {
@@ -412,10 +413,10 @@ extension SessionCore {
         return true
     }
 
-    // MARK: keys in use
+    // MARK: installing keys
 
-    /// The initiator's first packet under offered keys arrived: both ends have them, and the
-    /// initiator is where the response went.
+    /// Handles the initiator's first packet under new keys. It proves that both sides have the keys
+    /// and that the initiator received the response at its address.
     mutating func confirm(_ slot: Int, at now: Instant) {
         guard let next = sessions.entries[slot].next else { return }
         sessions.entries[slot].next = nil
@@ -425,8 +426,8 @@ extension SessionCore {
             roundTrip: now.since(next.keys.createdAt), slot: slot, at: now)
     }
 
-    /// Puts keys in use: renewed ones in the session that is there, others in a new one. True for
-    /// a new one.
+    /// Installs keys, either as a rekey of the existing session or in a new one. Returns true for a
+    /// new session.
     private mutating func adopt(
         _ newKeys: SessionKeys, continues: Bool, record: NodeRecord, address: PeerAddress,
         roundTrip: Interval, slot: Int, at now: Instant
@@ -455,7 +456,7 @@ extension SessionCore {
         sessions.entries[slot].address = address
         sessions.entries[slot].lastActivity = now
         sessions.entries[slot].heardAt = now
-        // What a relay says of the peer is tried as soon as both ends have keys.
+        // Try the addresses reported by the relay as soon as both sides have keys.
         if let (path, _) = context.paths.path(at: address) {
             let lasting = path.isBrief ? context.paths.lastingAddress(of: record.id) : nil
             sessions.entries[slot].search = PathSearch(
@@ -470,13 +471,13 @@ extension SessionCore {
         return true
     }
 
-    /// The peer began anew: what the old session had is lost with it.
+    /// Drops the old session's state because the peer has started a new one.
     private mutating func discard(_ slot: Int) {
         empty(slot)
         context.events.append(.closed(sessions.entries[slot].id, .replaced))
     }
 
-    /// Takes keys, path and transport out of an established session.
+    /// Clears the keys, path and transport state of an established session.
     mutating func empty(_ slot: Int) {
         for index in [
             sessions.entries[slot].current?.localIndex, sessions.entries[slot].previous?.localIndex,
@@ -495,32 +496,32 @@ extension SessionCore {
     }
 }
 
-/// Keys that a response offered; the initiator's first packet under them confirms both.
+/// Keys from a response that this node sent, pending the initiator's first packet under them.
 struct UnconfirmedKeys {
     var keys: SessionKeys
-    /// Whether they renew the keys of the session that is there, or begin a new one.
+    /// True for a rekey of the existing session, false for a new session.
     var continues: Bool
     var record: NodeRecord
     var address: PeerAddress
     var expires: Instant
 }
 
-/// A handshake that this node began.
+/// The state of a handshake that this node initiated.
 struct OutgoingHandshake {
     var noise: NoiseIK
     var index: UInt32
     /// The whole initiation; its last 16 bytes are mac2.
     var packet: [UInt8]
-    /// Where this very initiation went.
+    /// The addresses to which this initiation was sent.
     var calledAddresses: [PeerAddress] = []
-    /// The peer's index of the session whose keys this renews, or 0.
+    /// For a rekey, the peer's index of the existing session; otherwise 0.
     var continuedIndex: UInt32
-    /// Tries made, this one included.
+    /// The number of attempts, including this one.
     var tryCount: Int
     var sentAt: Instant
     var retryAt: Instant
     var cookie: [UInt8]?
     var cookieExpires: Instant
-    /// The initiation that the cookie was asked for is sent again only once.
+    /// Whether the initiation was resent with a cookie, which happens at most once.
     var wasResent: Bool
 }

@@ -1,10 +1,11 @@
 internal import Primitives
 
-/// Everything of a session that does not outlive it: numbers, acknowledgements, messages.
+/// A session's reliability state: packet numbers, acknowledgements and message queues. It survives
+/// rekeys but not the session.
 struct Transport {
     var replay = ReplayWindow()
     var arrived = AckRanges()
-    /// Packets that ask for an acknowledgement since the last one was sent.
+    /// Ack-eliciting packets received since the last ack was sent.
     var unacknowledgedCount = 0
     var ackAt = Instant.never
     var isAckDue = false
@@ -21,7 +22,7 @@ struct Transport {
     var queues = Priority.allCases.map { OutgoingQueue($0) }
     var inboxes = [Inbox(), Inbox(), Inbox()]
 
-    /// Parity frames that wait to be sent.
+    /// Parity frames waiting to be sent.
     var parity: [ParityFrame] = []
     var activationSentAt: Instant?
     /// The last sharing period in which `Uplink` counted this session.
@@ -30,16 +31,17 @@ struct Transport {
     var wantsPing = false
     var wantsRecord = false
     var wantsAddress = false
-    /// Packets that may leave although the window is full, and probe timeouts in a row.
+    /// The packets that may be sent despite a full window, and the count of consecutive probe
+    /// timeouts.
     var probeAllowance = 0
     var probeCount = 0
     /// A probe restarts the timer even if nothing can be sent, as with expired keys.
     private var probedAt = Instant.origin
     var lossAt = Instant.never
     var paceAt = Instant.never
-    /// When something was last acknowledged, or first sent after everything was.
+    /// When a packet was last acknowledged, or when sending resumed with nothing in flight.
     var progressAt = Instant.origin
-    /// The session is not given up before this moment: a request needs it.
+    /// The session does not time out before this time, because a request depends on it.
     var keptUntil = Instant.origin
 
     var queuedByteCount: Int { queues[0].byteCount + queues[1].byteCount + queues[2].byteCount }
@@ -48,7 +50,7 @@ struct Transport {
     }
     var partialCount: Int { inboxes[0].count + inboxes[1].count + inboxes[2].count }
     /// Control messages go first: they are small, and a peer that does not get them during a long
-    /// upload would take this node for dead.
+    /// upload would consider this node dead.
     var nextPriority: Priority? {
         if queues[Int(Priority.control.rawValue)].hasFragment { return .control }
         if queues[Int(Priority.activation.rawValue)].hasFragment { return .activation }
@@ -56,8 +58,8 @@ struct Transport {
     }
     var isQuiet: Bool { sent.waitingCount == 0 && queuedByteCount == 0 }
 
-    /// RFC 9002 section 6.2, doubled with each probe up to half a second, so that several probes
-    /// fit into the loss timeout.
+    /// The probe deadline (RFC 9002 section 6.2). The timeout doubles with each probe, but only up
+    /// to half a second, so that several probes fit into the loss timeout.
     var probeAt: Instant {
         guard sent.waitingCount > 0 else { return .never }
         let base = roundTrips.probeTimeout
@@ -72,7 +74,8 @@ struct Transport {
 
     // MARK: acknowledgements from the peer
 
-    /// Reads an ack frame after its kind byte. Throws where it acknowledges what was never sent.
+    /// Reads an ack frame after its kind byte. Throws if it acknowledges a packet that was never
+    /// sent.
     mutating func readAck(
         _ reader: inout FrameReader, isTimed: Bool, uplink: inout Uplink, at now: Instant
     ) throws(WireError) {
@@ -83,11 +86,13 @@ struct Transport {
         guard largest < sent.next, rangeCount > 0 else { throw .invalid }
         var upper = largest
         var sample = AckSample()
-        // What a malformed frame has settled before its fault is no longer in flight either.
+        // Even if the frame turns out malformed, the packets that it settled are no longer in
+        // flight.
         defer { updateCongestion(sample, uplink: &uplink, at: now) }
         for index in 0..<rangeCount {
             if index > 0 {
-                // The gap is what lies between two ranges, less one, as in RFC 9000 section 19.3.
+                // The gap is the number of packets between two ranges, minus one (RFC 9000 section
+                // 19.3).
                 let gap = try reader.readVarint()
                 guard gap <= upper, upper - gap >= 2 else { throw .invalid }
                 upper -= gap + 2
@@ -114,7 +119,7 @@ struct Transport {
         sent.trim()
     }
 
-    /// - Returns: when the packet numbered `largest` was sent, if the range newly acknowledges it.
+    /// - Returns: The send time of packet `largest`, if this range newly acknowledges it.
     private mutating func acknowledge(
         _ range: ClosedRange<UInt64>, largest: UInt64, sample: inout AckSample
     ) -> Instant? {
@@ -146,7 +151,7 @@ struct Transport {
         if let round { uplink.add(round, countedPeriod: &countedPeriod, at: now) }
     }
 
-    /// RFC 9002 section 6.1: packets that later acknowledged ones overtook are lost.
+    /// Declares packets lost once later ones have been acknowledged (RFC 9002 section 6.1).
     mutating func detectLosses(uplink: inout Uplink, at now: Instant) {
         lossAt = .never
         guard let largest = sent.largestAcknowledged, largest > sent.base else { return }
@@ -171,7 +176,7 @@ struct Transport {
     /// Packets lost since the session began.
     private(set) var lossCount: UInt64 = 0
 
-    /// Queues what a lost packet carried once more.
+    /// Requeues the contents of a lost packet.
     private mutating func sendAgain(_ packet: SentPacket) {
         guard packet.needsRetransmission else { return }
         for index in 0..<packet.fragmentCount {
@@ -183,7 +188,7 @@ struct Transport {
         if packet.fragmentCount == 0 { wantsPing = true }
     }
 
-    /// Section 6.2.4: the oldest two packets go again, whatever the window says.
+    /// Retransmits the two oldest packets regardless of the window (RFC 9002 section 6.2.4).
     mutating func probe(at now: Instant) {
         probedAt = now
         probeCount += 1
@@ -195,7 +200,7 @@ struct Transport {
         if nextPriority == nil { wantsPing = true }
     }
 
-    /// The peer is reached on another path: what was lost on the old one goes at once.
+    /// After a move to a new path, immediately resends what was lost on the old one.
     mutating func beginAnew(at now: Instant) {
         probe(at: now)
         (probeCount, progressAt) = (0, now)
@@ -203,7 +208,7 @@ struct Transport {
 
     // MARK: acknowledgements to the peer
 
-    /// Notes a packet that was taken in whole.
+    /// Records a packet whose frames were all accepted.
     mutating func noteArrival(
         _ number: UInt64, asksForAck: Bool, endsActivation: Bool, at now: Instant
     ) {
@@ -212,16 +217,16 @@ struct Transport {
         if let first = arrived.ranges.first, first.upperBound == number { largestArrivedAt = now }
         guard asksForAck else { return }
         unacknowledgedCount += 1
-        // Every second packet while the peer's window opens, every eighth afterwards.
+        // Ack every second packet while the peer's window is ramping up, then every eighth.
         if !isInOrder || unacknowledgedCount >= (number < 64 ? 2 : 8) { isAckDue = true }
         let delay =
             endsActivation ? ProtocolConstants.activationAckDelay : ProtocolConstants.ackDelay
         ackAt = min(ackAt, now + delay)
     }
 
-    /// Writes an ack frame where something waits for one.
+    /// Writes an ack frame if any packet needs one.
     ///
-    /// - Parameter mayBeTimed: whether the peer reads acks with a timestamp.
+    /// - Parameter mayBeTimed: Whether the peer supports acks with a timestamp.
     mutating func writeAck(_ writer: inout PacketWriter, mayBeTimed: Bool, at now: Instant) {
         guard unacknowledgedCount > 0, let first = arrived.ranges.first else { return }
         if exchange(&wantsTimestamp, with: false), mayBeTimed {
@@ -235,7 +240,7 @@ struct Transport {
         writer.put(varint: UInt64(arrived.ranges.count))
         writer.put(varint: first.upperBound - first.lowerBound)
         var lower = first.lowerBound
-        // By index: a slice of the array would be allocated for each packet.
+        // Iterate by index: an array slice would allocate for every packet.
         for index in 1..<arrived.ranges.count {
             let range = arrived.ranges[index]
             writer.put(varint: lower - range.upperBound - 2)
@@ -249,7 +254,7 @@ struct Transport {
     }
 }
 
-/// Round trips of one path (RFC 9002 section 5).
+/// The round-trip time statistics of one path (RFC 9002 section 5).
 struct RoundTrips {
     private var estimator = RoundTripEstimator(initial: ProtocolConstants.initialRoundTrip)
     private(set) var latest = Interval.zero
@@ -259,7 +264,7 @@ struct RoundTrips {
     var smoothed: Interval { estimator.smoothed }
     var variation: Interval { estimator.variation }
 
-    /// `ackDelay`: how long the peer says that it waited with its acknowledgement.
+    /// Adds a sample. `ackDelay` is the delay that the peer reported in its ack.
     mutating func add(_ sample: Interval, ackDelay: Interval) {
         latest = max(sample, .microseconds(1))
         minimum = isMeasured ? min(minimum, latest) : latest
@@ -267,10 +272,11 @@ struct RoundTrips {
         estimator.add(latest >= minimum + delay ? latest - delay : latest)
     }
 
-    /// Section 6.1.2: how long after it was sent a packet overtaken by another is lost.
+    /// The time after which a packet counts as lost if a later one was acknowledged (section
+    /// 6.1.2).
     var lossDelay: Interval { max(max(smoothed, latest) * 9 / 8, ProtocolConstants.granularity) }
 
-    /// Section 6.2.1.
+    /// The probe timeout, or PTO (section 6.2.1).
     var probeTimeout: Interval {
         smoothed + max(variation * 4, ProtocolConstants.granularity) + ProtocolConstants.ackDelay
     }

@@ -1,27 +1,27 @@
 public import Identity
 public import Primitives
 
-/// Sessions in a fleet: both messages of a handshake begin with a pass, and a session lasts no
-/// longer than its certificate.
+/// Fleet admission control. Both handshake messages start with a pass, and a session ends when the
+/// peer's certificate is no longer valid.
 extension SessionCore {
-    /// What this node's handshakes begin with; nothing outside of fleets.
+    /// The prefix of this node's handshake payloads; empty outside a fleet.
     var pass: [UInt8] { context.door?.pass ?? [] }
 
     public var revocations: Revocations? { context.door?.revocations }
 
-    /// By which a peer with a session was let in.
+    /// The certificate with which a connected peer was admitted.
     public func certificate(of peer: NodeID) -> Certificate? {
         isEstablished(peer)
             ? sessions.slot(of: peer).flatMap { sessions.entries[$0].certificate } : nil
     }
 
-    /// Ends the sessions of those who are no members any more.
+    /// Sets the wall-clock time, and ends sessions whose certificates are no longer valid.
     public mutating func setCalendar(seconds: UInt64, at now: Instant, into outbox: inout Outbox) {
         context.door?.calendarSeconds = seconds
         shutOut(at: now, into: &outbox)
     }
 
-    /// True where the list was news.
+    /// Applies a revocation list. Returns true if the list was new.
     public mutating func take(_ list: Revocations, at now: Instant, into outbox: inout Outbox)
         -> Bool
     {

@@ -1,12 +1,12 @@
 internal import Primitives
 
-/// A message until all of it is acknowledged.
+/// An outgoing message, kept until it is fully acknowledged.
 struct QueuedMessage {
-    /// As it crosses the wire; emptied once everything is acknowledged.
+    /// The wire bytes, emptied once all of them are acknowledged.
     var bytes: [UInt8]
-    /// What it decompresses to; 0 where it is not compressed.
+    /// The decompressed size; 0 if the message is not compressed.
     var uncompressedByteCount: Int
-    /// Somebody waits for this very message, so a lossy path protects it with parity.
+    /// Whether the message is latency-critical, and so gets parity on a lossy path.
     var isUrgent = false
     /// Bytes that were sent at least once.
     var sentByteCount = 0
@@ -14,13 +14,13 @@ struct QueuedMessage {
     var isDone = false
 }
 
-/// What to put into a packet next.
+/// The next fragment to write into a packet.
 struct FragmentPlan {
     var fragment: SentFragment
     var totalByteCount: Int
     var uncompressedByteCount: Int
 
-    /// Writes the fragment frame up to its bytes.
+    /// Writes the header of the fragment frame.
     func writeHeader(into writer: inout PacketWriter) {
         let isCompressed = uncompressedByteCount > 0
         writer.put(FrameKind.fragment)
@@ -33,12 +33,12 @@ struct FragmentPlan {
     }
 }
 
-/// The messages of one priority towards one peer, in the order they were given.
+/// The outgoing messages of one priority for one peer, in FIFO order.
 struct OutgoingQueue {
     let priority: Priority
     private var messages = GrowingRing(
         vacant: QueuedMessage(bytes: [], uncompressedByteCount: 0, isDone: true))
-    /// The id of the first message in the ring.
+    /// The ID of the first message in the ring.
     private var base: UInt64 = 0
     /// The first message with bytes that were never sent.
     private var cursor: UInt64 = 0
@@ -61,7 +61,7 @@ struct OutgoingQueue {
                 bytes: bytes, uncompressedByteCount: uncompressedByteCount, isUrgent: isUrgent))
     }
 
-    /// The next fragment, of at most `room` bytes; nil where nothing waits.
+    /// The next fragment, of at most `room` bytes; nil if there is nothing to send.
     mutating func plan(room: Int) -> FragmentPlan? {
         while !lost.isEmpty {
             let fragment = lost[0]
@@ -90,9 +90,9 @@ struct OutgoingQueue {
             uncompressedByteCount: messages.slots[position].uncompressedByteCount)
     }
 
-    /// Writes the planned bytes into the packet; they no longer wait.
+    /// Writes a planned fragment into the packet and marks it as sent.
     ///
-    /// - Returns: whether they are the end of an urgent message, sent for the first time.
+    /// - Returns: Whether this completes the first transmission of an urgent message.
     mutating func take(_ fragment: SentFragment, into writer: inout PacketWriter) -> Bool {
         let position = messages.position(of: Int(fragment.id - base))
         writer.put(
@@ -142,41 +142,41 @@ struct OutgoingQueue {
     mutating func lose(_ fragment: SentFragment) { lost.append(fragment) }
 }
 
-/// A fragment frame's fields; its bytes lie in the reader's buffer.
+/// A parsed fragment frame. Its payload stays in the reader's buffer.
 struct IncomingFragment {
     var id: UInt64
     var priority: Priority
     var totalByteCount: Int
-    /// 0 where the message is not compressed.
+    /// 0 if the message is not compressed.
     var uncompressedByteCount: Int
     var offset: Int
     var byteCount: Int
-    /// Where the bytes begin in the reader's buffer.
+    /// The payload's offset in the reader's buffer.
     var start: Int
 }
 
-/// What became of a fragment.
+/// The outcome of passing a fragment to an `Inbox`.
 enum FragmentVerdict {
-    /// Kept; the message is not whole.
+    /// The fragment was stored, and the message is still incomplete.
     case kept
-    /// The message is whole; these are its bytes as they crossed the wire.
+    /// The message is complete. These are its wire bytes.
     case whole([UInt8])
-    /// Arrived before.
+    /// The fragment is a duplicate.
     case known
-    /// No memory for it: the packet must not be acknowledged.
+    /// There is no memory for the fragment, so its packet must not be acknowledged.
     case refused
-    /// It contradicts what came before.
+    /// The fragment contradicts earlier ones or is outside the message window.
     case forbidden
 }
 
-/// A message of which some bytes arrived.
+/// A message being reassembled.
 private struct PartialMessage {
     var id: UInt64
     var bytes: [UInt8]
     var uncompressedByteCount: Int
-    /// Bytes `0 ..< front` are here.
+    /// The length of the prefix that has been received contiguously.
     var front = 0
-    /// Ranges that arrived beyond the front: ordered, with gaps between them.
+    /// The received ranges beyond `front`, sorted and separated by gaps.
     var islands: [Range<Int>] = []
 
     /// The first island that does not end before `start`.
@@ -189,7 +189,7 @@ private struct PartialMessage {
         return low
     }
 
-    /// False where `range` would be one island over the limit.
+    /// Whether `range` can be added without exceeding the limit on islands.
     func hasRoom(for range: Range<Int>) -> Bool {
         if islands.count < Limits.reassemblyIslandCount || range.lowerBound <= front {
             return true
@@ -198,7 +198,7 @@ private struct PartialMessage {
         return index < islands.count && islands[index].lowerBound <= range.upperBound
     }
 
-    /// What is missing of `range`; nil if that is nothing, or more than one stretch.
+    /// The missing part of `range`; nil unless there is exactly one gap.
     func onlyGap(in range: Range<Int>) -> Range<Int>? {
         var (lower, found): (Int, Range<Int>?) = (front, nil)
         for island in islands + [bytes.count..<bytes.count] {
@@ -211,7 +211,7 @@ private struct PartialMessage {
         return found
     }
 
-    /// False where every byte of `range` was here before.
+    /// Marks `range` as received. Returns false if all of it already was.
     mutating func cover(_ range: Range<Int>) -> Bool {
         if range.upperBound <= front { return false }
         if range.lowerBound <= front {
@@ -241,11 +241,11 @@ private struct PartialMessage {
     }
 }
 
-/// The messages of one priority from one peer.
+/// Reassembles and deduplicates the incoming messages of one priority from one peer.
 struct Inbox {
-    /// Ids below it are finished.
+    /// All messages with lower IDs have been delivered.
     private var floor: UInt64 = 0
-    /// Finished ids from the floor on, one bit each, in a ring.
+    /// A ring bitmap of the delivered IDs from `floor` on.
     private var finished: [UInt64] = []
     private var partial: [PartialMessage] = []
     private(set) var byteCount = 0
@@ -276,7 +276,7 @@ struct Inbox {
         }
     }
 
-    /// Takes a fragment in; `room` is what new messages may still allocate.
+    /// Adds a fragment. `room` is the number of bytes that a new message may allocate.
     mutating func accept(
         _ fragment: IncomingFragment, from buffer: [UInt8], room: Int
     ) -> FragmentVerdict {
@@ -310,12 +310,12 @@ struct Inbox {
         return deliverIfWhole(index)
     }
 
-    /// Rebuilds a lost fragment from parity. `known` if the frame does not help.
+    /// Rebuilds a lost fragment from parity. Returns `known` if the frame does not help.
     mutating func accept(_ parity: ParityFrame) -> FragmentVerdict {
         guard parity.id < floor + ProtocolConstants.messageWindow else { return .forbidden }
         if isFinished(parity.id) { return .known }
         guard let index = partial.firstIndex(where: { $0.id == parity.id }) else {
-            // The parity of a message of one fragment is a copy of it.
+            // The parity of a single-fragment message is a copy of the message.
             guard parity.bytes.count == parity.totalByteCount else { return .known }
             finish(parity.id)
             return .whole(parity.bytes)

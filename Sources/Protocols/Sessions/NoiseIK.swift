@@ -1,15 +1,15 @@
 public import Identity
 public import Primitives
 
-/// The handshake `Noise_IK_25519_ChaChaPoly_SHA256` (Noise revision 34), and nothing around it.
+/// The bare `Noise_IK_25519_ChaChaPoly_SHA256` handshake (Noise revision 34), without any framing.
 ///
 ///     <- s
 ///     ...
 ///     -> e, es, s, ss
 ///     <- e, ee, se
 ///
-/// Ephemeral secrets are arguments. A call that returns nil leaves a state that must be thrown
-/// away: keep a copy where a forged message must not end the handshake.
+/// The caller supplies the ephemeral secret. After a call returns nil the state is unusable, so
+/// keep a copy if a forged message must not end the handshake.
 public struct NoiseIK: Sendable {
     public static let protocolName = "Noise_IK_25519_ChaChaPoly_SHA256"
 
@@ -18,15 +18,15 @@ public struct NoiseIK: Sendable {
     private let staticKey: PublicKey
     private let ephemeralSecret: Bytes32
     private var remoteEphemeral: PublicKey?
-    /// The other's static key: known to the initiator, learnt by the responder.
+    /// The peer's static key. The initiator knows it in advance; the responder learns it.
     public private(set) var remoteStatic: PublicKey?
     private var chainingKey: [UInt8]
-    /// Noise's `h`: names this handshake once it is over.
+    /// The handshake hash `h`, which identifies the completed handshake.
     public private(set) var transcript: [UInt8]
     private var key: SealingKey?
     private var counter: UInt64 = 0
 
-    /// The side that knows the other's static key and speaks first.
+    /// Creates the initiator, which knows the responder's static key and sends first.
     public init(
         initiating responder: PublicKey, staticSecret: Bytes32, staticKey: PublicKey,
         ephemeralSecret: Bytes32, prologue: [UInt8], suite: CryptoSuite
@@ -37,7 +37,7 @@ public struct NoiseIK: Sendable {
         remoteStatic = responder
     }
 
-    /// The side that is spoken to.
+    /// Creates the responder.
     public init(
         respondingWith staticSecret: Bytes32, staticKey: PublicKey, ephemeralSecret: Bytes32,
         prologue: [UInt8], suite: CryptoSuite
@@ -55,14 +55,14 @@ public struct NoiseIK: Sendable {
         self.staticSecret = staticSecret
         self.staticKey = staticKey
         self.ephemeralSecret = ephemeralSecret
-        // The name is exactly 32 bytes long, so it is the first hash as it stands.
+        // The name is exactly 32 bytes long, so it serves as the initial hash unchanged.
         transcript = Array(Self.protocolName.utf8)
         chainingKey = transcript
         mixHash(prologue)
         mixHash(responder.bytes)
     }
 
-    /// 96 bytes more than `payload`: ephemeral key, sealed static key, sealed payload.
+    /// Writes the ephemeral key, encrypted static key and encrypted payload, adding 96 bytes.
     public mutating func writeInitiation(_ payload: [UInt8]) -> [UInt8]? {
         guard let remoteStatic else { return nil }
         var message = writeEphemeral()
@@ -72,7 +72,7 @@ public struct NoiseIK: Sendable {
         return message + encryptAndHash(payload)
     }
 
-    /// The initiator's payload, or nil where it does not fit this responder.
+    /// Returns the initiator's payload, or nil if the message is not valid for this responder.
     public mutating func readInitiation(_ message: [UInt8]) -> [UInt8]? {
         guard message.count >= 96 else { return nil }
         let ephemeral = readEphemeral(message)
@@ -85,7 +85,7 @@ public struct NoiseIK: Sendable {
         return decryptAndHash(Array(message[80...]))
     }
 
-    /// 48 bytes more than `payload`: ephemeral key, sealed payload.
+    /// Writes the ephemeral key and encrypted payload, adding 48 bytes.
     public mutating func writeResponse(_ payload: [UInt8]) -> [UInt8]? {
         guard let remoteStatic, let remoteEphemeral else { return nil }
         let message = writeEphemeral()
@@ -95,7 +95,7 @@ public struct NoiseIK: Sendable {
         return message + encryptAndHash(payload)
     }
 
-    /// The responder's payload, or nil where it does not answer this initiation.
+    /// Returns the responder's payload, or nil if the message does not match this initiation.
     public mutating func readResponse(_ message: [UInt8]) -> [UInt8]? {
         guard message.count >= 48 else { return nil }
         let ephemeral = readEphemeral(message)
@@ -104,7 +104,7 @@ public struct NoiseIK: Sendable {
         return decryptAndHash(Array(message[32...]))
     }
 
-    /// The two keys of the session: what the initiator seals with, and what the responder does.
+    /// The session's two transport keys: the initiator's sending key and the responder's.
     public func split() -> (initiator: SealingKey, responder: SealingKey) {
         let (first, second) = SHA256.expand(chainingKey: chainingKey, [])
         return (SealingKey(first), SealingKey(second))
@@ -125,7 +125,7 @@ public struct NoiseIK: Sendable {
 
     private mutating func mixHash(_ bytes: [UInt8]) { transcript = SHA256.hash(transcript + bytes) }
 
-    /// False where the other's key is a point of small order.
+    /// Returns false if the peer's key is a point of small order.
     private mutating func mixAgreement(_ secret: Bytes32, _ publicKey: PublicKey) -> Bool {
         guard let shared = suite.agree(secret: secret, with: publicKey) else { return false }
         let (chain, sealing) = SHA256.expand(chainingKey: chainingKey, shared)

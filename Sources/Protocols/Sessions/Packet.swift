@@ -1,7 +1,7 @@
 internal import Identity
 internal import Primitives
 
-/// The constants of Protocol.md that both ends must share.
+/// The constants from Protocol.md on which both peers must agree.
 enum ProtocolConstants {
     static let name = "BoredMesh"
     static let version: UInt8 = 1
@@ -10,9 +10,9 @@ enum ProtocolConstants {
     static let relayHeaderByteCount = 8
     static let macByteCount = 16
     static let initiationByteCount = 512
-    /// What the initiation seals: counter, index, record, zeros.
+    /// The encrypted payload of an initiation: counter, index, record and zero padding.
     static let initiationPayloadByteCount = 376
-    /// Header 12, Noise 48, flags, address, record with its length.
+    /// A 12-byte header, 48 bytes of Noise, flags, an address and a length-prefixed record.
     static let responseByteCounts = 12 + 48 + 20 + 1...12 + 48 + 20 + 2 + Limits.recordByteCount
     static let cookieByteCount = 64
     static let inquiryByteCount = 352
@@ -21,10 +21,10 @@ enum ProtocolConstants {
     static let cookieLifetime = Interval.seconds(120)
     static let keyLifetime = Interval.seconds(180)
     static let keyPacketCount: UInt64 = 1 << 60
-    /// Below this a session counts as quiet and keeps its keys for an hour.
+    /// A session that has carried fewer bytes counts as quiet and keeps its keys for an hour.
     static let quietByteCount: UInt64 = 1 << 20
 
-    /// An answered handshake is not displaced by others before this age: many round trips.
+    /// An answered handshake is not evicted before this age, which allows many round trips.
     static let confirmationPatience = Interval.seconds(1)
 
     static let packetThreshold: UInt64 = 3
@@ -32,21 +32,21 @@ enum ProtocolConstants {
     static let initialRoundTrip = Interval.milliseconds(333)
     static let activationAckDelay = Interval.milliseconds(1)
     static let ackDelay = Interval.milliseconds(5)
-    /// Ids that may be under way above the oldest unfinished one of their priority.
+    /// How far message IDs may run ahead of the oldest unfinished message of the same priority.
     static let messageWindow: UInt64 = 1_024
     static let ackRangeCount = 32
-    /// Ack frames that report a range, at least, before it is left out.
+    /// The minimum number of ack frames that report a range before it is dropped.
     static let ackRepeatCount = 16
-    /// How many times a parity frame's width its range may be.
+    /// The maximum length of a parity frame's range, as a multiple of its width.
     static let parityFoldCount = 32
-    /// Kind, flags and five varints of a fragment frame, at their longest.
+    /// The maximum size of a fragment frame's kind, flags and five varints.
     static let fragmentHeaderByteCount = 28
 
     static func prologue(swarm: Digest, responder: NodeID) -> [UInt8] {
         Array(name.utf8) + [version] + swarm.bytes + responder.bytes
     }
 
-    /// The key of mac1 of packets to the owner of `key`.
+    /// The mac1 key for packets addressed to the owner of `key`.
     static func macKey(swarm: Digest, responder key: PublicKey) -> [UInt8] {
         Digest.of(swarm.bytes + key.bytes, for: .handshakeMAC).bytes
     }
@@ -56,7 +56,7 @@ enum ProtocolConstants {
     }
 }
 
-/// The first byte of a datagram.
+/// The packet type, stored in the first byte of a datagram.
 enum PacketKind: UInt8 {
     case initiation = 1
     case response = 2
@@ -67,7 +67,7 @@ enum PacketKind: UInt8 {
     case introduction = 7
 }
 
-/// The first byte of a frame.
+/// The frame types, stored in the first byte of a frame.
 enum FrameKind {
     static let padding: UInt8 = 0
     static let ping: UInt8 = 1
@@ -84,7 +84,7 @@ enum FrameKind {
 }
 
 extension ByteWriter {
-    /// Kind, version and two zero bytes: how every packet begins.
+    /// Starts a packet with the common header: kind, version and two zero bytes.
     init(packet kind: PacketKind) {
         self.init(reserving: Limits.datagramByteCount)
         write(kind.rawValue)
@@ -93,14 +93,14 @@ extension ByteWriter {
     }
 }
 
-/// Four bytes of a datagram whose length was checked.
+/// Reads a little-endian UInt32. The caller must have checked the datagram's length.
 func readUInt32(_ bytes: Span<UInt8>, at index: Int) -> UInt32 {
     var value: UInt32 = 0
     for offset in 0..<4 { value |= UInt32(bytes[index + offset]) << UInt32(8 * offset) }
     return value
 }
 
-/// Eight bytes of a datagram whose length was checked.
+/// Reads a little-endian UInt64. The caller must have checked the datagram's length.
 func readUInt64(_ bytes: Span<UInt8>, at index: Int) -> UInt64 {
     var value: UInt64 = 0
     for offset in 0..<8 { value |= UInt64(bytes[index + offset]) << UInt64(8 * offset) }
@@ -114,7 +114,7 @@ func array(_ bytes: Span<UInt8>, _ range: Range<Int>) -> [UInt8] {
     return copy
 }
 
-/// Copies `count` bytes between arrays; traps where either is too short.
+/// Copies `count` bytes between arrays. Traps if either is too short.
 func copyBytes(
     _ source: [UInt8], from start: Int, count: Int, into target: inout [UInt8], at offset: Int
 ) {
@@ -130,16 +130,16 @@ func copyBytes(
     }
 }
 
-/// The packet being built: one buffer for a core's whole life.
+/// Builds outgoing packets in a single buffer that is reused for the life of the core.
 struct PacketWriter {
     var bytes = [UInt8](repeating: 0, count: Limits.datagramByteCount)
     private(set) var count = 0
     private var limit = Limits.datagramByteCount
 
-    /// What frames may still take: the tag comes behind them.
+    /// The bytes left for frames, after reserving space for the authentication tag.
     var room: Int { limit - 16 - count }
 
-    /// - Parameter isRelayed: leaves room for the relay's header.
+    /// - Parameter isRelayed: Whether to leave room for the relay header.
     mutating func begin(_ keyIndex: UInt32, counter: UInt64, isRelayed: Bool) {
         count = 0
         limit =
@@ -186,7 +186,8 @@ struct PacketWriter {
     }
 }
 
-/// The frames of an opened packet: one buffer for a core's whole life.
+/// Reads the frames of decrypted packets from a single buffer that is reused for the life of the
+/// core.
 struct FrameReader {
     var bytes = [UInt8](repeating: 0, count: Limits.datagramByteCount)
     private(set) var index = 0
@@ -197,7 +198,7 @@ struct FrameReader {
         end = count
     }
 
-    /// The same frames from the beginning.
+    /// Returns to the first frame.
     mutating func rewind() { index = 0 }
 
     var isAtEnd: Bool { index == end }
@@ -217,7 +218,7 @@ struct FrameReader {
         return value
     }
 
-    /// Unsigned LEB128 in its shortest form, as `ByteReader` reads it.
+    /// Reads an unsigned LEB128 value in its shortest form, like `ByteReader`.
     mutating func readVarint() throws(WireError) -> UInt64 {
         var value: UInt64 = 0
         var shift: UInt64 = 0
@@ -240,7 +241,7 @@ struct FrameReader {
         return Int(value)
     }
 
-    /// Where the next `count` bytes lie; they are stepped over.
+    /// Skips `count` bytes and returns their offset.
     mutating func skip(_ count: Int) throws(WireError) -> Int {
         guard count <= remaining else { throw .truncated }
         defer { index += count }

@@ -1,10 +1,10 @@
 internal import Primitives
 
-/// A range of a message that one parity frame protects (Protocol.md, "Parity").
+/// The range of a message that one parity frame protects (see Protocol.md).
 ///
-/// The frame carries the range folded to `width` bytes by XOR. A receiver that lacks one stretch
-/// of at most `width` bytes, which is what one lost packet leaves, rebuilds it at once instead of
-/// waiting a round trip for the retransmission.
+/// The frame carries the range folded to `width` bytes by XOR. One lost packet leaves a single gap
+/// of at most `width` bytes, which the receiver rebuilds at once instead of waiting a round trip
+/// for the retransmission.
 struct ParityRange {
     var range: Range<Int>
     var width: Int
@@ -30,7 +30,7 @@ struct ParityRange {
         }
     }
 
-    /// Fills in the only missing stretch of the range, whose bytes are still zero.
+    /// Fills in the only gap in the range. The gap's bytes must still be zero.
     func repair(_ gap: Range<Int>, of message: inout [UInt8], parity: [UInt8]) {
         precondition(gap.count <= width && parity.count == width)
         var missing = parity

@@ -1,11 +1,11 @@
 internal import Identity
 internal import Primitives
 
-/// The path challenges of one check or search. Each try has its own token, so a response measures
-/// the round trip even after retransmissions.
+/// The path challenges of one check or search. Each attempt has its own token, so a response
+/// measures the round trip even after retransmissions.
 struct PathChallenges {
     private let firstToken: UInt64
-    /// By try; the check or search limits their number.
+    /// Indexed by attempt. The check or search limits their number.
     private var sendTimes: [Instant] = []
 
     init(entropy: inout EntropyStream) { firstToken = entropy.nextUInt64() }
@@ -17,48 +17,48 @@ struct PathChallenges {
         return firstToken &+ UInt64(sendTimes.count - 1)
     }
 
-    /// Nil if no challenge had this token.
+    /// The time since the challenge with this token was sent; nil if there was none.
     func roundTrip(of token: UInt64, at now: Instant) -> Interval? {
         let index = token &- firstToken
         return index < sendTimes.count ? now.since(sendTimes[Int(index)]) : nil
     }
 }
 
-/// The check whether a peer receives at an address that its packets came from (RFC 9000 section
-/// 8.2).
+/// Path validation: checks that a peer can receive at the address that its packets came from (RFC
+/// 9000 section 8.2).
 struct PathCheck {
-    /// For the source of a handshake's response, which is 81 bytes long at least: five challenges
-    /// of 41 bytes are less than three times as much.
+    /// The limit for validating the source of a handshake response. A response has at least 81
+    /// bytes, so five 41-byte challenges stay within the 3x amplification limit.
     static let tryLimitAfterResponse = 5
 
     var address: PeerAddress
     var challenges: PathChallenges
     var tryCount = 0
-    /// Three challenges and a response are more than three times the shortest packet with a
-    /// challenge: the third waits for another packet from there (RFC 9000 section 8.1).
+    /// Three challenges and a response would exceed three times the shortest packet with a
+    /// challenge, so the third waits for another packet from that address (RFC 9000 section 8.1).
     var tryLimit = 2
-    /// When the next try or the verdict is due.
+    /// When the next attempt is sent, or the check fails.
     var dueAt: Instant
 }
 
-/// A search for an address at which a peer can be reached without a relay, or at all after it
-/// moved.
-/// Both ends try all addresses that they know of each other at the same time: what one sends opens
-/// its router for the other.
+/// Hole punching: a search for a direct path to a relayed peer, or for any path to one that moved.
+///
+/// Both sides probe all known addresses of the other at the same time, and each side's probes open
+/// its NAT for the other.
 struct PathSearch {
     static let tryLimit = 4
-    /// A new search keeps the relays of a running one that has made fewer tries than this.
+    /// A new search inherits the relays of a running one that has made fewer attempts than this.
     static let mergeLimit = 4
     static let tryInterval = Interval.milliseconds(200)
-    /// How long a relayed session waits for its next search, doubled each time.
+    /// The pause between search rounds of a relayed session. It doubles after each round.
     static let rest = Interval.seconds(20)
     static let restMaximum = Interval.minutes(10)
 
-    /// A session that has sent fewer packets since the last round is not worth another.
+    /// A session that has sent fewer packets since the last round is not worth searching again.
     static let busyPacketCount: UInt64 = 200
 
     let addresses: [PeerAddress]
-    /// The session's packet counter at the last try.
+    /// The session's packet number at the last attempt.
     var packetNumber: UInt64 = 0
     var challenges: PathChallenges
     var tryCount = 0
@@ -67,14 +67,14 @@ struct PathSearch {
 }
 
 extension Session {
-    /// Looks for the peer at all these addresses at once.
+    /// Starts probing for the peer at all of these addresses at once.
     mutating func beginSearch(
         _ addresses: [PeerAddress], at now: Instant, context: inout SessionContext,
         into outbox: inout Outbox
     ) {
         var (addresses, challenges) = (addresses, PathChallenges(entropy: &context.entropy))
-        // Several relays open their channels at about the same time, and any of them may be the
-        // one that works.
+        // Several relays open their circuits at about the same time, and any of them may be the one
+        // that works.
         if let running = search, running.roundCount == 0,
             running.challenges.count < PathSearch.mergeLimit
         {
@@ -91,7 +91,7 @@ extension Session {
     ) {
         guard var next = search, next.dueAt <= now else { return }
         guard next.tryCount < PathSearch.tryLimit else {
-            // Only a session that needs a relay goes on searching, as long as it is in use.
+            // Only a relayed session keeps searching, and only while it is in use.
             guard address.isRelayed, next.roundCount < 16 else { return search = nil }
             let rest = PathSearch.rest * (1 << min(next.roundCount, 8))
             next.dueAt = now + min(rest, PathSearch.restMaximum)
@@ -116,42 +116,43 @@ extension Session {
         search = next
     }
 
-    /// A packet has come. Relayed ones of third nodes count as activity, and use the same way.
+    /// Updates `longestSilence` when a packet arrives. Packets relayed for other nodes count as
+    /// activity, because they use the same path.
     mutating func noteSilence(endedBy source: PeerAddress, at now: Instant) {
         guard source == address, !source.isRelayed else { return }
         longestSilence = max(longestSilence, now.since(max(heardAt, sealedAt, lastActivity)))
     }
 
-    /// Whether the peer has answered nothing for a while at the address that it had.
+    /// Whether the peer has stopped acknowledging packets at its current address.
     private var isStalled: Bool { transport.probeCount >= 2 }
 
-    /// Whether another way to the peer would be welcome.
+    /// Whether the session would benefit from another path to the peer.
     func needsPath(at now: Instant) -> Bool {
         isStalled || address.isRelayed
             || now.since(heardAt) > SessionSettings.mappingLifetime
             || (stallToldAt > heardAt && !transport.isQuiet)
     }
 
-    /// Whether an address that has just answered serves the session better than its own. A relay is
-    /// the last resort, and the way within one home the first.
+    /// Whether an address that has just answered is better than the current one. A private address
+    /// is preferred, and a relay is the last resort.
     private func isBetter(_ source: PeerAddress, _ paths: RelayedPaths) -> Bool {
         guard !isStalled, stallToldAt <= heardAt else { return true }
         if source.isRelayed { return paths.isBrief(address) && !paths.isBrief(source) }
         return address.isRelayed || (source.isPrivate && !address.isPrivate)
     }
 
-    /// Starts a check where an authentic packet came from another address: nothing else goes there
-    /// before the peer has answered.
+    /// Starts path validation when an authentic packet arrives from a new address. No other traffic
+    /// goes there until the peer has answered.
     mutating func notePath(
         from source: PeerAddress, isNewest: Bool, at now: Instant, context: inout SessionContext,
         into outbox: inout Outbox
     ) {
         if let check = path, check.address == source { path?.tryLimit = max(check.tryLimit, 3) }
         guard source != address, isNewest, path == nil, now >= pathBlockedUntil else { return }
-        // A way that works is not left for a relay, on which a peer's search may have come.
+        // The peer's search may arrive through a relay. That is no reason to leave a working path.
         guard !source.isRelayed || isBetter(source, context.paths) else {
-            // The peer may be searching because it does not hear this end. Acknowledgements alone
-            // would never reveal that, so test the path in use.
+            // The peer may be searching because it cannot hear this node. Acknowledgements alone
+            // would never reveal that, so test the current path.
             if pathReply?.address == source, transport.isQuiet { transport.wantsPing = true }
             return
         }
@@ -160,8 +161,8 @@ extension Session {
         tryPath(at: now, context: &context, into: &outbox)
     }
 
-    /// Checks the source of a handshake's response. `isElsewhere`: the peer's address is known, and
-    /// is used until the peer answers at this one.
+    /// Validates the source of a handshake response. If `isElsewhere`, the peer has a different
+    /// proven address, which is used until this one is validated.
     mutating func checkResponder(
         at source: PeerAddress, isElsewhere: Bool, now: Instant, context: inout SessionContext,
         into outbox: inout Outbox
@@ -173,7 +174,7 @@ extension Session {
         tryPath(at: now, context: &context, into: &outbox)
     }
 
-    /// Sends the next challenge, or gives the address up.
+    /// Sends the next challenge, or gives up on the address.
     mutating func tryPath(
         at now: Instant, context: inout SessionContext, into outbox: inout Outbox
     ) {
@@ -215,7 +216,7 @@ extension Session {
         move(to: source, roundTrip: roundTrip, at: now, context: &context)
     }
 
-    /// The peer has answered at another address: all that follows goes there.
+    /// Migrates the session to an address at which the peer has answered.
     private mutating func move(
         to source: PeerAddress, roundTrip: Interval, at now: Instant,
         context: inout SessionContext
@@ -236,7 +237,7 @@ extension Session {
         context.counters.pathsChanged += 1
     }
 
-    /// A packet with one path frame, outside of loss recovery and of the window.
+    /// Sends a packet with a single path frame, bypassing loss recovery and congestion control.
     mutating func sendPathFrame(
         _ kind: UInt8, _ token: UInt64, to target: PeerAddress, at now: Instant,
         context: inout SessionContext, into outbox: inout Outbox

@@ -1,7 +1,7 @@
 internal import Primitives
 
-/// What one round trip showed about a path. A round ends when a packet that was sent after its
-/// start is acknowledged.
+/// The measurements of a path over one round trip. A round ends when a packet that was sent after
+/// its start is acknowledged.
 struct Round {
     /// Bytes acknowledged during the round.
     var byteCount = 0
@@ -28,7 +28,7 @@ struct PathModel {
     private var baseRoundTrip = WindowedMinimum()
     /// Includes the offset between the two clocks, which cancels out of the queueing delay.
     private var baseOneWayDelay = WindowedMinimum()
-    /// When the first packet went out on this path; earlier ones took another.
+    /// When the first packet was sent on this path. Earlier packets took a different path.
     private var startedAt = Instant.never
     private var round = Round()
     private var roundStartedAt = Instant.origin
@@ -59,14 +59,15 @@ struct PathModel {
         if startedAt == .never { (startedAt, roundStartedAt) = (now, now) }
     }
 
-    /// What is sent next is acknowledged in the next round, so the pause marks that one too.
+    /// Marks this round and the next as application-limited, since the next packets are
+    /// acknowledged a round later.
     mutating func ranOutOfData() { applicationLimitedRoundCount = 2 }
 
     mutating func lost(sentAt: Instant) {
         if sentAt >= startedAt { loss.add(lostCount: 1) }
     }
 
-    /// - Returns: the round that the sample ended, if any.
+    /// - Returns: The round that the sample ended, if any.
     mutating func add(_ sample: AckSample, at now: Instant) -> Round? {
         loss.add(deliveredCount: sample.packetCount)
         round.byteCount += sample.byteCount
@@ -96,8 +97,9 @@ struct PathModel {
         return ended
     }
 
-    /// The round-trip time also rises with queues on the way back, and the one-way delay with
-    /// clock drift. The smaller rise is the better estimate of the queue that this sender fills.
+    /// Estimates the queue that this sender fills. The round-trip time also rises with queues on
+    /// the return path, and the one-way delay with clock drift, so the smaller rise is the better
+    /// estimate.
     private mutating func queueDelay(of timing: AckSample.Timing, at now: Instant) -> Interval {
         var excess = baseRoundTrip.add(Int(timing.roundTrip.microseconds), at: now)
         if let receivedAt = timing.receivedAt {
@@ -109,7 +111,8 @@ struct PathModel {
     }
 }
 
-/// The lowest sample of the current and the previous period, so that it follows a route change.
+/// The minimum over the current and the previous period. Old samples expire, so that the value
+/// follows route changes.
 struct WindowedMinimum {
     private var current = Int.max
     private var previous = Int.max
@@ -117,7 +120,7 @@ struct WindowedMinimum {
 
     var value: Int? { current == .max ? nil : min(current, previous) }
 
-    /// - Returns: how far the sample lies above the minimum.
+    /// - Returns: The sample's excess over the minimum.
     mutating func add(_ sample: Int, at now: Instant) -> Int {
         let present = now.nanoseconds / CongestionSettings.baseDelayPeriod.nanoseconds
         if present != period {
@@ -129,7 +132,8 @@ struct WindowedMinimum {
     }
 }
 
-/// A bottleneck's rate, from delivery rates. Samples of an unsaturated link are lower bounds.
+/// Estimates a bottleneck's rate from delivery rates. Samples of an unsaturated link are lower
+/// bounds.
 struct RateEstimate {
     /// Nil before the first sample.
     private(set) var bytesPerSecond: Int?
@@ -147,14 +151,14 @@ struct RateEstimate {
     }
 }
 
-/// The share of the last few thousand packets that was lost.
+/// The packet loss rate over the last few thousand packets.
 struct LossEstimate {
     private var lostCount = 0
     private var totalCount = 0
 
     var perMillion: Int { lostCount * 1_000_000 / max(1, totalCount) }
     var isLossy: Bool { lostCount > 0 }
-    /// Whether enough packets were seen to tell others.
+    /// Whether there are enough samples to publish the estimate.
     var isSignificant: Bool { totalCount >= CongestionSettings.lossMemoryCount / 4 }
 
     mutating func add(deliveredCount: Int = 0, lostCount added: Int = 0) {

@@ -1,17 +1,17 @@
 public import Identity
 public import Primitives
 
-/// A channel that a relay has opened between this node and a peer.
+/// A circuit that a relay has opened between this node and a peer.
 public struct RelayedPath: Sendable {
     public var relay: NodeID
-    /// How the relay knows this end of the channel.
+    /// The relay's number for this end of the circuit.
     public var channel: UInt32
     public var record: NodeRecord
-    /// Where the relay sees the peer.
+    /// The peer's address as seen by the relay.
     public var outerAddress: PeerAddress
-    /// Where the peer may be reached without the relay.
+    /// Addresses at which the peer may be directly reachable.
     public var directAddresses: [PeerAddress]
-    /// The relay doesn't volunteer: it carries enough for two peers to meet, and little more.
+    /// Whether the relay is not a volunteer, and carries little more than hole punching needs.
     public var isBrief: Bool
 
     public init(
@@ -27,9 +27,9 @@ public struct RelayedPath: Sendable {
     }
 }
 
-/// A session and its handshake treat a path through a relay as one more address of the peer. It has
-/// a number of this node's own in RFC 6666's prefix, which no network carries, and never leaves
-/// this module.
+/// Sessions and handshakes treat a relayed path as just another address of the peer. That address
+/// is a local number within the discard prefix of RFC 6666, which no network routes. It never
+/// leaves this module.
 extension PeerAddress {
     private static let relayedPrefix: UInt64 = 0x0100_0000_0000_0000
 
@@ -40,21 +40,22 @@ extension PeerAddress {
     var isRelayed: Bool { high == Self.relayedPrefix }
 }
 
-/// The paths through relays that lead from this node to peers.
+/// This node's relay circuits to peers, each mapped to a virtual address.
 struct RelayedPaths {
+    /// A circuit together with the address of its relay.
     private struct Path {
         var path: RelayedPath
-        /// Where the relay is; it follows the session with it.
+        /// The relay's address, updated when the session with the relay migrates.
         var relayAddress: PeerAddress
     }
 
-    /// By number.
+    /// Keyed by path number.
     private var paths = OrderedTable<UInt64, Path>()
-    /// Only looked up: a dictionary's order would make runs differ.
+    /// Never iterate over this: dictionary order would make runs nondeterministic.
     private var numbers: [UInt32: UInt64] = [:]
     private var nextNumber: UInt64 = 1
 
-    /// The address that stands for a path; the same one where the relay names its channel again.
+    /// Registers a path and returns its virtual address. A known circuit keeps its address.
     mutating func add(_ path: RelayedPath, relayAddress: PeerAddress) -> PeerAddress {
         let known = Path(path: path, relayAddress: relayAddress)
         if let number = numbers[path.channel], paths[number]?.path.relay == path.relay {
@@ -73,7 +74,7 @@ struct RelayedPaths {
         return PeerAddress(relayedPath: number)
     }
 
-    /// The newest path to a peer through a relay that volunteers.
+    /// The newest path to a peer through a volunteer relay.
     func lastingAddress(of peer: NodeID) -> PeerAddress? {
         let index = paths.values.lastIndex { $0.path.record.id == peer && !$0.path.isBrief }
         return index.map { PeerAddress(relayedPath: paths.keys[$0]) }
@@ -85,7 +86,7 @@ struct RelayedPaths {
 
     func isBrief(_ address: PeerAddress) -> Bool { path(at: address)?.path.isBrief ?? false }
 
-    /// The path on which a relay at `source` hands on what came over its channel.
+    /// The virtual address for a packet that the relay at `source` forwarded over a circuit.
     func address(of channel: UInt32, from source: PeerAddress) -> PeerAddress? {
         guard let number = numbers[channel], paths[number]?.relayAddress == source else {
             return nil
@@ -93,7 +94,7 @@ struct RelayedPaths {
         return PeerAddress(relayedPath: number)
     }
 
-    /// The session with a relay has another address.
+    /// Updates a relay's address after its session has migrated.
     mutating func relayMoved(_ relay: NodeID, to address: PeerAddress) {
         for index in paths.keys.indices where paths.values[index].path.relay == relay {
             paths.update(at: index) { $0.relayAddress = address }
@@ -101,23 +102,23 @@ struct RelayedPaths {
     }
 }
 
-/// What this node relays for others: packets that it can't read, one for one, between peers that
-/// both have a session with it.
+/// The circuits that this node relays for others. It forwards encrypted packets one for one between
+/// two peers that both have a session with it.
 struct RelayedChannels {
-    /// One direction.
+    /// One direction of a circuit.
     struct Channel {
         let sender: NodeID
         let receiver: NodeID
-        /// How the receiver knows the channel.
+        /// The receiver's number for the circuit.
         let receiverNumber: UInt32
         var isBrief: Bool
-        /// A token is a packet.
+        /// The rate limit, in packets.
         var allowance: TokenBucket
         var usedAt: Instant
     }
 
     private var channels = OrderedTable<UInt32, Channel>()
-    /// For all channels together; a token is a packet.
+    /// The rate limit for all circuits together, in packets.
     private var allowance = TokenBucket(
         burst: SessionSettings.relayPaceOfAll.burst, each: SessionSettings.relayPaceOfAll.interval,
         at: .origin)
@@ -125,7 +126,7 @@ struct RelayedChannels {
         burst: SessionSettings.yieldingRelayPace.burst,
         each: SessionSettings.yieldingRelayPace.interval, at: .origin)
 
-    /// Opens a channel, or finds the one that there is; the numbers by which its two ends know it.
+    /// Opens a circuit or finds the existing one. Returns each endpoint's number for it.
     mutating func open(
         _ one: NodeID, _ other: NodeID, isBrief: Bool, entropy: inout EntropyStream, at now: Instant
     ) -> (UInt32, UInt32)? {
@@ -137,7 +138,7 @@ struct RelayedChannels {
             let numbers = (channels.keys[index], channels.values[index].receiverNumber)
             for number in [numbers.0, numbers.1] {
                 channels.update(number) { channel in
-                    // This node may have learnt meanwhile that strangers reach it.
+                    // This node may have learned since then that it is publicly reachable.
                     if channel.isBrief != isBrief { channel.allowance = allowance }
                     (channel.isBrief, channel.usedAt) = (isBrief, now)
                 }
@@ -159,8 +160,8 @@ struct RelayedChannels {
         return numbers
     }
 
-    /// Most channels are used for a moment, until their ends have a direct way: at a limit the one
-    /// that was silent longest goes, of the asker's own where it has its share.
+    /// Evicts the least recently used circuit when a limit is reached; most are only needed until
+    /// hole punching succeeds. A peer that has reached its own limit loses one of its own.
     private mutating func makeRoom(for asker: NodeID, at now: Instant) -> Bool {
         let own = channels.values.filter { $0.sender == asker }
         let hasShare = own.count >= Limits.relayedChannelsPerPeer
@@ -175,9 +176,9 @@ struct RelayedChannels {
 
     subscript(number: UInt32) -> Channel? { channels[number] }
 
-    /// Whether one more packet may pass.
+    /// Charges one packet to the rate limits. Returns whether it may be forwarded.
     ///
-    /// - Parameter isYielding: this node needs its uplink for its own activations.
+    /// - Parameter isYielding: Whether this node needs its uplink for its own activations.
     mutating func take(_ number: UInt32, isYielding: Bool, at now: Instant) -> Bool {
         var isAllowed = false
         channels.update(number) { channel in
@@ -190,11 +191,10 @@ struct RelayedChannels {
 }
 
 extension SessionCore {
-    /// Opens a channel between two peers of this node, so that they can speak with each other
-    /// through it: the numbers by which they know it. Nil where one of them has no session of its
-    /// own with this node, or too many channels are open.
+    /// Opens a relay circuit between two peers of this node, and returns each peer's number for it.
+    /// Returns nil if either has no direct session with this node, or too many circuits are open.
     ///
-    /// - Parameter isBrief: enough for two peers to meet, and for little more.
+    /// - Parameter isBrief: Whether to allow little more traffic than hole punching needs.
     public mutating func openChannel(
         from asker: NodeID, to peer: NodeID, isBrief: Bool, at now: Instant
     ) -> (asker: UInt32, peer: UInt32)? {
@@ -208,7 +208,7 @@ extension SessionCore {
         return (first, second)
     }
 
-    /// Where a peer is that this node speaks to without a relay.
+    /// A peer's address; nil unless it has an established, direct session.
     public func directAddress(of peer: NodeID) -> PeerAddress? {
         guard let slot = sessions.slot(of: peer), sessions.entries[slot].phase == .established,
             !sessions.entries[slot].address.isRelayed
@@ -216,9 +216,9 @@ extension SessionCore {
         return sessions.entries[slot].address
     }
 
-    /// A relay has opened a channel to a peer. A handshake that is under way goes through it, and a
-    /// session looks for the peer there and at its direct addresses, since its old one may be no
-    /// longer right.
+    /// Starts using a circuit that a relay has opened. A pending handshake is sent through it. An
+    /// established session that needs a better path probes both the circuit and the peer's direct
+    /// addresses, since its current address may be stale.
     public mutating func use(
         _ path: RelayedPath, at now: Instant, into outbox: inout Outbox
     ) {
@@ -238,19 +238,20 @@ extension SessionCore {
         }
     }
 
-    /// A channel lives by the sessions of its ends with the relay, which are not idle meanwhile.
+    /// Marks a session as active. A circuit depends on both endpoints' sessions with the relay, so
+    /// these must not time out while it is in use.
     private mutating func keepOpen(_ peer: NodeID, at now: Instant) {
         if let slot = sessions.slot(of: peer) { sessions.entries[slot].lastActivity = now }
     }
 
-    /// Whether a peer is spoken to directly, or through a relay that carries all that is needed.
+    /// Whether a peer is connected directly or through a volunteer relay.
     public func hasGoodPath(to peer: NodeID) -> Bool {
         guard let slot = sessions.slot(of: peer), sessions.entries[slot].phase == .established
         else { return false }
         return !context.paths.isBrief(sessions.entries[slot].address)
     }
 
-    /// Hands a relayed packet on, or takes in what it carries for this node.
+    /// Forwards a relayed packet, or unwraps it if it is addressed to this node.
     mutating func receiveRelayed(
         _ bytes: Span<UInt8>, from source: PeerAddress, at now: Instant, into outbox: inout Outbox
     ) {
@@ -263,7 +264,7 @@ extension SessionCore {
         if let path = context.paths.address(of: number, from: source) {
             if let relay = context.paths.path(at: path)?.path.relay { keepOpen(relay, at: now) }
             let inner = bytes.extracting(start..<bytes.count)
-            // Nothing is relayed twice, and who has a channel need not ask for a record.
+            // Relayed packets are never nested, and a circuit's endpoints need no inquiries.
             guard let kind = PacketKind(rawValue: inner[0]),
                 kind.rawValue < PacketKind.relayed.rawValue
             else {

@@ -1,7 +1,7 @@
 internal import Identity
 internal import Primitives
 
-/// A piece of a message inside a packet.
+/// The part of a message that a sent packet carried.
 struct SentFragment {
     var priority: Priority = .control
     var id: UInt64 = 0
@@ -9,15 +9,15 @@ struct SentFragment {
     var byteCount: UInt32 = 0
 }
 
-/// What a sender must know of a packet until it is acknowledged or lost.
+/// The sender's record of a packet, kept until the packet is acknowledged or lost.
 struct SentPacket {
     static let fragmentLimit = 4
 
     var sentAt = Instant.origin
     var byteCount = 0
-    /// Waits for an acknowledgement; packets of acks alone never do.
+    /// Whether the packet awaits an acknowledgement. Ack-only packets never do.
     var isWaiting = false
-    /// False for parity, and once a probe has sent the packet's content again.
+    /// False for parity packets, and once a probe has retransmitted the contents.
     var needsRetransmission = true
     var carriesRecord = false
     var carriesAddress = false
@@ -25,26 +25,26 @@ struct SentPacket {
     var fragments = InlineArray<4, SentFragment>(repeating: SentFragment())
 }
 
-/// Packets from the oldest that waits to the newest, by packet number.
+/// The sent packets by packet number, from the oldest unacknowledged one to the newest.
 struct SentPackets {
     private var ring = GrowingRing(vacant: SentPacket())
     /// The number of the first packet in the ring.
     private(set) var base: UInt64 = 0
     private(set) var waitingCount = 0
-    /// When the newest packet that asks for an acknowledgement left.
+    /// When the latest ack-eliciting packet was sent.
     private(set) var lastSentAt = Instant.origin
     private(set) var largestAcknowledged: UInt64?
-    /// The last number that was left out.
+    /// The most recently skipped packet number.
     private(set) var skipped: UInt64?
     private var nextSkipped: UInt64?
-    /// The next distance is drawn below two to this power.
+    /// The distance to the next skipped number is random and below two to this power.
     private var skipExponent: UInt64 = 6
 
-    /// The number that the next packet gets.
+    /// The next packet number.
     var next: UInt64 { base + UInt64(ring.count) }
 
-    /// Leaves a number out now and then: who acknowledges it acknowledges blindly (RFC 9000
-    /// section 21.4). Ever more seldom, as the peer keeps each gap in its acknowledgements.
+    /// Occasionally skips a packet number to detect optimistic acks (RFC 9000 section 21.4). Skips
+    /// become rarer over time, because each one adds a gap to the peer's ack frames.
     mutating func skipNumber(_ entropy: inout EntropyStream) {
         if let nextSkipped, next < nextSkipped { return }
         if next == nextSkipped {
@@ -66,7 +66,8 @@ struct SentPackets {
         ring.append(packet)
     }
 
-    /// Ends the wait for a packet's acknowledgement; nil where nobody waits for it.
+    /// Marks a packet as no longer awaiting an acknowledgement. Returns nil if it was not awaiting
+    /// one.
     mutating func settle(_ number: UInt64) -> SentPacket? {
         guard number >= base, number < next else { return nil }
         let position = ring.position(of: Int(number - base))
@@ -76,7 +77,7 @@ struct SentPackets {
         return ring.slots[position]
     }
 
-    /// When a packet from `base ..< next` was sent; nil if it no longer waits.
+    /// The send time of a packet in `base ..< next`; nil if it has been settled.
     func waitingSince(_ number: UInt64) -> Instant? {
         let position = ring.position(of: Int(number - base))
         return ring.slots[position].isWaiting ? ring.slots[position].sentAt : nil
@@ -94,8 +95,8 @@ struct SentPackets {
         }
     }
 
-    /// Takes the content out of the oldest packet that still has any, for a probe. The packet
-    /// stays in flight: if it was only queued, its late acknowledgement corrects the RTT.
+    /// Takes the contents of the oldest retransmittable packet for a probe. The packet stays in
+    /// flight: if it was only delayed, its late acknowledgement corrects the RTT.
     mutating func takeOldest() -> SentPacket? {
         for index in 0..<ring.count {
             let position = ring.position(of: index)

@@ -2,26 +2,27 @@ internal import Identity
 internal import Primitives
 internal import Wire
 
-/// Keeps a value that most sessions lack on the heap, so that it takes no room in all of them.
+/// A heap box for a value that most sessions lack, so that it does not enlarge all of them.
 final class Box<Value: Sendable>: Sendable {
     let value: Value
 
     init(_ value: Value) { self.value = value }
 }
 
-/// One peer: a handshake, a session, or both.
+/// The state for one peer: a handshake, an established session, or both.
 struct Session {
+    /// The session's handshake state.
     enum Phase {
-        /// A slot that nobody uses.
+        /// The slot is unused.
         case vacant
-        /// This node asked.
+        /// This node has sent an initiation.
         case connecting
-        /// The peer asked and was answered, but has not confirmed.
+        /// This node has answered the peer's initiation and awaits confirmation.
         case answering
         case established
     }
 
-    /// Orders the initiations of one peer: each must be above the last, which a replay is not.
+    /// Orders a peer's initiations. Each must be greater than the last, which rules out replays.
     struct InitiationMark: Comparable {
         var sequence: UInt64
         var counter: UInt64
@@ -33,13 +34,13 @@ struct Session {
 
     var phase = Phase.vacant
     let id: NodeID
-    /// As the peer gave it, or as the caller of `connect` did.
+    /// The peer's record, from the peer itself or from the caller of `connect`.
     var record: NodeRecord?
     var address: PeerAddress
-    /// Whether the peer has shown that it receives at `address`. Until then only path challenges
-    /// go there.
+    /// Whether the peer has proven that it receives at `address`. Until then, only path challenges
+    /// are sent there.
     var isAddressProven = true
-    /// Where initiations go.
+    /// The addresses to which initiations are sent.
     var candidates: [PeerAddress] = []
     var handshake: OutgoingHandshake? {
         get { boxedHandshake?.value }
@@ -54,10 +55,10 @@ struct Session {
     }
     private var boxedNext: Box<UnconfirmedKeys>?
     var lastInitiation: InitiationMark?
-    /// Whether this node's own side asked for the session, and wants to hear if it fails.
+    /// Whether this node wants the session, and so must be notified if the handshake fails.
     var isWanted = false
     var lastActivity: Instant
-    /// In a fleet: by which the peer was let in.
+    /// In a fleet, the certificate with which the peer was admitted.
     var certificate: Certificate?
     var renewalBlockedUntil = Instant.origin
     var path: PathCheck?
@@ -69,13 +70,13 @@ struct Session {
     var pathBlockedUntil = Instant.origin
     /// When the last authentic packet came from `address`.
     var heardAt: Instant
-    /// When the last packet went out, whatever it had.
+    /// When the last packet of any kind was sent.
     var sealedAt = Instant.origin
-    /// The longest time without a packet either way that one of the peer has ended.
+    /// The longest idle period in both directions after which a packet from the peer still arrived.
     var longestSilence = Interval.zero
-    /// When the core was last told that the peer may be elsewhere.
+    /// When the core last reported that the peer may have moved.
     var stallToldAt = Instant.origin
-    /// A challenge to answer, and where it came from.
+    /// A path challenge to answer, and its source.
     var pathReply: (token: UInt64, address: PeerAddress)?
     var transport = Transport()
 
@@ -98,7 +99,7 @@ struct Session {
             at: now, counter: transport.sent.next, settings: settings)
     }
 
-    /// When the keys before the present ones are wiped.
+    /// When the previous keys are erased.
     var oldKeysEnd: Instant {
         guard previous != nil, let createdAt = current?.createdAt else { return .never }
         return createdAt + SessionSettings.oldKeyLifetime
@@ -116,15 +117,15 @@ struct Session {
         return deadline
     }
 
-    /// What is to be done with a session after it sent what it could.
+    /// The follow-up work for a session that has sent what it could.
     struct Service {
-        /// The outbox was too full for all of it.
+        /// Whether sending stopped because the outbox was full.
         var isBlocked: Bool
         var wantsRenewal: Bool
         var deadline: Instant
     }
 
-    /// Sends what may go now, and says what is next.
+    /// Sends what can be sent now, and returns the follow-up work.
     mutating func service(
         at now: Instant, context: inout SessionContext, into outbox: inout Outbox
     ) -> Service {
@@ -135,8 +136,8 @@ struct Session {
             deadline: isBlocked ? now : nextDeadline(context.settings))
     }
 
-    /// Puts renewed keys in use; the ones before still open packets on their way. The index of keys
-    /// that are no longer needed, if there are any.
+    /// Installs new keys and keeps the current ones for packets in flight. Returns the index of the
+    /// keys that this retires, if any.
     mutating func rotate(to keys: SessionKeys) -> UInt32? {
         let retired = previous?.localIndex
         previous = current
@@ -144,7 +145,7 @@ struct Session {
         return retired
     }
 
-    /// Appends a message; false where too much waits.
+    /// Queues a message. Returns false if the queue is full.
     mutating func queue(
         _ bytes: [UInt8], uncompressedByteCount: Int, priority: Priority, isUrgent: Bool
     )
@@ -161,7 +162,7 @@ struct Session {
 
     // MARK: sending
 
-    /// Sends what may go now. True where the outbox was too full for all of it.
+    /// Sends what can be sent now. Returns true if it stopped because the outbox was full.
     mutating func pump(
         at now: Instant, context: inout SessionContext, into outbox: inout Outbox
     ) -> Bool {
@@ -180,7 +181,7 @@ struct Session {
             pathReply = nil
         }
         guard isAddressProven else {
-            // What is due goes with the first packet after the proof.
+            // Anything due is sent with the first packet after the address is validated.
             (transport.ackAt, transport.paceAt) = (.never, .never)
             return false
         }
@@ -221,7 +222,7 @@ struct Session {
         return sendTime <= now
     }
 
-    /// Parity follows its message at once, outside the window: late, it would be worthless.
+    /// Sends parity right after its message, ignoring the window, because late parity is useless.
     private mutating func sendParity(
         at now: Instant, context: inout SessionContext, into outbox: inout Outbox
     ) {
@@ -281,9 +282,9 @@ struct Session {
         writer.put(field.bytes)
     }
 
-    /// Fills the packet, most urgent messages first.
+    /// Fills the packet with fragments in priority order.
     ///
-    /// - Parameter width: the longest fragment that a packet on this path holds.
+    /// - Parameter width: The longest fragment that fits in a packet on this path.
     private mutating func writeFragments(
         width: Int, packet: inout SentPacket, context: inout SessionContext
     ) {
@@ -314,13 +315,13 @@ struct Session {
 
     private mutating func nextPlan(room: Int) -> FragmentPlan? {
         while let priority = transport.nextPriority {
-            // A queue that had only retransmissions of finished messages is empty afterwards.
+            // A queue that held only retransmissions of finished messages is now empty.
             if let plan = transport.queues[Int(priority.rawValue)].plan(room: room) { return plan }
         }
         return nil
     }
 
-    /// Seals the frames in the writer and hands the packet out.
+    /// Encrypts the frames in the writer and sends the packet.
     mutating func seal(
         _ packet: SentPacket, to target: PeerAddress, context: inout SessionContext,
         into outbox: inout Outbox
@@ -351,7 +352,7 @@ struct Session {
         transport.sent.append(packet)
     }
 
-    /// Says goodbye, once and unacknowledged.
+    /// Sends a close frame once, without waiting for an acknowledgement.
     mutating func sendClose(
         _ reason: CloseReason, at now: Instant, context: inout SessionContext,
         into outbox: inout Outbox
@@ -368,13 +369,13 @@ struct Session {
 
     // MARK: receiving
 
-    /// Opens a data packet into the reader.
+    /// Decrypts a data packet into the reader.
     mutating func open(
         _ bytes: Span<UInt8>, index: UInt32, counter: UInt64, at now: Instant,
         context: inout SessionContext
     ) -> Opening {
         let isConfirmation = next?.keys.localIndex == index
-        // A new session counts from 0: the old one's window does not apply.
+        // A new session counts from 0, so the old replay window does not apply.
         let beginsAnew = isConfirmation && next?.continues == false
         let window = beginsAnew ? ReplayWindow() : transport.replay
         guard window.isFresh(counter) else {
@@ -412,7 +413,8 @@ struct Session {
         return isConfirmation ? .confirmation : .opened
     }
 
-    /// Takes in the packet that was opened. `isNewest`: no packet with a higher number came before.
+    /// Processes the decrypted packet. `isNewest` is true if it has the highest packet number so
+    /// far.
     mutating func take(
         index: UInt32, counter: UInt64, byteCount: Int, from source: PeerAddress,
         at now: Instant, context: inout SessionContext
@@ -424,15 +426,15 @@ struct Session {
         return (outcome, isNewest)
     }
 
-    /// What acknowledging a packet depends on, gathered from its frames.
+    /// The properties of a packet's frames that decide how it is acknowledged.
     private struct Arrival {
         var asksForAck = false
         var endsActivation = false
-        /// A fragment found no room: the packet counts as lost.
+        /// Whether a fragment did not fit. The packet is then treated as lost.
         var wasRefused = false
     }
 
-    /// Takes in the opened packet in `context.reader`.
+    /// Processes the frames in `context.reader`.
     mutating func receiveFrames(
         counter: UInt64, from source: PeerAddress, at now: Instant, context: inout SessionContext
     ) -> FrameOutcome {
@@ -583,19 +585,19 @@ struct Session {
     }
 }
 
-/// Whether the session goes on after a packet's frames.
+/// The effect of a packet's frames on the session.
 enum FrameOutcome {
     case fine
-    /// The peer said goodbye.
+    /// The peer closed the session.
     case closed(CloseReason)
-    /// The peer sent what the protocol forbids.
+    /// The peer violated the protocol.
     case violation
 }
 
-/// What became of a sealed packet.
+/// The result of decrypting a data packet.
 enum Opening {
     case refused
     case opened
-    /// The first packet under new keys: they are in use from now on.
+    /// The first packet under new keys, which confirms them.
     case confirmation
 }

@@ -2,32 +2,34 @@ public import Identity
 public import Primitives
 internal import Wire
 
-/// Sessions with all peers over one UDP port: handshakes, keys, messages (Protocol.md).
+/// The encrypted transport: handshakes, keys and reliable messages with all peers over one UDP port
+/// (see Protocol.md).
 ///
-/// `Noise_IK_25519_ChaChaPoly_SHA256` with WireGuard's guards around it (mac1, cookies, replay
-/// window, timers), and inside it independent messages with QUIC's loss recovery (RFC 9002).
+/// It uses `Noise_IK_25519_ChaChaPoly_SHA256` with WireGuard's defenses (mac1, cookies, replay
+/// window, timers), and carries independent messages with QUIC's loss recovery (RFC 9002).
 ///
-/// Handshake packets are handled in Connecting.swift (whom to call), Handshake.swift and
-/// Cookies.swift, data packets by the peer's `Session`.
+/// Connecting.swift, Handshake.swift and Cookies.swift handle dialing and handshake packets. Each
+/// peer's `Session` handles its data packets.
 public struct SessionCore: ~Copyable, Core {
     private let place = InMemory()
     let keys: NodeKeys
-    /// Of mac1 in initiations to this node.
+    /// The mac1 key for initiations addressed to this node.
     let macKey: [UInt8]
     var context: SessionContext
     var sessions: SessionTable
     var cookieGate: CookieGate
     var relayedChannels = RelayedChannels()
-    /// Rises with each initiation; replays don't.
+    /// Incremented for each initiation, so that peers can detect replays.
     var initiationCounter: UInt64 = 0
     var inquiries: [Inquiry] = []
     var introductions = SecondCounter()
-    /// Set when the node says goodbye: nobody is called any more, and nobody is answered.
+    /// Set when the node shuts down. After that it neither dials nor answers.
     var hasLeft = false
-    /// Where the next walk over due sessions begins, so that a full outbox starves nobody.
+    /// Where the next scan of due sessions starts, so that a full outbox starves no session.
     private var nextDueSlot = 0
 
-    /// `entropy` is 32 secret bytes: from the system in a shell, from a seed in the simulator.
+    /// `entropy` is 32 secret bytes, from the system in a real shell or from a seed in the
+    /// simulator.
     public init(
         keys: NodeKeys, record: NodeRecord, settings: SessionSettings, entropy: Bytes32,
         at now: Instant
@@ -44,19 +46,19 @@ public struct SessionCore: ~Copyable, Core {
 
     public var counters: SessionCounters { context.counters }
 
-    /// What happened, oldest first; nil when all was told. Drain it after every call.
+    /// The oldest pending event, or nil. Drain the events after every call into the core.
     public mutating func nextEvent() -> SessionEvent? { context.events.popFirst() }
 
-    // MARK: asking about peers
+    // MARK: peer queries
 
     public func isEstablished(_ peer: NodeID) -> Bool {
         sessions.slot(of: peer).map { sessions.entries[$0].phase == .established } ?? false
     }
 
-    /// Established or on the way to it.
+    /// Whether a peer has a session or a pending handshake.
     public func isKnown(_ peer: NodeID) -> Bool { sessions.slot(of: peer) != nil }
 
-    /// The smoothed round trip of RFC 9002; nil before one was measured.
+    /// The smoothed round-trip time (RFC 9002); nil before the first sample.
     public func roundTrip(to peer: NodeID) -> Interval? {
         measuredRoundTrips(to: peer)?.smoothed
     }
@@ -72,7 +74,7 @@ public struct SessionCore: ~Copyable, Core {
         return sessions.entries[slot].transport.roundTrips
     }
 
-    /// What was measured about the path to a peer; nil without an established session.
+    /// Measurements of the path to a peer; nil without an established session.
     public func path(to peer: NodeID) -> PathStatus? {
         guard let slot = sessions.slot(of: peer), sessions.entries[slot].phase == .established
         else { return nil }
@@ -96,24 +98,24 @@ public struct SessionCore: ~Copyable, Core {
         context.uplink.loss.isSignificant ? context.uplink.loss.perMillion : nil
     }
 
-    /// The computer is in another network, so earlier measurements of its uplink are void.
+    /// Discards the uplink measurements after a network change.
     public mutating func forgetUplink() { context.uplink.forgetMeasurements() }
 
     /// When the last authentic packet of any peer arrived.
     public private(set) var lastHeardAt = Instant.origin
 
-    /// Where a peer is; of a relayed one where its relay sees it.
+    /// A peer's address. For a relayed peer, this is the address that its relay sees.
     public func address(of peer: NodeID) -> PeerAddress? {
         sessions.slot(of: peer).map { context.outerAddress(sessions.entries[$0].address) }
     }
 
-    /// Who is charged for what a peer causes. A relay could say anything of where the peer is, so
-    /// those that it relays count as its own network.
+    /// The party charged for a peer's resource use. A relay can lie about a peer's address, so
+    /// relayed peers count toward the relay's network.
     public func party(of peer: NodeID) -> Party {
         context.party(peer, at: sessions.slot(of: peer).map { sessions.entries[$0].address })
     }
 
-    /// Whether what is sent to a peer goes through a third node.
+    /// Whether traffic to a peer goes through a relay.
     public func isRelayed(_ peer: NodeID) -> Bool {
         sessions.slot(of: peer).map { sessions.entries[$0].address.isRelayed } ?? false
     }
@@ -123,7 +125,8 @@ public struct SessionCore: ~Copyable, Core {
         sessions.slot(of: peer).map { sessions.entries[$0].heardAt }
     }
 
-    /// The longest time without a packet either way after which one of a peer has come directly.
+    /// The longest idle period in both directions after which a direct packet from the peer
+    /// arrived.
     public func longestSilence(before peer: NodeID) -> Interval {
         sessions.slot(of: peer).map { sessions.entries[$0].longestSilence } ?? .zero
     }
@@ -132,18 +135,18 @@ public struct SessionCore: ~Copyable, Core {
         sessions.slot(of: peer).flatMap { sessions.entries[$0].record }
     }
 
-    /// Whether a peer outside of private networks was ever met.
+    /// Whether this node has ever reached a peer on a public address.
     public var hasMetStrangers: Bool { context.calls.hasMetStrangers }
 
-    /// Those with a session, or on the way to one.
+    /// The peers with a session or a pending handshake.
     public var knownPeers: [NodeID] { sessions.peers }
 
-    /// In order of their ids.
+    /// The peers with an established session, ordered by ID.
     public var establishedPeers: [NodeID] { sessions.peers.filter { isEstablished($0) } }
 
     // MARK: messages
 
-    /// This node's record changed: peers get it with the next packet that goes to them.
+    /// Updates this node's record. Each peer receives it with the next packet sent to it.
     public mutating func update(record: NodeRecord) {
         precondition(record.id == keys.id)
         context.ownRecord = record
@@ -152,9 +155,10 @@ public struct SessionCore: ~Copyable, Core {
         }
     }
 
-    /// Queues a message and sends what may go at once. While a handshake is under way it waits.
+    /// Queues a message and sends as much as possible right away. During a handshake the message
+    /// waits.
     ///
-    /// - Parameter isUrgent: protects an activation message with parity if the path is lossy.
+    /// - Parameter isUrgent: Whether to protect an activation message with parity on a lossy path.
     public mutating func send(
         _ bytes: [UInt8], to peer: NodeID, priority: Priority, isUrgent: Bool = false,
         at now: Instant, into outbox: inout Outbox
@@ -175,7 +179,7 @@ public struct SessionCore: ~Copyable, Core {
         sessions.entries[slot].isWanted = true
         context.counters.messagesSent += 1
         if uncompressedByteCount > 0 { context.counters.messagesCompressed += 1 }
-        // A peer keeps the ways to its anchors open itself, as seldom as its router allows.
+        // A peer keeps its NAT mappings to its home relays alive itself, as rarely as possible.
         if now.since(sessions.entries[slot].heardAt) > SessionSettings.mappingLifetime,
             sessions.entries[slot].record?.reach?.anchors.contains(where: { $0.isOf(keys.id) })
                 != true
@@ -186,7 +190,7 @@ public struct SessionCore: ~Copyable, Core {
         return .accepted
     }
 
-    /// Sends one packet that is not sent again, and that nobody misses.
+    /// Sends a NAT timeout probe: one packet that is neither retransmitted nor counted as lost.
     public mutating func knock(at peer: NodeID, now: Instant, into outbox: inout Outbox) {
         guard let slot = sessions.slot(of: peer), let address = directAddress(of: peer),
             sessions.entries[slot].isAddressProven
@@ -195,8 +199,8 @@ public struct SessionCore: ~Copyable, Core {
             FrameKind.pathChallenge, 0, to: address, at: now, context: &context, into: &outbox)
     }
 
-    /// Whether all queues together have room for a message, be it by ending the session of a peer
-    /// that lets more wait.
+    /// Whether a message fits in the send buffer shared by all sessions. If necessary, evicts the
+    /// session of a peer that has more data queued.
     private mutating func makeRoom(
         toSend byteCount: Int, in slot: Int, at now: Instant, into outbox: inout Outbox
     ) -> Bool {
@@ -215,7 +219,7 @@ public struct SessionCore: ~Copyable, Core {
         return true
     }
 
-    /// Long messages are tried on their first 4 KiB: weights never shrink, and trying costs.
+    /// Tests the first 4 KiB of a long message first: weights never compress, and trying is costly.
     private func compress(_ bytes: [UInt8]) -> [UInt8]? {
         if bytes.count > 8_192, Compression.compress(Array(bytes[0..<4_096])) == nil {
             return nil
@@ -225,7 +229,7 @@ public struct SessionCore: ~Copyable, Core {
 
     // MARK: closing
 
-    /// Ends a session or a handshake; no event follows.
+    /// Ends a session or handshake without emitting an event.
     public mutating func close(
         _ peer: NodeID, reason: CloseReason, at now: Instant, into outbox: inout Outbox
     ) {
@@ -234,14 +238,15 @@ public struct SessionCore: ~Copyable, Core {
         vacate(slot)
     }
 
-    /// Says goodbye to all peers, as far as the outbox has room. No session comes about afterwards.
+    /// Closes all sessions, notifying as many peers as the outbox allows. No new sessions are
+    /// accepted afterward.
     public mutating func closeAll(at now: Instant, into outbox: inout Outbox) {
         hasLeft = true
         for peer in sessions.peers { close(peer, reason: .left, at: now, into: &outbox) }
         inquiries = []
     }
 
-    /// Ends an established session for a reason that the composite must hear of.
+    /// Ends a session, and emits `closed` if it was established.
     mutating func end(
         _ slot: Int, _ reason: CloseReason, tellsPeer: Bool, at now: Instant,
         into outbox: inout Outbox
@@ -258,13 +263,15 @@ public struct SessionCore: ~Copyable, Core {
 
     // MARK: slots
 
-    /// A slot for a peer that has none; nil where every session is in use.
+    /// Allocates a slot for a new peer. Returns nil if the table is full and nothing can be
+    /// evicted.
     mutating func allocate(
         _ peer: NodeID, address: PeerAddress, at now: Instant, into outbox: inout Outbox
     ) -> Int? {
         if sessions.peers.count >= context.settings.sessionCount {
             let party = context.party(peer, at: address)
-            // A network that has many sessions loses one, also to itself, before anybody else does.
+            // A network with many sessions loses one first, even if the new peer is in that
+            // network.
             let claims = claims { _ in 1 }
             let isCrowded = claims.count { $0.party.network == party.network } > 1
             let greedy = party.greedier(among: claims, wanting: 1)
@@ -288,7 +295,7 @@ public struct SessionCore: ~Copyable, Core {
         }
     }
 
-    /// The slot of the session that has to give way to a party.
+    /// The slot of the session to evict in favor of `party`.
     private func greedier(than party: Party, wanting: Int, _ amount: (Session) -> Int) -> Int? {
         party.greedier(among: claims(amount), wanting: wanting).flatMap {
             sessions.slot(of: $0.peer)
@@ -304,7 +311,7 @@ public struct SessionCore: ~Copyable, Core {
         sessions.remove(slot)
     }
 
-    /// Says once for each silence of a peer that it may be elsewhere.
+    /// Emits `stalled` at most once per period of silence from a peer.
     private mutating func tellStall(_ slot: Int) {
         guard sessions.entries[slot].phase == .established,
             sessions.entries[slot].stallToldAt <= sessions.entries[slot].heardAt
@@ -373,7 +380,7 @@ public struct SessionCore: ~Copyable, Core {
             index: index, counter: counter, byteCount: bytes.count, from: address, at: now,
             context: &context)
         while makeRoom(for: slot, at: now, into: &outbox) {
-            // Frames that were taken in the first time count as duplicates now.
+            // Frames that were accepted on the first pass are now ignored as duplicates.
             context.reader.rewind()
             outcome = sessions.entries[slot].receiveFrames(
                 counter: counter, from: address, at: now, context: &context)
@@ -395,9 +402,9 @@ public struct SessionCore: ~Copyable, Core {
         service(slot, at: now, into: &outbox)
     }
 
-    /// Ends the session that has most bytes of unfinished messages, where the limit for all peers
-    /// is reached and this session would have fewer even with its new message. Otherwise a few
-    /// peers that never finish a message would keep everybody else's out.
+    /// If the shared reassembly limit refused a message, evicts the session with the most
+    /// incomplete data, provided that this session would still have less. Otherwise a few peers
+    /// that never finish their messages could block everyone else.
     private mutating func makeRoom(
         for slot: Int, at now: Instant, into outbox: inout Outbox
     ) -> Bool {
@@ -412,7 +419,7 @@ public struct SessionCore: ~Copyable, Core {
 
     // MARK: timers
 
-    /// Lets a session send what it can, renews its keys, and notes when it is next due.
+    /// Lets a session send what it can, starts a rekey if one is due, and updates its deadline.
     mutating func service(_ slot: Int, at now: Instant, into outbox: inout Outbox) {
         let service = sessions.entries[slot].service(at: now, context: &context, into: &outbox)
         guard service.wantsRenewal else { return sessions.setDeadline(slot, service.deadline) }
@@ -428,8 +435,8 @@ public struct SessionCore: ~Copyable, Core {
         fire(at: now, into: &outbox) { _ in false }
     }
 
-    /// - Parameter isNeeded: whether a request depends on the session with a silent peer. Such a
-    ///   session lasts through an outage, with everything that it has queued.
+    /// - Parameter isNeeded: Whether a request depends on the session with a silent peer. Such a
+    ///   session and its queues survive an outage.
     public mutating func fire(
         at now: Instant, into outbox: inout Outbox, isNeeded: (NodeID) -> Bool
     ) {
@@ -457,7 +464,7 @@ public struct SessionCore: ~Copyable, Core {
             now.since(progressAt) < SessionSettings.outageTimeout,
             isNeeded(sessions.entries[slot].id)
         else { return }
-        // Asked again every second: the request may end, or go on without this peer.
+        // Check again every second: the request may end, or continue without this peer.
         sessions.entries[slot].transport.keptUntil = now + .seconds(1)
     }
 
@@ -514,7 +521,7 @@ public struct SessionCore: ~Copyable, Core {
     }
 }
 
-/// What all sessions of a core share: reused buffers, counters, events, entropy.
+/// The state shared by all sessions of a core: reusable buffers, counters, events and entropy.
 struct SessionContext {
     let settings: SessionSettings
     let suite: CryptoSuite
@@ -530,10 +537,10 @@ struct SessionContext {
     var uplink = Uplink()
     var door: FleetAdmission?
     var calledHosts = DialedHosts()
-    /// Bytes of unfinished messages over all sessions.
+    /// Bytes of incomplete messages across all sessions.
     var reassemblyByteCount = 0
-    /// The length of a message in the packet at hand that the limit for all peers refused, though
-    /// its sender's own limit had room; else 0.
+    /// The size of a message in the current packet that fit its sender's reassembly limit but not
+    /// the shared one; otherwise 0.
     var refusedByteCount = 0
 
     init(keys: NodeKeys, record: NodeRecord, settings: SessionSettings, entropy: Bytes32) {
@@ -558,8 +565,8 @@ struct SessionContext {
         return true
     }
 
-    /// Hands a datagram out, inside of a relayed one where its address is a path through a relay.
-    /// False where that path is gone.
+    /// Adds a datagram to the outbox, wrapping it if the address is a relayed path. Returns false
+    /// if that path no longer exists.
     @discardableResult
     func hand(_ bytes: Span<UInt8>, to address: PeerAddress, into outbox: inout Outbox) -> Bool {
         guard address.isRelayed else {
@@ -574,7 +581,7 @@ struct SessionContext {
         return true
     }
 
-    /// Whom this node called has a way through its router.
+    /// Records a dialed host, which the NAT will now let in.
     mutating func noteCall(_ address: PeerAddress, at now: Instant) {
         guard !address.isRelayed, !address.isLoopback else { return }
         calledHosts.insert(address, at: now)

@@ -1,65 +1,65 @@
 public import Identity
 public import Primitives
 
-/// Why a session ended. The raw value is what the close frame says.
+/// The reason why a session ended. The raw value is sent in the close frame.
 public enum CloseReason: UInt8, Sendable, CaseIterable {
-    /// The other side said goodbye.
+    /// The peer shut down or closed the session.
     case left = 0
     /// Packets stayed unacknowledged.
     case timeout = 1
-    /// Nothing was said for a long time.
+    /// The session was idle for too long.
     case idle = 2
-    /// One side needed the room.
+    /// One side needed the slot or the memory.
     case evicted = 3
-    /// One side sent what the protocol forbids.
+    /// One side violated the protocol.
     case protocolViolation = 4
-    /// The peer began anew: it restarted, or had lost the session.
+    /// The peer started a new session, after a restart or after losing this one.
     case replaced = 5
 }
 
-/// What sessions tell the composite.
+/// A notification from `SessionCore` to its node.
 public enum SessionEvent: Sendable {
-    /// Both roles; once per session, not on rekey.
+    /// A session was established, in either role. Rekeys do not repeat this event.
     case established(NodeRecord, address: PeerAddress)
-    /// The peer pushed a record with a higher sequence.
+    /// The peer pushed a record with a higher sequence number.
     case recordChanged(NodeRecord)
-    /// A whole message, delivered once.
+    /// A complete message, delivered exactly once.
     case message(from: NodeID, bytes: [UInt8])
-    /// An established session ended for another reason than this node's own `close`.
+    /// An established session ended for a reason other than this node's own `close`.
     case closed(NodeID, CloseReason)
-    /// The first try of a handshake has brought nothing; others follow.
+    /// An early handshake attempt got no response. More attempts follow.
     case unanswered(NodeID)
-    /// A handshake gave up; what waited for it is dropped.
+    /// A handshake failed, and the messages queued for it were dropped.
     case unreachable(NodeID)
     /// An inquiry was answered.
     case introduced(NodeRecord, at: PeerAddress)
-    /// An inquiry gave up.
+    /// An inquiry timed out.
     case silent(PeerAddress)
-    /// An inquiry came back to this very node.
+    /// An inquiry looped back to this node.
     case reachedSelf(PeerAddress)
     /// Another node answered an inquiry with this node's own key.
     case keyUsed(at: PeerAddress)
-    /// How a peer sees this node's address.
+    /// This node's address as seen by a peer.
     case observed(PeerAddress, by: NodeID)
-    /// A call came from a host that this node had not called, and was answered.
+    /// This node answered an unsolicited handshake from a host that it had not dialed.
     case reachedByStranger(NodeID, from: PeerAddress)
-    /// A peer with a session acknowledges nothing, or was silent for so long that routers may have
-    /// forgotten it: a relay may know where it is.
+    /// A connected peer has stopped acknowledging, or has been silent for so long that NAT mappings
+    /// may have expired. A relay may know where it is.
     case stalled(NodeID)
 }
 
-/// What became of a message given to `send`.
+/// The result of `send`.
 public enum SendVerdict: Sendable {
     case accepted
-    /// Neither a session nor a handshake with this peer.
+    /// There is neither a session nor a handshake with this peer.
     case noSession
-    /// Too much waits for this peer already.
+    /// The send queue is full.
     case full
     /// Longer than `Limits.messageByteCount`, or empty.
     case tooLong
 }
 
-/// What happened, counted since the core was made.
+/// Counters for traffic, handshakes and dropped packets since the core was created.
 public struct SessionCounters: NamedCounters, Hashable {
     public var packetsReceived: UInt64 = 0
     public var packetsSent: UInt64 = 0
@@ -78,7 +78,7 @@ public struct SessionCounters: NamedCounters, Hashable {
     public var cookiesReceived: UInt64 = 0
     public var packetsLost: UInt64 = 0
     public var parityPacketsSent: UInt64 = 0
-    /// Lost packets of peers that were rebuilt from parity.
+    /// Lost incoming packets that were rebuilt from parity.
     public var packetsRecovered: UInt64 = 0
     public var probes: UInt64 = 0
     public var spuriousFragments: UInt64 = 0

@@ -1,32 +1,32 @@
 internal import Identity
 internal import Primitives
 
-/// The two keys that one handshake made.
+/// The pair of transport keys from one handshake.
 struct SessionKeys {
-    /// What the peer writes in front of packets to this node.
+    /// The index that the peer puts in the header of packets to this node.
     var localIndex: UInt32
     var remoteIndex: UInt32
     var sendKey: SealingKey
     var receiveKey: SealingKey
     var createdAt: Instant
-    /// Whether this node began the handshake; the one who did renews the keys.
+    /// Whether this node initiated the handshake. The initiator normally starts the rekey.
     var isInitiator: Bool
-    /// Bytes sealed and opened.
+    /// Bytes encrypted and decrypted with these keys.
     var byteCount: UInt64 = 0
 
     private var isQuiet: Bool { byteCount < ProtocolConstants.quietByteCount }
 
     func wantsRenewal(at now: Instant, counter: UInt64, settings: SessionSettings) -> Bool {
         let age = now.since(createdAt)
-        // The responder waits an eighth longer, so that both seldom begin at once.
+        // The responder waits an eighth longer, so that both sides rarely rekey at once.
         let patience = isInitiator ? Interval.zero : settings.rekeyInterval / 8
         return (!isQuiet && age >= settings.rekeyInterval + patience)
             || age >= settings.quietRekeyInterval + patience
             || counter >= ProtocolConstants.keyPacketCount
     }
 
-    /// Keys of busy sessions end at 1.5 times the rekey interval: 180 s. The two ends may count a
-    /// session as busy at different moments, so only twice the bytes make it surely busy.
+    /// The keys of a busy session expire at 1.5 times the rekey interval (180 s). The two sides may
+    /// cross the busy threshold at different times, so expiry requires twice the bytes.
     func isExpired(at now: Instant, settings: SessionSettings) -> Bool {
         let age = now.since(createdAt)
         let margin = settings.rekeyInterval / 2
@@ -37,10 +37,10 @@ struct SessionKeys {
     }
 }
 
-/// Which counters were seen: a bitmap that slides in whole words (RFC 6479).
+/// Detects replayed packet counters with a bitmap that slides in whole words (RFC 6479).
 ///
-/// Remembers at least the last 8,128 counters; older ones count as seen. Storage grows from 8 words
-/// to 128 with the first counter above 511, so that short sessions stay small.
+/// It remembers at least the last 8,128 counters; older ones count as seen. Storage grows from 8
+/// words to 128 with the first counter above 511, so that short sessions stay small.
 public struct ReplayWindow: Sendable {
     private static let wordCount = 128
     private static let smallWordCount = 8

@@ -1,52 +1,53 @@
 public import Identity
 public import Primitives
 
-/// What a node may choose about its sessions; the wire's own constants are in `ProtocolConstants`.
+/// A node's local session settings. Constants that peers must share are in `ProtocolConstants`.
 public struct SessionSettings: Sendable {
     public var swarm: SwarmKey
-    /// Nil in a swarm that anybody may join.
+    /// Fleet admission control; nil in an open swarm.
     public var door: FleetAdmission?
-    /// Leading zero bits that a peer's id must show.
+    /// The proof-of-work difficulty for peer IDs, in leading zero bits.
     public var puzzleBitCount: Int
-    /// A session that carried nothing for so long is closed.
+    /// A session that is idle for this long is closed.
     public var idleTimeout: Interval
-    /// A peer that leaves packets unacknowledged for so long, and for 4 PTO, is lost.
+    /// A peer is lost once it has left packets unacknowledged for this long, and for at least 4
+    /// PTO.
     public var lossTimeout: Interval
-    /// Waits after each of the tries of a handshake; the last one ends it.
+    /// The timeout of each handshake attempt. The handshake fails after the last one.
     public var handshakeWaits: [Interval]
-    /// Waits after each of the tries of an inquiry; the last one ends it.
+    /// The timeout of each inquiry attempt. The inquiry fails after the last one.
     public var inquiryWaits: [Interval]
-    /// Handshakes in a second above which cookies are asked for.
+    /// The number of handshakes per second above which cookies are required.
     public var handshakesBeforeCookies: Int
-    /// Sessions held at once; at the limit the least recently used idle one is closed.
+    /// The maximum number of sessions. At the limit, the least recently used idle one is closed.
     public var sessionCount: Int
-    /// Bytes of all peers' unfinished messages, and as many of those on their way out.
+    /// The byte limit for all incomplete incoming messages, and separately for all outgoing ones.
     public var bufferByteLimit = Limits.reassemblyByteCountOfAll
-    /// Age at which a session that carried a megabyte gets new keys.
+    /// The key age at which a session that has carried a megabyte rekeys.
     public var rekeyInterval: Interval
-    /// Age at which any session gets new keys.
+    /// The key age at which any session rekeys.
     public var quietRekeyInterval: Interval
 
-    /// Routers forget a way that nothing used for so long: 30 s at the worst.
+    /// How long an idle NAT mapping is assumed to last. The shortest NAT timeouts are 30 s.
     public static let mappingLifetime = Interval.seconds(29)
-    /// How long a session that a request needs outlasts its peer's silence.
+    /// How long a session that a request needs survives without hearing from its peer.
     static let outageTimeout = Interval.seconds(60)
-    /// Keys that were replaced still open packets for so long.
+    /// How long replaced keys can still decrypt packets.
     static let oldKeyLifetime = Interval.seconds(30)
-    /// After so long without an acknowledgement a peer may be at another address.
+    /// After this long without an acknowledgement, the peer may have changed its address.
     static let stallTime = Interval.milliseconds(400)
-    /// The least wait after a try through a relay.
+    /// The minimum timeout for a handshake attempt through a relay.
     static let relayedHandshakeWait = Interval.milliseconds(750)
-    /// A channel that carried nothing for so long gives way to others.
+    /// A circuit that has been idle for this long can be evicted.
     static let relayedChannelRest = Interval.seconds(3)
-    /// Packets that a relay passes on at once in each direction of a channel, and then one each so
-    /// long: some 600 kB a second.
+    /// The relay rate limit for each direction of a circuit, as a burst of packets and the interval
+    /// between further ones: about 600 kB/s.
     static let relayPace = (burst: 1_024, interval: Interval.milliseconds(2))
-    /// The same for all channels together: some 2.4 MB a second.
+    /// The limit for all circuits together: about 2.4 MB/s.
     static let relayPaceOfAll = (burst: 4_096, interval: Interval.microseconds(500))
-    /// The same while this node's own activations keep its uplink busy: some 30 kB a second.
+    /// The limit while this node's own activations keep its uplink busy: about 30 kB/s.
     static let yieldingRelayPace = (burst: 32, interval: Interval.milliseconds(40))
-    /// The same of a node that doesn't volunteer: enough for two peers to meet.
+    /// The limit per circuit on a node that is not a volunteer relay: enough for hole punching.
     static let briefRelayPace = (burst: 64, interval: Interval.milliseconds(250))
 
     public init(swarm: SwarmKey) {

@@ -1,38 +1,38 @@
 internal import Identity
 internal import Primitives
 
-/// All sessions and handshakes of a node, each in a slot that is used again after it, and found by
-/// peer or by the index that peers write into their packets.
+/// A node's sessions and handshakes, stored in reusable slots. They can be looked up by peer or by
+/// the receiver index in a packet header.
 struct SessionTable {
-    /// By slot. The array itself, because a subscript of this type would copy a session into memory
-    /// of its own for each look at it.
+    /// Indexed by slot. The array is exposed because a custom subscript would copy a session on
+    /// every access.
     var entries: [Session] = []
-    /// When each session has something to do.
+    /// The next deadline of each slot.
     private var deadlines: [Instant] = []
     private var vacantSlots: [Int] = []
     private var slotOfPeer = OrderedTable<NodeID, Int>()
-    /// Only looked up: a dictionary's order would make runs differ.
+    /// Never iterate over this: dictionary order would make runs nondeterministic.
     private var slotOfIndex: [UInt32: Int] = [:]
-    /// The last initiations of peers whose slot is gone, and the order in which they came.
+    /// The last initiation of each peer that no longer has a slot, and their order for eviction.
     private var initiationMarks = OrderedTable<NodeID, Session.InitiationMark>()
     private var initiationOrder: GrowingRing<NodeID>
 
-    /// Never later than the earliest deadline.
+    /// A lower bound on all deadlines.
     private(set) var earliestDeadline = Instant.never
 
     init(ownID: NodeID) { initiationOrder = GrowingRing(vacant: ownID) }
 
     /// Every slot, vacant ones included.
     var slots: Range<Int> { entries.indices }
-    /// In order of their ids.
+    /// The peers that have a slot, ordered by ID.
     var peers: [NodeID] { slotOfPeer.keys }
 
     func slot(of peer: NodeID) -> Int? { slotOfPeer[peer] }
     func slot(of index: UInt32) -> Int? { slotOfIndex[index] }
 
-    // MARK: coming and going
+    // MARK: insertion and removal
 
-    /// Puts a session into a slot of its own.
+    /// Stores a session and returns its slot.
     mutating func insert(_ session: Session) -> Int {
         let slot: Int
         if let vacant = vacantSlots.popLast() {
@@ -48,8 +48,7 @@ struct SessionTable {
         return slot
     }
 
-    /// Makes the slot vacant. Only the peer's last initiation is remembered, so that nobody can
-    /// replay it.
+    /// Frees a slot. Only the peer's last initiation is remembered, to prevent replays.
     mutating func remove(_ slot: Int) {
         let id = entries[slot].id
         if let mark = entries[slot].lastInitiation { remember(mark, of: id) }
@@ -73,7 +72,7 @@ struct SessionTable {
 
     // MARK: indices
 
-    /// An index that no other key of this node has.
+    /// Allocates a random receiver index that is unique on this node.
     mutating func makeIndex(for slot: Int, entropy: inout EntropyStream) -> UInt32 {
         while true {
             let index = entropy.nextUInt32()
@@ -87,7 +86,7 @@ struct SessionTable {
 
     // MARK: initiations
 
-    /// The last initiation that was accepted from a peer: a replayed one is not newer.
+    /// The last initiation accepted from a peer. Any initiation that is not newer is a replay.
     func lastInitiation(of peer: NodeID) -> Session.InitiationMark? {
         slotOfPeer[peer].flatMap { entries[$0].lastInitiation } ?? initiationMarks[peer]
     }
@@ -109,7 +108,7 @@ struct SessionTable {
         earliestDeadline = min(earliestDeadline, deadline)
     }
 
-    /// Looks for the earliest deadline once those before it have passed.
+    /// Recomputes `earliestDeadline` after the due sessions have been served.
     mutating func updateEarliestDeadline() {
         earliestDeadline = deadlines.reduce(.never) { min($0, $1) }
     }

@@ -1,28 +1,28 @@
 internal import Primitives
 
-/// One session's part of the uplink's queue.
+/// One session's share of the uplink's queue.
 struct UplinkShare {
-    /// The standing queue to aim for: this delay, which all sessions see alike, plus these bytes
-    /// of its own, which make equal sessions converge to equal rates.
+    /// The target standing queue: a delay that is common to all sessions, plus some bytes per
+    /// session, which make equal sessions converge to equal rates.
     var targetDelay: Interval
     var queuedByteCount: Int
-    /// What the session keeps however long the queue is.
+    /// The window that the session keeps however long the queue is.
     var minimumWindow: Int
     /// Whether other sessions are sending too.
     var isShared = false
-    /// An equal part of the uplink's measured rate, in bytes per second; 0 if it is unknown.
+    /// An equal share of the uplink's measured rate, in bytes per second; 0 if it is unknown.
     var fairRate = 0
 }
 
-/// The access link that all wide-area sessions of a node share: who is sending on it, who has to
-/// yield, and how fast it is.
+/// The access link that all wide-area sessions of a node share. Tracks its capacity, how many
+/// sessions are sending, and when other traffic must yield to activations.
 struct Uplink {
     private(set) var capacity = RateEstimate()
     private(set) var loss = LossEstimate()
     /// Sessions that sent in the current sharing period, and in the one before.
     private var senderCounts = (current: 0, previous: 0)
     private var period: UInt64 = 0
-    /// The latest stretch in which activations were sent without a pause.
+    /// The latest period in which activations were sent continuously.
     private var activationsSince = Instant.origin
     private(set) var activationsUntil = Instant.origin
 
@@ -41,7 +41,7 @@ struct Uplink {
         if isWide { share.fairRate = (capacity.bytesPerSecond ?? 0) / count }
         guard count > 1 else { return share }
         share.isShared = true
-        // Half of the queue is handed out in equal parts: that is what evens out the rates.
+        // Half of the queue is divided equally among the sessions, which evens out their rates.
         share.targetDelay = share.targetDelay / 2
         share.queuedByteCount += share.targetDelay.byteCount(at: capacity.bytesPerSecond ?? 0)
         share.queuedByteCount /= count
@@ -49,9 +49,9 @@ struct Uplink {
         return share
     }
 
-    /// A wide-area session has ended a round.
+    /// Records the end of a round in a wide-area session.
     ///
-    /// - Parameter countedPeriod: the session's own note of when it was last counted.
+    /// - Parameter countedPeriod: The period in which the session was last counted as a sender.
     mutating func add(_ round: Round, countedPeriod: inout UInt64, at now: Instant) {
         let present = now.nanoseconds / CongestionSettings.sharingPeriod.nanoseconds
         if present != period {
@@ -80,6 +80,6 @@ struct Uplink {
         now < activationsUntil && now.since(activationsSince) >= CongestionSettings.relayYieldTime
     }
 
-    /// The computer is in another network.
+    /// Discards the measurements after a network change.
     mutating func forgetMeasurements() { (capacity, loss) = (RateEstimate(), LossEstimate()) }
 }
