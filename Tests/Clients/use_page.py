@@ -92,10 +92,10 @@ def ten_turns(tab: Tab, look: str, pictures: str | None) -> None:
         tab.value(texts(".question.last .text, .question:nth-last-child(2) .text")),
     )
     say(f"{look}, versions", tab.value(texts(".versions")))
-    back_to(tab, '.answer.last [aria-label="Another answer"]')
+    back_to(tab, '.answer.last [aria-label="Regenerate"]')
     tab.press("Enter")
     tab.wait(f"{IS_QUIET} && {texts('.answer.last .versions')} === '2 / 2'")
-    back_to(tab, '.answer.last [aria-label="Version before"]')
+    back_to(tab, '.answer.last [aria-label="Previous version"]')
     tab.press("Enter")
     say(f"{look}, first version", tab.value(texts(".answer.last .versions")))
     tab_to(tab, "#prompt")
@@ -169,7 +169,7 @@ def key_and_marks(tab: Tab, address: str, pictures: str | None) -> None:
     )
     tab.value("document.getElementById('log').scrollTop = 0")
     tab.picture(pictures, "markdown")
-    back_to(tab, '.answer.last [aria-label="Ask again"]')
+    back_to(tab, '.answer.last [aria-label="Reproduce"]')
     tab.press("Enter")
     tab.wait(f"{IS_QUIET} && !!document.querySelector('.answer.last .badge')")
     say("asked again", tab.value(texts(".answer.last .badge")))
@@ -212,7 +212,7 @@ def grows(tab: Tab) -> None:
 def copies(tab: Tab) -> None:
     """Without https the browser has no clipboard for pages."""
     say("secure", tab.value("isSecureContext"))
-    for name, label in {"answer": "Copy answer", "code": "Copy code"}.items():
+    for name, label in {"answer": "Copy response", "code": "Copy code"}.items():
         tab.value("document.getElementById('prompt').focus()")
         back_to(tab, f'[aria-label="{label}"]')
         tab.press("Enter")

@@ -140,7 +140,7 @@ struct AccessCase: Sendable {
             Issue.record("a wrong key is taken")
             return
         }
-        #expect(error.message.hasPrefix("The key is wrong."))
+        #expect(error.message.hasPrefix("Incorrect API key."))
         #expect(headers["Access-Control-Allow-Origin"] == origin)
         #expect(headers["WWW-Authenticate"] == "Bearer")
     }

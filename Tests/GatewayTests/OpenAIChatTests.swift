@@ -97,7 +97,7 @@ import Transformers
         let largest = UInt64.max
         #expect(try chat(#","seed":"\#(largest)""#).request().sampling.seed == largest)
         #expect(try chat(#","seed":7"#).request().sampling.seed == 7)
-        #expect(try chat(#","seed":\#(largest)"#).error().message.contains("in quotes"))
+        #expect(try chat(#","seed":\#(largest)"#).error().message.contains("as strings"))
     }
 
     /// llama.cpp's and Ollama's clients send it where people want another answer each time.

@@ -71,7 +71,7 @@ private let hasBrowser = unsafe system("command -v chromium python3 > /dev/null"
                 "versions": "2 / 2",
                 "first version": "1 / 2",
                 "kept by the reload": "True",
-                "offered": "This answer broke off.Go on",
+                "offered": "This response was interrupted.Continue",
                 "turns": "10",
                 "found": "\(look) question 3",
                 "width": width,
@@ -86,54 +86,54 @@ private let hasBrowser = unsafe system("command -v chromium python3 > /dev/null"
 extension PageTests {
     /// What the page shows once, in any look.
     private static let everywhere = [
-        "mesh": "Answers, even if any one computer leaves. | "
-            + "Answers. Layers 9–11 are on one computer only. | "
-            + "Can't answer: layers 61–65 are missing.",
+        "mesh": "Available, even if any one computer leaves. | "
+            + "Available. Layers 9–11 are on only one computer. | "
+            + "Unavailable: layers 61–65 are missing.",
         "blocks": "P H4 OL DIV DIV BLOCKQUOTE P",
         "nested list": "at mountains, | where the ground is warm.",
         "table": "cloud | height | rain | cumulonimbus | 12 km | showers",
         "colours": "def | return",
         "thoughts": "It is about rain.",
-        "badge": "Mended on the way.",
+        "badge": "Recovered from a failure.",
         "tags in the answer": "none",
-        "tasks": "Done Open",
+        "tasks": "Done Not done",
         "links": "https://example.org/ noopener noreferrer | "
             + "https://example.org/cat.png noopener noreferrer",
         "hebrew": "rtl",
         "code in a list": "\"let x = 1;\"",
         "grows as if written at once": "True",
-        "asked again": "The same, to the letter.",
+        "asked again": "Identical to the original.",
         "same seed": "True",
         "secure": "False",
         "copied answer": #""- [x] done\n- [ ] open <b""#,
         "copied code": "\"let x = 1;\"",
         "files": "wide.txt | old.txt",
-        "refused": "cat.png is not a text file. Save what is in it as text, or copy it from there.",
+        "refused": "cat.png is not a text file. Save it as plain text, or paste its contents.",
         "sent": "wide.txt:/```/Grüße/```//old.txt:/```/Grüße aus Köln/```//What do they say?",
         "long file": "too long by 600 tokens",
         "its beginning was read": "True",
-        "too long": "This question is too long for qwen3-4b. "
-            + "It reads up to 100 tokens, question and answer together.",
-        "chat too long": "This chat is longer than qwen3-4b can read at once. | "
-            + "Leave out the oldest messages | Edit the question",
-        "memory": "The model reads from here on",
+        "too long": "This message is too long for qwen3-4b. "
+            + "Its context is 100 tokens, including the response.",
+        "chat too long": "This chat no longer fits in the context of qwen3-4b. | "
+            + "Drop the oldest messages | Edit message",
+        "memory": "The model only sees messages from here on",
         "goes on": "without a word",
         "two tabs": "question of tab one and question of tab two",
-        "renamed": "A name of my own – Bored mesh",
+        "renamed": "A name of my own – BoredMesh",
         "as Markdown": "['# A name of my own', '', '## You']",
         "all chats": "True",
-        "deleted": "“A name of my own” is deleted.",
+        "deleted": "Deleted “A name of my own”.",
         "read again": "A name of my own",
-        "keeps nothing": "This browser keeps nothing here: chats last as long as this tab. "
-            + "Export what you need.",
+        "keeps nothing": "Browser storage is unavailable, so chats are lost when this tab closes. "
+            + "Export any you need.",
         "answers all the same": "You said: Hello?",
-        "full": "This browser can't keep more (QuotaExceededError). "
+        "full": "Browser storage is full (QuotaExceededError). "
             + "Export your chats, then delete some.",
         "stays where one reads": "100",
         "to the end": "True",
         "waits": "Waiting for a computer with layers 20–35 of qwen3-4b.",
         "then answers": "You said:",
-        "without a server": "Waiting for the connection to the server. It goes on by itself.",
+        "without a server": "Waiting for the server. Will resume automatically.",
         "then goes on": "3 computers",
         "paths": "/ /mesh /v1/chat/completions /v1/messages/count_tokens /v1/models",
     ]

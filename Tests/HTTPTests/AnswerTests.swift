@@ -185,7 +185,8 @@ import Testing
             Issue.record("two servers have one address")
         } catch {
             #expect(error.address == first.addresses[0])
-            #expect("\(error)".hasPrefix("Another program listens at 127.0.0.1:\(port) already."))
+            let expected = "Another program is already listening on 127.0.0.1:\(port)."
+            #expect("\(error)".hasPrefix(expected))
         }
     }
 

@@ -93,7 +93,7 @@ import Testing
             let answer = try client.read()
             #expect(answer.hasPrefix("HTTP/1.1 413 "))
             #expect(
-                answer.hasSuffix("\r\n\r\nThe request is too long: its body may have 1000 bytes."))
+                answer.hasSuffix("\r\n\r\nThe request body exceeds the limit of 1000 bytes."))
         }
     }
 
@@ -102,7 +102,7 @@ import Testing
         settings.headerByteCount = 1_000
         let site = try Site(settings)
         let sentence =
-            "This is not a request of HTTP/1.1, or its headers have more than 1000 bytes."
+            "The request is not valid HTTP/1.1, or its headers exceed 1000 bytes."
         let long = "GET / HTTP/1.1\r\nA: " + String(repeating: "a", count: 2_000)
         for text in ["hello, world! hello!\r\n\r\n", long] {
             let client = try Client(site)

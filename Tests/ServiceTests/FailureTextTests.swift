@@ -17,9 +17,10 @@ import Testing
         let end = large(nodes: 4, lent: 40 << 30)
         #expect(
             FailureText.sentence(for: end, model: "large")
-                == "large is too large by 15.4 GiB for the 4 nodes that serve it: its layers take "
-                + "55.4 GiB, and those nodes lend 40.0 GiB (a node holds whole layers only). Lend "
-                + "more with bored node --memory SIZE, or start another node with --model large.")
+                == "large is too large by 15.4 GiB for the 4 nodes that serve it: its layers need "
+                + "55.4 GiB, and those nodes offer 40.0 GiB (a node holds only whole layers). "
+                + "Offer more with bored node --memory SIZE, or start another node with "
+                + "--model large.")
         #expect(
             WaitText.words(for: end, model: "large")
                 == "large is too large by 15.4 GiB for the 4 nodes that serve it: waiting for more "
@@ -29,6 +30,6 @@ import Testing
     @Test func `small sizes are told in mebibytes, and one node as one`() {
         let sentence = FailureText.sentence(for: large(nodes: 1, lent: 5 << 20), model: "large")
         #expect(sentence.contains("for the node that serves it:"))
-        #expect(sentence.contains("and that node lends 5.0 MiB ("))
+        #expect(sentence.contains("and that node offers 5.0 MiB ("))
     }
 }

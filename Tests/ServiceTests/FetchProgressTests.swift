@@ -17,7 +17,7 @@ struct FetchProgressTests {
             if let line = progress.note(missingChunkCount: missing, at: now) { lines.append(line) }
         }
         #expect(progress.deadline == .origin + .seconds(11))
-        #expect(lines == ["(1.3 MiB of 2.5 MiB are here)"])
+        #expect(lines == ["(1.3 MiB of 2.5 MiB downloaded)"])
         #expect(progress.summary == "2.3 MiB of 2.5 MiB")
     }
 

@@ -168,24 +168,24 @@ private func isSame(_ offered: [UInt8], _ key: [UInt8]) -> Bool {
 // MARK: errors
 
 private let missingKey = GatewayError(
-    .unauthorized, "This server wants a key. Send it as `Authorization: Bearer KEY`.",
+    .unauthorized, "This server requires an API key. Send it as `Authorization: Bearer KEY`.",
     code: "invalid_api_key")
 
 private let wrongKey = GatewayError(
-    .unauthorized, "The key is wrong. It is the one that `bored serve` got by `--key`.",
+    .unauthorized, "Incorrect API key. Use the one that was passed to `bored serve --key`.",
     code: "invalid_api_key")
 
 private func unknown(_ host: String) -> GatewayError {
     let name = hostName(host)
     return GatewayError(
         .forbidden,
-        "This server doesn't know itself by the name '\(name)'. If it should, start it with "
-            + "`bored serve --host \(name)`.", code: "unknown_host")
+        "The host name '\(name)' is not allowed. To allow it, start the server with `bored serve "
+            + "--host \(name)`.", code: "unknown_host")
 }
 
 private func foreign(_ origin: String) -> GatewayError {
     GatewayError(
         .forbidden,
-        "Pages of '\(origin)' may not ask this server. To allow them, start it with "
-            + "`bored serve --origin \(origin)`.", code: "unknown_origin")
+        "Requests from the origin '\(origin)' are not allowed. To allow them, start the server "
+            + "with `bored serve --origin \(origin)`.", code: "unknown_origin")
 }

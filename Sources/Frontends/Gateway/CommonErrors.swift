@@ -10,7 +10,7 @@ extension GatewayError {
         GatewayError(
             .invalidRequest,
             "This model's maximum context length is \(limit) tokens. However, the prompt has "
-                + "\(tokenCount), which leaves no room for an answer: shorten it.",
+                + "\(tokenCount) tokens, which leaves no room for a response. Shorten the prompt.",
             parameter: parameter, code: "context_length_exceeded")
     }
 
@@ -21,17 +21,17 @@ extension GatewayError {
         let shown = available.prefix(Limits.namedModelCount).joined(separator: ", ")
         let more = available.count > Limits.namedModelCount ? ", and more" : ""
         let others =
-            available.isEmpty ? "No model is there now." : "There are: \(shown)\(more)."
+            available.isEmpty ? "No models are available." : "Available models: \(shown)\(more)."
         return GatewayError(
-            .notFound, "The model '\(name)' does not exist here. \(others)", parameter: parameter,
+            .notFound, "The model '\(name)' does not exist. \(others)", parameter: parameter,
             code: "model_not_found")
     }
 
     /// A form holds for the whole answer, of which the client has written a part.
     static let heldAndBegun = GatewayError(
         .invalidRequest,
-        "The last message is the assistant's, to go on with, and an answer in a given form can't "
-            + "be begun: end with a message of the user.", parameter: "messages")
+        "A final assistant message can't be continued when a response format or a tool call is "
+            + "required. End with a user message.", parameter: "messages")
 
     /// A field that would change the answer, and can't here.
     static func unsupported(_ field: String, _ advice: String) -> GatewayError {

@@ -54,7 +54,7 @@ public struct GatewayError: Error, Hashable, Sendable {
     public static func makesNoText(model name: String) -> GatewayError {
         GatewayError(
             .invalidRequest,
-            "The model '\(name)' makes embeddings and no text: ask another one.",
+            "'\(name)' is an embedding model and can't generate text. Choose another model.",
             parameter: "model")
     }
 }

@@ -5,11 +5,12 @@ public enum Gateway {
     public static func action(for call: GatewayCall) throws(GatewayError) -> GatewayAction {
         guard let route = route(at: call.path) else {
             throw GatewayError(
-                .notFound, "There is no route \(call.path): clients take http://HOST:PORT/v1.")
+                .notFound,
+                "Unknown route \(call.path). Set the client's base URL to http://HOST:PORT/v1.")
         }
         guard call.method == route.method || (call.method == "HEAD" && route.method == "GET") else {
             throw GatewayError(
-                .wrongMethod(allowed: route.method), "\(call.path) takes \(route.method) only.")
+                .wrongMethod(allowed: route.method), "\(call.path) only accepts \(route.method).")
         }
         return try route.read(call)
     }

@@ -24,7 +24,7 @@ public struct HTTPServer: ~Copyable {
     ) throws(HTTPError) {
         let doorbell: Doorbell
         do throws(Doorbell.Failure) { doorbell = try Doorbell() } catch {
-            throw HTTPError(error.code, "Can't wait for connections")
+            throw HTTPError(error.code, "Can't set up the HTTP event loop")
         }
         let loop = try ServerLoop(settings: settings, doorbell: doorbell, judge: judge)
         self.addresses = try loop.listen(on: addresses)
@@ -123,7 +123,7 @@ public struct HTTPSettings: Hashable, Sendable {
         // What goes wrong with a client is its own matter, and not for the log.
         unsafe event_set_log_callback { _, _ in }
         guard let base = unsafe event_base_new(), let http = unsafe evhttp_new(base) else {
-            throw HTTPError(errno, "Can't wait for connections")
+            throw HTTPError(errno, "Can't set up the HTTP event loop")
         }
         unsafe self.base = base
         unsafe self.http = http
@@ -171,7 +171,7 @@ public struct HTTPSettings: Hashable, Sendable {
         repeat {
             let flags = isAwake ? EVLOOP_NONBLOCK : EVLOOP_ONCE
             guard unsafe event_base_loop(base, flags) == 0 else {
-                fatalError("the loop of HTTP can't wait")
+                fatalError("the HTTP event loop failed")
             }
         } while events.isEmpty && !isAwake
         wakeups[1].stop()

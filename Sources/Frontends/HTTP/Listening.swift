@@ -167,18 +167,20 @@ extension HTTPError {
 
     /// Why an address can't be listened at.
     init(_ code: CInt, at address: PeerAddress) {
-        self.init(code, "Can't listen at \(address)")
+        self.init(code, "Can't listen on \(address)")
         self.address = address
         switch code {
         case EADDRINUSE:
             description =
-                "Another program listens at \(address) already. Stop it, or choose another port."
+                "Another program is already listening on \(address). Stop it, or choose another "
+                + "port."
         case EADDRNOTAVAIL, EAFNOSUPPORT:
-            description = "This machine has no address \(address.host). `ip address` shows its own."
+            description =
+                "This machine has no address \(address.host). Run `ip address` to list its "
+                + "addresses."
         case EACCES:
             description =
-                "Only the system's administrator may listen at port \(address.port). Choose one "
-                + "from 1024 up."
+                "Only root can listen on port \(address.port). Choose port 1024 or higher."
         default: break
         }
     }

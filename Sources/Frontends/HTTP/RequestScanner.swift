@@ -34,13 +34,13 @@ public struct HTTPRefusal: Error, Sendable {
     static let tooManyBodies = HTTPRefusal(
         status: 503,
         headers: [("Content-Type", "text/plain; charset=utf-8"), ("Retry-After", "5")],
-        body: "Too many long requests are on their way: ask again in a moment.")
+        body: "Too many large requests are being received. Try again shortly.")
 
     static func unreadable(_ settings: HTTPSettings, status: Int = 400) -> HTTPRefusal {
         HTTPRefusal(
             status,
-            "This is not a request of HTTP/1.1, or its headers have more than "
-                + "\(settings.headerByteCount) bytes.")
+            "The request is not valid HTTP/1.1, or its headers exceed \(settings.headerByteCount) "
+                + "bytes.")
     }
 
     /// As it is sent.
@@ -157,7 +157,7 @@ struct RequestScanner {
         case .chunkSize: try beginChunk(line)
         case .chunkEnd:
             guard line.isEmpty else {
-                throw HTTPRefusal(400, "A chunk of the body is longer than its size says.")
+                throw HTTPRefusal(400, "A body chunk is longer than its declared size.")
             }
             place = .chunkSize
         case .trailer: if line.isEmpty { beginRequest() }
@@ -172,10 +172,10 @@ struct RequestScanner {
         // A line that begins with a blank would go on with the header before it.
         guard !name.isEmpty, name.count < line.count, name.allSatisfy(isOfName) else {
             throw HTTPRefusal(
-                400, "A header must be a name, a colon behind it without a blank, and a value.")
+                400, "A header must have the form 'Name: value', with no space before the colon.")
         }
         guard value.unicodeScalars.allSatisfy({ $0.value >= 0x20 || $0 == "\t" }) else {
-            throw HTTPRefusal(400, "The header '\(name)' has a control character.")
+            throw HTTPRefusal(400, "The header '\(name)' contains a control character.")
         }
         headers.append(String(name), String(value.trimmingSpaces))
     }
@@ -187,7 +187,9 @@ struct RequestScanner {
         let codings = headers.all("Transfer-Encoding").map { $0.lowercased() }
         guard codings.isEmpty || codings == ["chunked"] && lengths.isEmpty else {
             throw HTTPRefusal(
-                400, "'Transfer-Encoding' must be 'chunked', without 'Content-Length' beside it.")
+                400,
+                "'Transfer-Encoding' must be 'chunked' and can't be combined with "
+                    + "'Content-Length'.")
         }
         guard codings.isEmpty else {
             place = .chunkSize
@@ -195,7 +197,7 @@ struct RequestScanner {
         }
         guard let length = lengths.first else { return beginRequest() }
         guard lengths.count == 1, !length.isEmpty, length.utf8.allSatisfy(isDigit) else {
-            throw HTTPRefusal(400, "'Content-Length' must be one number of bytes.")
+            throw HTTPRefusal(400, "'Content-Length' must be a single decimal number.")
         }
         // More digits than an Int has are too long as well.
         try expect(Int(length) ?? .max)
@@ -206,7 +208,7 @@ struct RequestScanner {
     private mutating func beginChunk(_ line: String) throws(HTTPRefusal) {
         // Extensions, which may follow the size, are unknown to evhttp and to clients.
         guard !line.isEmpty, line.allSatisfy({ $0.isASCII && $0.isHexDigit }) else {
-            throw HTTPRefusal(400, "The size of a chunk must be a hexadecimal number.")
+            throw HTTPRefusal(400, "A chunk size must be a hexadecimal number.")
         }
         try expect(Int(line, radix: 16) ?? .max)
         headByteCount = 0
@@ -216,7 +218,7 @@ struct RequestScanner {
     private mutating func expect(_ byteCount: Int) throws(HTTPRefusal) {
         guard byteCount <= settings.bodyByteCount - bodyByteCount else {
             throw HTTPRefusal(
-                413, "The request is too long: its body may have \(settings.bodyByteCount) bytes.")
+                413, "The request body exceeds the limit of \(settings.bodyByteCount) bytes.")
         }
         missingByteCount = byteCount
     }

@@ -170,7 +170,7 @@ struct AnswerLoop: ~Copyable {
     }
 
     consuming func finish() {
-        let leaving = GatewayError(.unavailable, "The server is being stopped: ask again soon.")
+        let leaving = GatewayError(.unavailable, "The server is shutting down. Try again shortly.")
         for id in Array(requests.keys) { fail(id, leaving) }
         longReader.finish()
         models.finish()
@@ -273,7 +273,7 @@ struct AnswerLoop: ~Copyable {
                 ? longReader.submit(id, of: asked.client, byteCount: asked.byteCount, job)
                 : models.reader.submit(job)
             guard !isTaken else { return }
-            fail(id, GatewayError(.busy(retryAfter: 5), "Too many prompts are being read."))
+            fail(id, GatewayError(.busy(retryAfter: 5), "Too many prompts are queued."))
         }
     }
 
@@ -481,7 +481,7 @@ struct AnswerLoop: ~Copyable {
 
 extension GatewayError {
     static let tooManyRequests = GatewayError(
-        .busy(retryAfter: 5), "Too many requests are waiting: ask again in a moment.")
+        .busy(retryAfter: 5), "Too many requests are queued. Try again shortly.")
 }
 
 extension NodeEffect {

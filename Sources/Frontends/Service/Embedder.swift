@@ -44,7 +44,8 @@ public final class Embedder: Sendable {
             tell(Result { () throws(GatewayError) in try self.vectors(for: request) })
         }
         guard !isTaken else { return }
-        tell(.failure(GatewayError(.busy(retryAfter: 5), "Too many texts wait for their vectors.")))
+        tell(
+            .failure(GatewayError(.busy(retryAfter: 5), "Too many embedding requests are queued.")))
     }
 
     /// The same on the thread of the caller, of whom there is one at a time.
@@ -57,7 +58,7 @@ public final class Embedder: Sendable {
             var ids = model.tokenizer.encode(text, addSpecial: true, parseSpecial: true)
             guard !ids.isEmpty else {
                 throw GatewayError(
-                    .invalidRequest, "Text \(number) has no tokens: leave it out.",
+                    .invalidRequest, "Input \(number) has no tokens. Remove it.",
                     parameter: "input")
             }
             if ids.count > limit {
@@ -81,9 +82,10 @@ public final class Embedder: Sendable {
             let others = encoderNames.joined(separator: ", ")
             throw GatewayError(
                 .invalidRequest,
-                "\(stored.manifest.name) writes text and makes no vectors. "
+                "\(stored.manifest.name) is a text generation model and can't produce embeddings. "
                     + (others.isEmpty
-                        ? "Bring an encoder in with bored model import." : "These do: \(others)."),
+                        ? "Add an embedding model with bored model import."
+                        : "Embedding models: \(others)."),
                 parameter: "model")
         }
         if let loaded = loaded.withLock({ $0 }), loaded.digest == stored.manifest.digest {
@@ -101,7 +103,7 @@ public final class Embedder: Sendable {
             loaded.withLock { $0 = new }
             return new
         } catch {
-            throw GatewayError(.failed, "\(stored.manifest.name) can't be used: \(error)")
+            throw GatewayError(.failed, "\(stored.manifest.name) can't be loaded: \(error)")
         }
     }
 

@@ -11,7 +11,7 @@ public enum FailureText {
         /// In a terminal.
         case option = "wait longer with --wait SECONDS"
         /// A client, whose server waits as long as it was told.
-        case later = "ask again later"
+        case later = "try again later"
     }
 
     public static func sentence(
@@ -21,26 +21,28 @@ public enum FailureText {
         switch end {
         case .layersMissing(let missing):
             let layers = missing.map(\.description).joined(separator: ", ")
-            return "Nobody within reach holds layers \(layers) of \(model): start a node with "
-                + "bored node --model \(model), or \(waiting)."
+            return
+                "No reachable node holds layers \(layers) of \(model). Start one with bored node "
+                + "--model \(model), or \(waiting)."
         case .modelTooLarge(let shortage): return sentence(for: shortage, model: model)
         case .layersLoading(_, let count):
             return "\(count == 1 ? "One node is" : "\(count) nodes are") still loading layers of "
                 + "\(model): \(waiting)."
         case .loadingHere: return "This computer is still loading \(model): \(waiting)."
         case .holdersNotIdle(_, 1, .paused):
-            return "The node that has \(model) is paused: bored resume ends that, if it is yours; "
-                + "else \(waiting)."
+            return "The node that has \(model) is paused. Run bored resume if it is yours, or "
+                + "\(waiting)."
         case .holdersNotIdle(_, let count, let presence):
-            return "\(nodes(count)) \(model), and work\(count == 1 ? "s" : "") only while idle, "
-                + "which is not so now (\(presence.word)): \(waiting), or have the model on this "
-                + "computer, which always answers you: bored model get."
-        case .unknownModel: return "Nobody has described the model \(model) yet: ask again."
-        case .tooMany: return "This node serves as many requests as it takes: try again."
+            return "\(nodes(count)) \(model) but \(count == 1 ? "is" : "are") not idle "
+                + "(\(presence.word)): \(waiting), or run without --peer on a computer that "
+                + "has the model (bored model get). Your own requests always run there."
+        case .unknownModel: return "No manifest has been found for \(model) yet. Try again."
+        case .tooMany: return "This node has reached its request limit. Try again."
         case .holdersNotAllowed(let missing):
             let layers = missing.map(\.description).joined(separator: ", ")
-            return "Layers \(layers) of \(model) are held only by nodes that --region or --private "
-                + "rule out, or that have lied: start another node, or \(waiting)."
+            return "Layers \(layers) of \(model) are held only by nodes that are excluded by "
+                + "--region or --private, or that returned wrong results. Start another node, "
+                + "or \(waiting)."
         case .holdersIncompatible(let missing, let format):
             let layers = missing.map(\.description).joined(separator: ", ")
             let holders = "The nodes that hold layers \(layers) of \(model)"
@@ -49,16 +51,19 @@ public enum FailureText {
                 : "\(holders) do not support \(format.name) activations. Upgrade them, or use "
                     + "--activations f32."
         case .unconfirmed:
-            return "No second chain of other nodes, in other networks, can compute \(model) to "
-                + "compare: start more nodes, have the model here, or ask with --check spot."
+            return
+                "Can't verify the output of \(model): there is no second chain of nodes in other "
+                + "networks. Start more nodes, use --check spot, or run without --peer on a "
+                + "computer that has the model."
         case .disputed:
             return
-                "Two chains of nodes gave different results for \(model), so one of them is wrong, "
-                + "and no third could decide: ask again, or have the model on this computer."
+                "Two chains gave different results for \(model), and no third chain could break "
+                + "the tie. Try again, or run without --peer on a computer that has the model."
         case .namesake(let pinned, let served):
-            return "\(model) means \(pinned) on this computer, and the nodes within reach serve "
-                + "another model by that name, \(served). If you want that one, ask for it by its "
-                + "digest, or forget the first: bored model remove \(pinned.short)."
+            return
+                "\(model) is pinned to \(pinned) on this computer, but the reachable nodes serve "
+                + "a different model with that name, \(served). To use theirs, request it by "
+                + "digest or run bored model remove \(pinned.short)."
         case .failed(let failure): return sentence(for: failure, patience: patience)
         }
     }
@@ -68,16 +73,17 @@ public enum FailureText {
     ) -> String {
         switch failure {
         case .stageLost(let loss): sentence(for: loss, patience)
-        case .abandoned: "The answer was given up: nothing was asked of its stages for too long."
+        case .abandoned: "The request was abandoned: its stages had no work for too long."
         }
     }
 
     private static func sentence(for shortage: ModelShortage, model: String) -> String {
-        let nodes = shortage.nodeCount == 1 ? "that node lends" : "those nodes lend"
-        return "\(tooLarge(shortage, model: model)): its layers take "
+        let nodes = shortage.nodeCount == 1 ? "that node offers" : "those nodes offer"
+        return "\(tooLarge(shortage, model: model)): its layers need "
             + "\(size(shortage.neededByteCount)), and \(nodes) "
-            + "\(size(shortage.lentByteCount, .down)) (a node holds whole layers only). Lend more "
-            + "with bored node --memory SIZE, or start another node with --model \(model)."
+            + "\(size(shortage.lentByteCount, .down)) (a node holds only whole layers). Offer "
+            + "more with bored node --memory SIZE, or start another node with --model "
+            + "\(model)."
     }
 
     /// `large is too large by 1.5 GiB for the 2 nodes that serve it`
@@ -111,29 +117,30 @@ public enum FailureText {
             "Every node with layers \(loss.layers) is busy with other prompts: "
                 + "\(patience.rawValue)."
         case .refused(.memory), .failed(.memory):
-            "No node with layers \(loss.layers) has memory left for this prompt: ask again later, "
-                + "shorten it, or start nodes with a larger --cache."
-        case .refused(let reason): "Nobody took the part of \(part): \(words(reason)). Ask again."
-        case .failed(let reason): "The answer broke off at \(part): \(words(reason)). Ask again."
+            "No node with layers \(loss.layers) has enough free memory for this prompt. Try again "
+                + "later, shorten the prompt, or start nodes with a larger --cache."
+        case .refused(let reason):
+            "No node could take over from \(part): \(words(reason)). Try again."
+        case .failed(let reason): "Generation failed at \(part): \(words(reason)). Try again."
         case .unreachable:
-            "There is no way to \(part), and nobody else took its part. Ask again."
-        case .silent: "No word comes from \(part), and nobody else took its part. Ask again."
-        case .stuck: "The answer broke off: \(part) gets on with nothing. Ask again."
-        case .givenUp: "The answer broke off: the chain could not be made anew. Ask again."
+            "Can't reach \(part), and no other node took over. Try again."
+        case .silent: "No response from \(part), and no other node took over. Try again."
+        case .stuck: "Generation failed: \(part) stopped making progress. Try again."
+        case .givenUp: "Generation failed: the chain could not be rebuilt. Try again."
         }
     }
 
     private static func words(_ reason: RefusalReason) -> String {
         switch reason {
-        case .layersNotHeld: "it does not hold them any more"
+        case .layersNotHeld: "it no longer holds those layers"
         case .busy: "it is busy"
-        case .memory: "its memory for requests is full"
-        case .badOffer: "it could not make sense of the offer"
-        case .leaving: "it is leaving"
-        case .nextUnreachable: "the stage before it can't reach it"
-        case .computeFailed: "it could not compute them"
-        case .unknownRequest: "it knows nothing of the request"
-        case .rowsNotKept: "it keeps too little of what it sent"
+        case .memory: "it has no memory left for requests"
+        case .badOffer: "it rejected the offer as invalid"
+        case .leaving: "it is leaving the mesh"
+        case .nextUnreachable: "the previous stage can't reach it"
+        case .computeFailed: "its computation failed"
+        case .unknownRequest: "it has no record of the request"
+        case .rowsNotKept: "it no longer has the activations it sent"
         }
     }
 }
@@ -144,24 +151,24 @@ public enum WaitText {
         switch obstacle {
         case .layersMissing(let missing):
             let layers = missing.map(\.description).joined(separator: ", ")
-            return "no node was found that holds layers \(layers) now: waiting for one"
+            return "waiting for a node that holds layers \(layers)"
         case .modelTooLarge(let shortage):
             return "\(FailureText.tooLarge(shortage, model: model)): waiting for more memory"
-        case .loadingHere: return "this computer is loading \(model) itself: waiting"
+        case .loadingHere: return "waiting for this computer to load \(model)"
         case .layersLoading(_, let count):
             return "\(count == 1 ? "a node is" : "\(count) nodes are") still loading layers of "
                 + "\(model): waiting"
         case .holdersNotIdle(_, let count, let presence):
-            return "\(FailureText.nodes(count)) \(model) and "
-                + "\(count == 1 ? "is" : "are") not idle now (\(presence.word)): waiting"
+            return "\(FailureText.nodes(count)) \(model) but \(count == 1 ? "is" : "are") not idle "
+                + "(\(presence.word)): waiting"
         case .failed(.stageLost(let loss)) where loss.cause == .refused(.busy):
-            return "every node with layers \(loss.layers) is busy: waiting in line"
+            return "every node with layers \(loss.layers) is busy: waiting in the queue"
         case .failed(.stageLost(let loss))
         where [.refused(.memory), .failed(.memory)].contains(loss.cause):
-            return "no node with layers \(loss.layers) has memory left: waiting in line"
+            return "no node with layers \(loss.layers) has free memory: waiting in the queue"
         case .failed(.stageLost(let loss)):
-            return "node \(loss.node.short) with layers \(loss.layers) does not answer: waiting "
-                + "for it or another"
+            return "node \(loss.node.short) with layers \(loss.layers) is not responding: waiting "
+                + "for it or a replacement"
         case .holdersIncompatible(_, let format) where format != .f32:
             return "waiting for nodes that support \(format.name) activations"
         default: return "waiting for nodes"

@@ -38,6 +38,6 @@ public struct FetchProgress: Sendable {
         deadline = now + (count == 0 ? max(patience, .seconds(30)) : patience)
         guard now >= nextLine else { return nil }
         nextLine = now + Self.lineInterval
-        return "(\(summary) are here)"
+        return "(\(summary) downloaded)"
     }
 }

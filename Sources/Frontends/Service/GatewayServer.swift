@@ -79,7 +79,7 @@ public struct GatewayServer: ~Copyable {
             for message in messages.takeAll() { message(&self) }
             keepAlive(at: SystemClock.now())
         }
-        let leaving = GatewayError(.unavailable, "The server is being stopped: ask again soon.")
+        let leaving = GatewayError(.unavailable, "The server is shutting down. Try again shortly.")
         for id in Array(exchanges.keys) { fail(id, leaving) }
         // What was written last goes out.
         let end = SystemClock.now() + ServiceSettings.gatewayFarewellTime
@@ -193,7 +193,7 @@ public struct GatewayServer: ~Copyable {
         case .answer(var request, let writer):
             (request.client, request.byteCount) = (client, byteCount)
             guard stopAt == .never else {
-                throw GatewayError(.unavailable, "The server is being stopped: ask again soon.")
+                throw GatewayError(.unavailable, "The server is shutting down. Try again shortly.")
             }
             let count = request.prompts.count * request.answerCount
             exchanges[id]?.expect(writer, answerCount: count)

@@ -41,25 +41,25 @@ private struct KnownModel {
     private static let all = [
         KnownModel(
             name: "Qwen3.5 0.8B", repository: "unsloth/Qwen3.5-0.8B-GGUF", megabyteCount: 533,
-            about: "for a first try"),
+            about: "good for a first test"),
         KnownModel(
             name: "Qwen3.5 2B", repository: "unsloth/Qwen3.5-2B-GGUF", megabyteCount: 1_281,
-            about: "small and quick"),
+            about: "small and fast"),
         KnownModel(
             name: "Qwen3 4B Instruct", repository: "unsloth/Qwen3-4B-Instruct-2507-GGUF",
-            megabyteCount: 2_497, about: "answers without thinking"),
+            megabyteCount: 2_497, about: "responds without reasoning"),
         KnownModel(
             name: "Qwen3.5 9B", repository: "unsloth/Qwen3.5-9B-GGUF", megabyteCount: 5_681,
-            about: "thinks first"),
+            about: "reasoning model"),
         KnownModel(
             name: "gpt-oss 20B", repository: "unsloth/gpt-oss-20b-GGUF", megabyteCount: 11_600,
-            about: "thinks first, quick for its size"),
+            about: "reasoning model, fast for its size"),
         KnownModel(
             name: "Qwen3.5 35B", repository: "unsloth/Qwen3.5-35B-A3B-GGUF",
-            megabyteCount: 22_016, about: "thinks first, quick for its size"),
+            megabyteCount: 22_016, about: "reasoning model, fast for its size"),
         KnownModel(
             name: "Qwen3.5 122B", repository: "unsloth/Qwen3.5-122B-A10B-GGUF",
-            megabyteCount: 76_000, about: "for machines with much memory"),
+            megabyteCount: 76_000, about: "needs a lot of memory"),
     ]
 
     private var byteCount: Int { megabyteCount * 1_000_000 }

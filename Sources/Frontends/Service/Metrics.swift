@@ -143,33 +143,35 @@ public struct ServiceMetrics: Sendable {
         let waitingCount = requests.values.reduce(0) { sum, request in
             sum + request.answers.count { if case .waiting = $0 { true } else { false } }
         }
-        text.add("num_requests_running", .gauge, "Answers being computed.", of { $0.runningCount })
         text.add(
-            "num_requests_waiting", .gauge, "Answers that wait for their chain.",
+            "num_requests_running", .gauge, "Responses being generated.", of { $0.runningCount })
+        text.add(
+            "num_requests_waiting", .gauge, "Responses waiting for a chain.",
             [.init(Double(waitingCount))])
         text.add(
-            "num_requests_refused_total", .counter, "Requests turned away: too many were waiting.",
+            "num_requests_refused_total", .counter, "Requests rejected because a queue was full.",
             [.init(Double(refusedCount))])
-        text.add("prompt_tokens_total", .counter, "Tokens of prompts.", of { $0.promptTokenCount })
-        text.add("generation_tokens_total", .counter, "Tokens of answers.", of { $0.tokenCount })
         text.add(
-            "request_success_total", .counter, "Answers that ended, by reason.",
+            "prompt_tokens_total", .counter, "Prompt tokens processed.", of { $0.promptTokenCount })
+        text.add("generation_tokens_total", .counter, "Tokens generated.", of { $0.tokenCount })
+        text.add(
+            "request_success_total", .counter, "Finished responses, by finish reason.",
             models(by: { model in
                 zip(Self.reasons, model.endCounts).map { reason, count in
                     .init(Double(count), [.init("finished_reason", reason)])
                 }
             }))
         text.add(
-            "time_to_first_token_seconds", .histogram, "From the request to the first text.",
+            "time_to_first_token_seconds", .histogram, "Time from request to first output.",
             models(by: { $0.firstToken.samples([]) }))
         text.add(
-            "inter_token_latency_seconds", .histogram, "Between two pieces of text.",
+            "inter_token_latency_seconds", .histogram, "Time between output chunks.",
             models(by: { $0.betweenTokens.samples([]) }))
         text.add(
-            "e2e_request_latency_seconds", .histogram, "From the request to the end of its answer.",
+            "e2e_request_latency_seconds", .histogram, "Time from request to end of response.",
             models(by: { $0.whole.samples([]) }))
         text.add(
-            "mends_total", .counter, "Times that an answer went on after it lost a node.",
+            "mends_total", .counter, "Failovers after a response lost a node.",
             [.init(Double(repairCount))])
     }
 

@@ -7,7 +7,7 @@ extension MetricsText {
     /// The mesh in numbers, as one node sees its neighbourhood.
     public mutating func add(_ mesh: HealthReport) {
         add(
-            "nodes", .gauge, "Nodes of the neighbourhood, by what they are doing.",
+            "nodes", .gauge, "Nodes in the neighborhood, by presence.",
             Presence.allCases.map { presence in
                 let count = mesh.nodes.count { $0.state.presence == presence }
                 return .init(Double(count), [.init("presence", presence.word)])
@@ -19,10 +19,10 @@ extension MetricsText {
             return [Label("model_name", isFirst ? model.name : "\(model.digest)")]
         }
         add(
-            "layer_holders_min", .gauge, "Working nodes that have a model's rarest layer.",
+            "layer_holders_min", .gauge, "Available holders of a model's least replicated layer.",
             zip(mesh.models, labels).map { .init(Double($0.holderCounts.min() ?? 0), $1) })
         add(
-            "layers_missing", .gauge, "Layers of a model that no working node has.",
+            "layers_missing", .gauge, "Layers of a model with no available holder.",
             zip(mesh.models, labels).map { .init(Double($0.missing.count), $1) })
     }
 
@@ -31,17 +31,17 @@ extension MetricsText {
     /// - Parameter price: of a kilowatt hour; nil where the owner gave none.
     public mutating func add(_ energy: EnergyCounters, price: Double?) {
         add(
-            "energy_tokens_total", .counter, "Tokens that went through the layers of this node.",
+            "energy_tokens_total", .counter, "Tokens processed by this node's layers.",
             [.init(Double(energy.positions))])
         add(
-            "energy_busy_seconds_total", .counter, "Time at full load that they took.",
+            "energy_busy_seconds_total", .counter, "Full-load time spent on processed tokens.",
             [.init(Double(energy.busyMilliseconds) / 1_000)])
         add(
-            "energy_joules_total", .counter, "Energy that they took; 0 where nobody knows.",
+            "energy_joules_total", .counter, "Energy spent on processed tokens; 0 if unknown.",
             [.init(Double(energy.millijoules) / 1_000)])
         if let cost = price.flatMap(energy.price(ofMillionAt:)) {
             add(
-                "energy_price_per_million_tokens", .gauge, "What the electricity for them costs.",
+                "energy_price_per_million_tokens", .gauge, "Electricity cost per million tokens.",
                 [.init(cost)])
         }
     }
@@ -53,7 +53,7 @@ extension MetricsText {
             for count in module.counts {
                 add(
                     "\(module.name)_\(Self.snakeCase(count.name))_total", .counter,
-                    "\(count.name) of \(module.name), as bored counters shows it.",
+                    "The \(module.name) counter \(count.name), as shown by bored counters.",
                     [.init(Double(count.value))])
             }
         }

@@ -47,7 +47,7 @@ public final class MetricsServer: Sendable {
     /// What the owner has to know of this address; nil where only this machine reaches it.
     public var warning: String? {
         guard !address.isLoopback else { return nil }
-        return "Everybody who reaches \(address) can read how this node is."
+        return "Anyone who can reach \(address) can read this node's metrics."
     }
 
     /// Takes what the node knows of the mesh, if it is time for that.

@@ -77,7 +77,7 @@ struct ModelCache {
                 return .failure(
                     GatewayError(
                         .busy(retryAfter: 30),
-                        "\(entries.count) other models are being asked: try again later."))
+                        "\(entries.count) other models are in use. Try again later."))
             }
             let search = ModelSearch(
                 ModelName.find(name, among: loop.node.namedModels) ?? name,
@@ -198,8 +198,8 @@ struct ModelCache {
             else { continue }
             let error = GatewayError(
                 .unavailable,
-                "The ends of \(model.name) are being fetched from peers, \(summary) are here: ask "
-                    + "again soon.")
+                "Still downloading the embedding and output head of \(model.name) from peers "
+                    + "(\(summary)). Try again shortly.")
             told += takeWaiting(name).map { ($0, .failure(error)) }
         }
         return told
@@ -259,15 +259,18 @@ struct ModelCache {
         case .noPeers:
             return GatewayError(
                 .unavailable,
-                "No node of the mesh answers: start one with bored node, or this server with "
-                    + "--peer ADDR:PORT or --alone.")
+                "No node in the mesh is responding. Start one with bored node, or run this server "
+                    + "with --peer ADDR:PORT or --alone.")
         case .noSource(let model):
             return GatewayError(
-                .unavailable, "The ends of \(model) can't be fetched: nobody who has them answers.")
+                .unavailable,
+                "Can't download the embedding and output head of \(model): no peer that has "
+                    + "them is responding.")
         case .stalled(let model, let summary):
             return GatewayError(
                 .unavailable,
-                "The ends of \(model) stopped coming from peers, \(summary) are here: ask again.")
+                "The download of the embedding and output head of \(model) stalled at \(summary). "
+                    + "Try again.")
         case .encoder(let model): return .makesNoText(model: model)
         case .unusable(let sentence): return GatewayError(.failed, sentence)
         }

@@ -57,8 +57,8 @@ extension ModelStore {
         var found = models(meantBy: name)
         guard found.count < 2 else {
             throw .unusable(
-                "\(found.count) models of the store are called '\(name)': name one by its digest, "
-                    + "as bored model list shows it.")
+                "\(found.count) stored models are named '\(name)'. Choose one by its digest, "
+                    + "which bored model list shows.")
         }
         if let encoder = found.first(where: \.isEncoder) { throw .encoder(encoder.manifest.name) }
         do throws(DataError) {

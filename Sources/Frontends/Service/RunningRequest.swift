@@ -199,7 +199,7 @@ extension OpenedModel {
                     forChat: chat.messages, tools: tools, others: chat.variables)
             } catch {
                 throw GatewayError(
-                    .invalidRequest, "The model's chat template refuses the messages: \(error)",
+                    .invalidRequest, "The model's chat template rejected the messages: \(error)",
                     parameter: "messages")
             }
         }
@@ -225,9 +225,9 @@ extension GatewayError {
             self = .contextLengthExceeded(tokenCount: tokenCount, limit: limit)
         case .generation(let error): self.init(.invalidRequest, "\(error)")
         case .system(let error): self.init(.failed, "\(error)")
-        case .cancelled: self.init(.failed, "The answer was given up.")
+        case .cancelled: self.init(.failed, "The request was canceled.")
         case .request(.tooMany):
-            self.init(.busy(retryAfter: 5), "Too many answers are under way: ask again soon.")
+            self.init(.busy(retryAfter: 5), "Too many requests are running. Try again shortly.")
         case .request(let end):
             self.init(
                 .unavailable,

@@ -5,7 +5,7 @@
 #if !__has_embed("/usr/share/javascript/markdown-it/markdown-it.js") || \
     !__has_embed("/usr/share/javascript/highlight.js/highlight.min.js") || \
     !__has_embed("/usr/share/javascript/katex/katex.js")
-#error "The page needs libjs-markdown-it, libjs-highlight.js and libjs-katex: make deps"
+#error "The web UI needs libjs-markdown-it, libjs-highlight.js and libjs-katex: make deps"
 #endif
 
 // The compiler reads the files itself, so a change of one builds again on its own.

@@ -53,8 +53,8 @@ enum Anthropic {
         _ fields: RequestFields, _ call: GatewayCall
     ) throws(GatewayError) -> (AnswerRequest, Chat) {
         let refused = [
-            ("container", "there are no containers here"),
-            ("mcp_servers", "connect to them yourself and offer their tools in 'tools'"),
+            ("container", "this server has no containers"),
+            ("mcp_servers", "connect to them from the client and pass their tools in 'tools'"),
         ]
         for (name, advice) in refused where fields[name] != nil {
             throw .unsupported(name, advice)
@@ -105,8 +105,8 @@ enum Anthropic {
             guard type == "custom" else {
                 throw tool.wrong(
                     "type",
-                    "'\(tool.fullName("type"))' is '\(type)', a tool that is not there. Offer one "
-                        + "of your own, with an 'input_schema'.")
+                    "'\(tool.fullName("type"))' is '\(type)', which is not supported. Define a "
+                        + "custom tool with an 'input_schema'.")
             }
             chat.tools.append(
                 Tool(

@@ -9,7 +9,7 @@ enum AnthropicMessages {
         }
         let messages = try fields.required("messages", fields.messages("messages"))
         guard !messages.isEmpty else {
-            throw fields.wrong("messages", "'messages' is empty: there is nothing to answer.")
+            throw fields.wrong("messages", "'messages' must not be empty.")
         }
         for message in messages { try read(message: message, into: &turns) }
         return turns.messages
@@ -56,10 +56,11 @@ enum AnthropicMessages {
         case "document": turns.add(try text(document: block), by: role)
         case "image":
             throw block.wrong(
-                "type", "'\(block.fullName("type"))' is an image: models here read text only.")
+                "type", "'\(block.fullName("type"))' is an image, but only text input is supported."
+            )
         default:
             throw block.wrong(
-                "type", "'\(block.fullName("type"))' is '\(type)', which is not supported here.")
+                "type", "'\(block.fullName("type"))' is '\(type)', which is not supported.")
         }
     }
 
@@ -67,7 +68,8 @@ enum AnthropicMessages {
         let source = try document.required("source", document.object("source"))
         guard try source.string("type") == "text", let text = try source.string("data") else {
             throw source.wrong(
-                "type", "'\(source.fullName("type"))' must be 'text': models here read text only.")
+                "type", "'\(source.fullName("type"))' must be 'text': only text input is supported."
+            )
         }
         return [try document.string("title"), text].compactMap { $0 }.joined(separator: "\n")
     }

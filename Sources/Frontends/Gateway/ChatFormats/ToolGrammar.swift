@@ -114,7 +114,7 @@ struct ToolGrammar {
 
     private static func error(_ error: GrammarError, _ tool: Tool) -> GatewayError {
         GatewayError(
-            .invalidRequest, "The parameters of the tool '\(tool.name)': \(error)",
+            .invalidRequest, "Invalid parameters for the tool '\(tool.name)': \(error)",
             parameter: "tools")
     }
 

@@ -24,8 +24,11 @@ enum Ollama {
     static func generate(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
         let fields = try RequestFields(call.body)
         let refused = [
-            ("suffix", "models here write on and fill no gaps"),
-            ("template", "the model's own is used; send 'raw': true with a prompt as it should be"),
+            ("suffix", "this route can't fill in the middle of a text"),
+            (
+                "template",
+                "the model's own template is always used; send a formatted prompt with 'raw': true"
+            ),
             ("context", "send the conversation to /api/chat"),
         ]
         for (name, advice) in refused where OllamaRequest.isFilled(fields[name]) {
@@ -84,8 +87,8 @@ enum Ollama {
             guard (try? ModelTraits.named(name, in: models)) != nil else {
                 throw GatewayError(
                     .notFound,
-                    "The model '\(name)' is not here, and can't be fetched over this address: "
-                        + "bring it in by `bored model get OWNER/REPOSITORY`.")
+                    "The model '\(name)' is not available, and this API can't download it. Run "
+                        + "`bored model get OWNER/REPOSITORY`.")
             }
             return GatewayReply(contentType: "application/x-ndjson", body: #"{"status":"success"}"#)
         }
@@ -98,7 +101,7 @@ enum Ollama {
         let input = try fields.required("input", fields["input"])
         let texts = (input.array ?? [input]).compactMap(\.string)
         guard texts.count == input.array?.count ?? 1 else {
-            throw fields.wrong("input", "'input' must be a text or an array of texts.")
+            throw fields.wrong("input", "'input' must be a string or an array of strings.")
         }
         let request = EmbeddingRequest(
             model: try OllamaRequest.modelName(fields), texts: texts,

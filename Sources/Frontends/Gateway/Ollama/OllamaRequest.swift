@@ -88,7 +88,7 @@ enum OllamaRequest {
     static func refuseImages(_ fields: RequestFields) throws(GatewayError) {
         guard isFilled(fields["images"]) else { return }
         throw fields.wrong(
-            "images", "'\(fields.fullName("images"))' is not empty: models here read text only.")
+            "images", "'\(fields.fullName("images"))' must be empty: only text input is supported.")
     }
 
     /// 0, or a duration such as `0s`.

@@ -5,7 +5,7 @@ enum ChatMessages {
     static func read(_ fields: RequestFields) throws(GatewayError) -> [JSONValue] {
         let all = try fields.required("messages", fields.messages("messages"))
         guard !all.isEmpty else {
-            throw fields.wrong("messages", "'messages' is empty: there is nothing to answer.")
+            throw fields.wrong("messages", "'messages' must not be empty.")
         }
         var messages: [JSONValue] = []
         for message in all { messages.append(.object(try read(message: message))) }
@@ -55,7 +55,7 @@ enum ChatMessages {
         guard value.array != nil, let parts = try fields.objects(name) else {
             throw fields.wrong(
                 name,
-                "'\(fields.fullName(name))' must be a text or an array of parts, not "
+                "'\(fields.fullName(name))' must be a string or an array of content parts, not "
                     + "\(value.kind).")
         }
         var texts: [String] = []
@@ -71,10 +71,11 @@ enum ChatMessages {
         case "refusal": return try part.required("refusal", part.string("refusal"))
         case "image_url", "input_image", "image":
             throw part.wrong(
-                "type", "'\(part.fullName("type"))' is an image: models here read text only.")
+                "type", "'\(part.fullName("type"))' is an image, but only text input is supported.")
         default:
             throw part.wrong(
-                "type", "'\(part.fullName("type"))' is '\(type)': models here read text only.")
+                "type", "'\(part.fullName("type"))' is '\(type)', but only text input is supported."
+            )
         }
     }
 

@@ -28,13 +28,13 @@ extension OpenAI {
             throw fields.wrong(
                 "input",
                 hasTokens
-                    ? "'input' has token ids, and models here have other ones: send texts. In "
-                        + "LangChain set check_embedding_ctx_length=False."
-                    : "'input' must be a text or an array of texts.")
+                    ? "'input' contains token IDs, which differ between models. Send strings "
+                        + "instead. In LangChain, set check_embedding_ctx_length=False."
+                    : "'input' must be a string or an array of strings.")
         }
         guard texts.count <= Limits.textsPerEmbeddingRequest else {
             throw fields.wrong(
-                "input", "'input' has more than \(Limits.textsPerEmbeddingRequest) texts.")
+                "input", "'input' has more than \(Limits.textsPerEmbeddingRequest) strings.")
         }
         return texts
     }

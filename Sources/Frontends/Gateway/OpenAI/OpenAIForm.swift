@@ -50,8 +50,8 @@ enum OtherServersForms {
             guard let value = fields[name], value.string != "" else { continue }
             throw .unsupported(
                 fields.fullName(name),
-                "describe the answer by a JSON Schema in 'response_format', where 'enum' has "
-                    + "choices and 'pattern' an expression")
+                "use a JSON Schema in 'response_format', with 'enum' for choices or 'pattern' for "
+                    + "a regular expression")
         }
     }
 

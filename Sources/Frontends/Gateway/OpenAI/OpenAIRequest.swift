@@ -12,7 +12,7 @@ extension OpenAI {
         let limit = Limits.answersPerRequest
         request.answerCount = try fields.integer("n", in: 1...limit) ?? 1
         guard request.answerCount * prompts.count <= limit else {
-            throw fields.wrong("n", "One request may ask for \(limit) answers at most.")
+            throw fields.wrong("n", "A request can generate at most \(limit) completions.")
         }
         request.stopStrings = try fields.stopStrings("stop")
         return request
@@ -60,25 +60,25 @@ extension OpenAI {
         guard isContinued != true || isNew != true && chat.hasBegunAnswer else {
             throw fields.wrong(
                 "continue_final_message",
-                "'continue_final_message' needs a last message of the assistant that has a text, "
-                    + "and no 'add_generation_prompt' beside it.")
+                "'continue_final_message' requires a final assistant message that has text, and "
+                    + "can't be combined with 'add_generation_prompt'.")
         }
         return chat.hasBegunAnswer && isContinued ?? !(isNew ?? false)
     }
 
     private static func refuseUnsupported(_ fields: RequestFields) throws(GatewayError) {
         let refused = [
-            ("audio", "models here write text only"),
-            ("functions", "use 'tools' in its place"),
-            ("function_call", "use 'tool_choice' in its place"),
-            ("moderation", "nothing here moderates texts"),
-            ("web_search_options", "nothing here searches the web; offer a tool that does"),
+            ("audio", "only text output is available"),
+            ("functions", "use 'tools' instead"),
+            ("function_call", "use 'tool_choice' instead"),
+            ("moderation", "this server does no moderation"),
+            ("web_search_options", "this server can't search the web; provide a tool that does"),
         ]
         for (name, advice) in refused where fields[name] != nil {
             throw .unsupported(name, advice)
         }
         for modality in try fields.array("modalities") ?? [] where modality.string != "text" {
-            throw .unsupported("modalities", "models here write text only")
+            throw .unsupported("modalities", "only text output is available")
         }
     }
 
@@ -87,7 +87,7 @@ extension OpenAI {
         let count = try fields.integer("top_logprobs", in: 0...Limits.likelihoodCount)
         guard try fields.bool("logprobs") ?? false else {
             guard count ?? 0 == 0 else {
-                throw fields.wrong("top_logprobs", "'top_logprobs' needs 'logprobs': true.")
+                throw fields.wrong("top_logprobs", "'top_logprobs' requires 'logprobs': true.")
             }
             return nil
         }
@@ -124,12 +124,12 @@ extension OpenAI {
         let fields = try RequestFields(call.body)
         if let suffix = try fields.string("suffix"), !suffix.isEmpty {
             throw .unsupported(
-                "suffix", "put the text behind the gap into 'prompt', with the model's own marks")
+                "suffix", "put the suffix in 'prompt', using the model's fill-in-the-middle tokens")
         }
         let prompts = try prompts(fields)
         var request = try request(fields, prompts, call)
         if let count = try fields.integer("best_of", in: 1 ... .max), count != request.answerCount {
-            throw .unsupported("best_of", "ask for 'n' answers and choose one")
+            throw .unsupported("best_of", "request 'n' completions and choose one")
         }
         // An echo alone is asked for with 0 tokens. One is computed then, and left out.
         let count = try fields.ceiling("max_tokens", least: 0) ?? usualTokenCount
@@ -158,7 +158,7 @@ extension OpenAI {
         let value = try fields.required("prompt", fields["prompt"])
         if let text = value.string { return [.text(text)] }
         let wrong = fields.wrong(
-            "prompt", "'prompt' must be a text, an array of token ids, or an array of either.")
+            "prompt", "'prompt' must be a string, an array of token IDs, or an array of either.")
         guard let elements = value.array, !elements.isEmpty else { throw wrong }
         if let tokens = tokens(elements) { return [.tokens(tokens)] }
         var prompts: [AnswerRequest.Prompt] = []

@@ -11,28 +11,28 @@ enum OtherServersFields {
         ("top_n_sigma", [-1, 0]), ("top_a", [0]), ("length_penalty", [1]),
     ]
     private static let others: [(name: String, advice: String)] = [
-        ("min_tokens", "ask for more in the prompt"),
-        ("min_new_tokens", "ask for more in the prompt"),
-        ("ignore_eos", "forbid the ids that end an answer by 'logit_bias'"),
-        ("use_beam_search", "ask for 'n' answers and choose one"),
-        ("stop_token_ids", "give texts in 'stop'"),
-        ("stop_regex", "give texts in 'stop'"),
-        ("include_stop_str_in_output", "add it yourself; the answer's end names it"),
-        ("no_stop_trim", "add it yourself; the answer's end names it"),
-        ("allowed_token_ids", "describe the answer in 'response_format'"),
-        ("bad_words", "forbid their ids by 'logit_bias'"),
+        ("min_tokens", "ask for a longer response in the prompt"),
+        ("min_new_tokens", "ask for a longer response in the prompt"),
+        ("ignore_eos", "ban the end-of-sequence tokens with 'logit_bias'"),
+        ("use_beam_search", "request 'n' completions and choose one"),
+        ("stop_token_ids", "pass strings in 'stop'"),
+        ("stop_regex", "pass strings in 'stop'"),
+        ("include_stop_str_in_output", "append the stop string in the client"),
+        ("no_stop_trim", "append the stop string in the client"),
+        ("allowed_token_ids", "constrain the output with 'response_format'"),
+        ("bad_words", "ban their tokens with 'logit_bias'"),
         ("truncate_prompt_tokens", "shorten the prompt"),
-        ("chat_template", "the model's own is used"),
-        ("documents", "put them into a message"),
-        ("thinking_token_budget", "say how long to think by 'reasoning_effort'"),
-        ("thinking_budget_tokens", "say how long to think by 'reasoning_effort'"),
+        ("chat_template", "the model's own template is always used"),
+        ("documents", "put them in a message"),
+        ("thinking_token_budget", "use 'reasoning_effort' instead"),
+        ("thinking_budget_tokens", "use 'reasoning_effort' instead"),
     ]
 
     static func refuse(in fields: RequestFields) throws(GatewayError) {
         for (name, off) in samplers {
             guard let value = fields[name]?.number, !off.contains(value) else { continue }
             throw .unsupported(
-                fields.fullName(name), "use temperature, top_k, top_p and min_p in its place")
+                fields.fullName(name), "use temperature, top_k, top_p and min_p instead")
         }
         for (name, advice) in others {
             guard let value = fields[name], !isOff(value) else { continue }

@@ -23,18 +23,18 @@ enum Responses {
     }
 
     private static func refuseUnsupported(_ fields: RequestFields) throws(GatewayError) {
-        let stateless = "nothing is kept here between requests; send all items of the conversation"
+        let stateless = "this server is stateless; send the whole conversation"
         let refused = [
             ("previous_response_id", stateless + " in 'input'"),
             ("conversation", stateless + " in 'input'"),
-            ("prompt", "no prompts are kept here; send 'instructions' and 'input'"),
-            ("moderation", "nothing here moderates texts"),
+            ("prompt", "this server stores no prompts; send 'instructions' and 'input'"),
+            ("moderation", "this server does no moderation"),
         ]
         for (name, advice) in refused where fields[name] != nil {
             throw .unsupported(name, advice)
         }
         guard try fields.bool("background") != true else {
-            throw .unsupported("background", stateless + ", and wait for the answer")
+            throw .unsupported("background", stateless + " and wait for the response")
         }
     }
 

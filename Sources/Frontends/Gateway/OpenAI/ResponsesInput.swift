@@ -15,7 +15,7 @@ enum ResponsesInput {
             }
         }
         guard !turns.isEmpty else {
-            throw fields.wrong("input", "'input' is empty: there is nothing to answer.")
+            throw fields.wrong("input", "'input' must not be empty.")
         }
         return turns.messages
     }
@@ -50,13 +50,13 @@ enum ResponsesInput {
         case "item_reference":
             throw item.wrong(
                 "type",
-                "'\(item.fullName("type"))' refers to an earlier item, and nothing is kept here "
-                    + "between requests: send the item itself.")
+                "'\(item.fullName("type"))' refers to an earlier item, but this server is "
+                    + "stateless. Send the item itself.")
         default:
             throw item.wrong(
                 "type",
-                "'\(item.fullName("type"))' is '\(type)': items here are messages, function calls "
-                    + "and their outputs.")
+                "'\(item.fullName("type"))' is '\(type)', but only messages, function calls and "
+                    + "their outputs are supported.")
         }
     }
 

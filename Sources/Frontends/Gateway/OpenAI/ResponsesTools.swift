@@ -16,8 +16,8 @@ enum ResponsesTools {
             guard type == "function" else {
                 throw tool.wrong(
                     "type",
-                    "'\(tool.fullName("type"))' is '\(type)', a tool that is not there: offer "
-                        + "functions of your own.")
+                    "'\(tool.fullName("type"))' is '\(type)', which is not supported. Define a "
+                        + "function tool instead.")
             }
             chat.tools.append(
                 Tool(

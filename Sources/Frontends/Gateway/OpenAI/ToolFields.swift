@@ -24,11 +24,11 @@ enum ToolFields {
             guard !tool.name.isEmpty, tool.name.utf8.count <= Limits.toolNameByteCount else {
                 throw fields.wrong(
                     name,
-                    "A tool's name must have 1 to \(Limits.toolNameByteCount) bytes: "
+                    "A tool name must be 1 to \(Limits.toolNameByteCount) bytes long: "
                         + "'\(tool.name.prefix(80))'.")
             }
             guard names.insert(tool.name).inserted else {
-                throw fields.wrong(name, "'\(name)' has two tools of the name '\(tool.name)'.")
+                throw fields.wrong(name, "'\(name)' has two tools named '\(tool.name)'.")
             }
         }
     }
@@ -38,8 +38,8 @@ enum ToolFields {
         guard type == "function" else {
             throw tool.wrong(
                 "type",
-                "'\(tool.fullName("type"))' must be 'function': tools of the type '\(type)' are "
-                    + "not there.")
+                "'\(tool.fullName("type"))' must be 'function': tools of type '\(type)' are not "
+                    + "supported.")
         }
         let function = try tool.required("function", tool.object("function"))
         return Tool(
@@ -95,11 +95,12 @@ enum ToolFields {
         case .automatic, .never: return
         case .required:
             guard chat.tools.isEmpty else { return }
-            throw fields.wrong("tool_choice", "'tool_choice' needs a tool in 'tools'.")
+            throw fields.wrong(
+                "tool_choice", "'tool_choice' requires at least one tool in 'tools'.")
         case .named(let name):
             guard !chat.tools.contains(where: { $0.name == name }) else { return }
             throw fields.wrong(
-                "tool_choice", "'tool_choice' names '\(name)', which 'tools' does not have.")
+                "tool_choice", "'tool_choice' names '\(name)', which is not in 'tools'.")
         }
     }
 }

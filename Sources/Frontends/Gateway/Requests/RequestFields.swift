@@ -14,7 +14,7 @@ struct RequestFields {
         do throws(JSONError) {
             json = try JSONValue(parsing: body)
         } catch {
-            throw GatewayError(.invalidRequest, "The request is not JSON: \(error)")
+            throw GatewayError(.invalidRequest, "The request body is not valid JSON: \(error)")
         }
         try self.init(json, named: "")
     }
@@ -65,7 +65,7 @@ struct RequestFields {
     /// The messages of a chat, or its items.
     func messages(_ name: String) throws(GatewayError) -> [RequestFields]? {
         guard try array(name)?.count ?? 0 <= Limits.messageCount else {
-            throw wrong(name, "'\(name)' may have \(Limits.messageCount) messages at most.")
+            throw wrong(name, "'\(name)' can have at most \(Limits.messageCount) messages.")
         }
         return try objects(name)
     }
@@ -77,7 +77,7 @@ struct RequestFields {
             case (let least, .max): ", \(least) or more"
             case (let least, let most): " from \(least) to \(most)"
             }
-        return try read(name, "a whole number" + wanted) { value in
+        return try read(name, "an integer" + wanted) { value in
             value.integer.flatMap { range.contains($0) ? $0 : nil }
         }
     }
@@ -166,7 +166,7 @@ extension RequestFields {
         if let text = value.string, let seed = UInt64(text) { return seed }
         if let number = value.integer { return UInt64(bitPattern: Int64(number)) }
         throw wrong(
-            "seed", "'seed' must be a whole number; write one from 2^63 on as a text, in quotes.")
+            "seed", "'seed' must be an integer. Send values of 2^63 and above as strings.")
     }
 
     /// A seed of 53 bits: clients whose numbers are all Float64 can send it again as it is.
@@ -179,7 +179,7 @@ extension RequestFields {
         for name in fields.object.keys {
             guard let id = Int(name), id >= 0 else {
                 throw wrong(
-                    "logit_bias", "'logit_bias' has '\(name)' where the id of a token belongs.")
+                    "logit_bias", "'logit_bias' has the key '\(name)', which is not a token ID.")
             }
             guard let value = try fields.number(name, in: -100...100) else { continue }
             biases.append(SamplingSettings.Bias(id: id, value: value))
@@ -197,8 +197,9 @@ extension RequestFields {
         else {
             throw wrong(
                 name,
-                "'\(fullName(name))' must be a text or up to \(Limits.stopStringCount) of them, "
-                    + "each of at most \(Limits.stopStringByteCount) bytes.")
+                "'\(fullName(name))' must be a string or an array of up to "
+                    + "\(Limits.stopStringCount) strings, each at most "
+                    + "\(Limits.stopStringByteCount) bytes long.")
         }
         return stops
     }

@@ -61,7 +61,7 @@ function draw() {
   if ($("list").querySelector("input")) return;
   const groups = new Map();
   for (const chat of found ? chats.filter(({ id }) => found.has(id)) : chats) {
-    const day = found ? "Found" : dayOf(chat.changed);
+    const day = found ? "Results" : dayOf(chat.changed);
     if (!groups.has(day)) groups.set(day, make("ul"));
     groups.get(day).append(item(chat));
   }
@@ -71,7 +71,7 @@ function draw() {
     list.setAttribute("aria-labelledby", title.id);
     return [title, list];
   });
-  const words = found ? "No chat has these words." : "Your chats will be here. Only this browser keeps them.";
+  const words = found ? "No matching chats." : "Your chats will appear here. They are stored only in this browser.";
   $("list").replaceChildren(...(nodes.length ? nodes : [make("p", "hush", words)]));
   rove($("list").querySelector("[aria-current]")?.parentNode || $("list").querySelector("li"));
   if (focused) document.getElementById(focused)?.firstElementChild.focus({ preventScroll: true });
@@ -127,7 +127,7 @@ function rename(chat, node) {
   const field = make("input");
   field.value = chat.title;
   field.maxLength = 100;
-  field.setAttribute("aria-label", "Name of the chat");
+  field.setAttribute("aria-label", "Chat name");
   let isOver = false;
   const end = async isKept => {
     if (isOver) return;
@@ -161,7 +161,7 @@ async function remove(chat) {
   await refresh();
   const left = $("list").querySelectorAll("li");
   (left[Math.min(index, left.length - 1)]?.firstElementChild || $("new")).focus();
-  toast(`“${chat.title || "New chat"}” is deleted.`, "Undo", async () => {
+  toast(`Deleted “${chat.title || "New chat"}”.`, "Undo", async () => {
     await store.restore(kept);
     await refresh();
     actions.open(chat);

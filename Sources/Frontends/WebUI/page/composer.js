@@ -68,7 +68,7 @@ function submit() {
   const long = files.find(({ excess }) => excess > 0);
   if (long) {
     $("files").querySelector(".long button")?.focus();
-    return toast(`${long.name} is too long for this model: use its beginning, or remove it.`);
+    return toast(`${long.name} is too long for this model. Truncate it or remove it.`);
   }
   const asked = files.map(({ name, text }) => ({ name, text }));
   field.value = "";
@@ -108,8 +108,8 @@ export function drawModels() {
   $("model").hidden = !names.length;
   const [first] = models || [];
   $("offer").textContent = !models ? "Looking for models…"
-    : !first ? "No model is ready yet. Ask all the same: the answer comes as soon as there is one."
-    : "The same question with the same seed always gives the same answer, whichever computers work on it.";
+    : !first ? "No model is ready yet. You can still send a message: it runs as soon as a model is available."
+    : "The same prompt and seed always give the same response, whichever computers run it.";
 }
 
 // Files
@@ -159,8 +159,8 @@ function drawFiles() {
     const node = make("li", file.excess > 0 ? "chip long" : "chip", icon("file"), make("span", "", file.name));
     if (file.excess > 0) {
       node.append(make("span", "hush", `too long by ${many(file.excess, "token")}`),
-        button("Use its beginning", () => shorten(file), "plain"));
-    } else if (file.isCut) node.append(make("span", "hush", "its beginning"));
+        button("Truncate", () => shorten(file), "plain"));
+    } else if (file.isCut) node.append(make("span", "hush", "truncated"));
     node.append(iconButton("close", `Remove ${file.name}`, () => {
       files = files.filter(each => each !== file);
       drawFiles();

@@ -107,7 +107,7 @@ export function request(answer, path) {
 export function asMarkdown(conversation) {
   const parts = conversation.path().map(message => {
     const files = (message.files || []).map(({ name }) => `*${name}*\n\n`).join("");
-    return `## ${message.role === "user" ? "You" : message.model || "Answer"}\n\n${files}${message.text}\n`;
+    return `## ${message.role === "user" ? "You" : message.model || "Assistant"}\n\n${files}${message.text}\n`;
   });
   return `# ${conversation.chat.title || "Chat"}\n\n${parts.join("\n")}`;
 }

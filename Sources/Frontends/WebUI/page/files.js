@@ -5,13 +5,13 @@ const largestFile = 16 * 1024 * 1024;
 
 /// The file's text, or an error whose sentence says why there is none.
 export async function readText(file) {
-  if (file.size > largestFile) throw new Error(`${file.name} is too large: up to 16 MB can be read.`);
+  if (file.size > largestFile) throw new Error(`${file.name} is too large. The limit is 16 MB.`);
   const content = await file.arrayBuffer().catch(() => {
-    throw new Error(`${file.name} can't be read. If it is a folder, choose the files in it.`);
+    throw new Error(`${file.name} can't be read. If it is a directory, select the files inside it.`);
   });
   const text = decoded(new Uint8Array(content));
   if (text === null) {
-    throw new Error(`${file.name} is not a text file. Save what is in it as text, or copy it from there.`);
+    throw new Error(`${file.name} is not a text file. Save it as plain text, or paste its contents.`);
   }
   if (!text.trim()) throw new Error(`${file.name} is empty.`);
   return text.replace(/\r\n?/g, "\n");

@@ -32,14 +32,14 @@ export async function call(path, options = {}) {
   let reply;
   try { reply = await fetch(path, { ...options, headers }); } catch (error) {
     if (error.name === "AbortError") throw error;
-    throw new Refusal("The server doesn't answer.");
+    throw new Refusal("The server is not responding.");
   }
   if (reply.ok) return reply;
   const text = await reply.text().catch(() => "");
   const seconds = +reply.headers.get("Retry-After") || 0;
   let error;
   try { error = JSON.parse(text).error; } catch { /* A proxy's page, for instance. */ }
-  throw new Refusal(error?.message || `The server answered with ${reply.status} ${reply.statusText}.`,
+  throw new Refusal(error?.message || `The server returned ${reply.status} ${reply.statusText}.`,
     { status: reply.status, code: error?.code, seconds });
 }
 
@@ -53,9 +53,9 @@ export async function* chunks(body, signal) {
   let rest = "";
   for (;;) {
     const { value, done } = await reader.read().catch(error => {
-      throw error.name === "AbortError" ? error : new Refusal("The connection broke off.");
+      throw error.name === "AbortError" ? error : new Refusal("The connection was lost.");
     });
-    if (done) throw new Refusal("The answer broke off.");
+    if (done) throw new Refusal("The response was interrupted.");
     const lines = (rest + value).split(/\r?\n/);
     rest = lines.pop();
     for (const line of lines) {

@@ -15,7 +15,7 @@ const longest = 1500;
 const shown = new Map();
 /// The question that is being edited.
 let edited = null;
-const memoryLine = make("p", "memory", "The model reads from here on");
+const memoryLine = make("p", "memory", "The model only sees messages from here on");
 
 export function begin(given) {
   actions = given;
@@ -69,7 +69,7 @@ function create(message) {
   const text = make("div", "text"), extra = make("div", isQuestion ? "files" : "thoughts");
   const status = isQuestion ? null : make("p", "status hush");
   const foot = make("div", "foot"), node = make("article", isQuestion ? "turn question" : "turn answer",
-    make("h2", "unseen", isQuestion ? "You" : "Answer"), extra, text, status, foot);
+    make("h2", "unseen", isQuestion ? "You" : "Assistant"), extra, text, status, foot);
   node.tabIndex = -1;
   const entry = { node, text, extra, status, foot };
   if (isQuestion) {
@@ -111,7 +111,7 @@ function write(entry, message) {
       entry.extra.append(make("details", "hush", make("summary"), words));
     }
     const [title, words] = entry.extra.firstChild.children;
-    title.textContent = isBusy && !message.text ? "Thinking…" : "Thoughts";
+    title.textContent = isBusy && !message.text ? "Thinking…" : "Reasoning";
     if (words.textContent !== message.thoughts) words.textContent = message.thoughts;
   }
   const status = answering ? progress(answering) : "";
@@ -125,8 +125,8 @@ function write(entry, message) {
 function progress({ phase, obstacle: error, answer, caughtUp }) {
   if (phase === "waiting") return obstacle(answer.model, error);
   if (phase === "asking") return Date.now() - answer.asked > 1500 ? obstacle(answer.model) : "";
-  if (phase === "reading") return Date.now() - answer.asked > 1500 ? "Reading…" : "";
-  return caughtUp < 1 ? `Going on: ${Math.floor(100 * caughtUp)} % of it is back` : "";
+  if (phase === "reading") return Date.now() - answer.asked > 1500 ? "Processing prompt…" : "";
+  return caughtUp < 1 ? `Resuming: ${Math.floor(100 * caughtUp)}% regenerated` : "";
 }
 
 // Below a message
@@ -140,10 +140,10 @@ function foot(message) {
       node.disabled = !versions[to];
       return node;
     };
-    tools.append(make("span", "versions", step("left", "Version before", index - 1),
+    tools.append(make("span", "versions", step("left", "Previous version", index - 1),
       make("span", "", `${index + 1} / ${versions.length}`), step("right", "Next version", index + 1)));
   }
-  const kind = message.role === "user" ? "question" : "answer";
+  const kind = message.role === "user" ? "message" : "response";
   if (message.text) tools.append(copyButton(() => message.text, `Copy ${kind}`));
   if (message.role === "user") {
     const { text } = shown.get(message.id);
@@ -155,10 +155,10 @@ function foot(message) {
     tools.append(iconButton("edit", "Edit", () => edit(message)));
     return [tools];
   }
-  tools.append(iconButton("again", "Another answer", () => actions.another(message)));
+  tools.append(iconButton("again", "Regenerate", () => actions.another(message)));
   if (message.text) {
-    const same = iconButton("same", "Ask again", () => actions.again(message));
-    same.title = "Ask again: the same seed gives the same answer, whoever computes it";
+    const same = iconButton("same", "Reproduce", () => actions.again(message));
+    same.title = "Reproduce: the same seed gives the same response on any computer";
     tools.append(same);
   }
   const facts = [message.model, message.tokens && many(message.tokens, "token"), `seed ${message.seed}`];
@@ -174,24 +174,24 @@ const isElsewhere = message =>
 function notice(message) {
   const { problem, reason, state } = message;
   const line = (text, ...buttons) => make("div", "badge", make("span", "", text), ...buttons);
-  const goOn = button("Go on", () => actions.goOn(message), "plain");
+  const goOn = button("Continue", () => actions.goOn(message), "plain");
   if (problem) return trouble(message);
   if (isElsewhere(message)) {
     setTimeout(() => draw(), 3100);
-    return line("Another tab of this browser is writing this.");
+    return line("This response is being generated in another tab.");
   }
-  if (state === "running") return line("This answer broke off.", goOn);
+  if (state === "running") return line("This response was interrupted.", goOn);
   if (state === "stopped") return line("Stopped.", goOn);
-  if (reason === "length" && message.settings.length) return line("Cut at the limit of tokens.", goOn);
+  if (reason === "length" && message.settings.length) return line("Stopped at the token limit.", goOn);
   if (reason === "length") {
     const isFirst = conversation.path(message).length === 2;
-    return line("Cut: the model can't read more than this at once.", ...(isFirst ? []
-      : [button("Leave out old messages and answer anew", () => actions.forget(message), "plain")]));
+    return line("Stopped: the model's context is full.", ...(isFirst ? []
+      : [button("Drop old messages and regenerate", () => actions.forget(message), "plain")]));
   }
-  if (message.same != null) return line(message.same ? "The same, to the letter." : "Differs from the one before.");
+  if (message.same != null) return line(message.same ? "Identical to the original." : "Differs from the original.");
   if (!message.isMended) return null;
-  const node = line("Mended on the way.");
-  node.title = "A computer left while it worked on this. Another one took its place, and the text is the same.";
+  const node = line("Recovered from a failure.");
+  node.title = "A computer left during generation. Another one took over, and the output is unaffected.";
   return node;
 }
 
@@ -199,9 +199,9 @@ function trouble(message) {
   const { problem } = message, node = make("div", "notice", make("p", "", problem.text));
   const question = conversation.messages.get(message.parent);
   const offer = (label, action) => node.append(button(label, action, "plain"));
-  if (problem.kind === "long") offer("Leave out the oldest messages", () => actions.forget(message));
-  if (problem.kind === "alone") offer("Use its beginning", () => actions.shorten(message));
-  if (problem.kind !== "other") offer("Edit the question", () => edit(question));
+  if (problem.kind === "long") offer("Drop the oldest messages", () => actions.forget(message));
+  if (problem.kind === "alone") offer("Truncate", () => actions.shorten(message));
+  if (problem.kind !== "other") offer("Edit message", () => edit(question));
   if (problem.kind === "model" || problem.kind === "other") offer("Try again", () => actions.goOn(message));
   return node;
 }
@@ -218,7 +218,7 @@ export function edit(question) {
   };
   field.value = question.text;
   field.dir = "auto";
-  field.setAttribute("aria-label", "Your question");
+  field.setAttribute("aria-label", "Your message");
   const cancel = button("Cancel", () => { end(); $("prompt").focus(); });
   const form = make("form", "editor", field, make("div", "row", cancel, make("button", "send text", "Send")));
   form.onsubmit = event => {

@@ -156,7 +156,7 @@ function markTask(node) {
   first.data = first.data.slice(match[0].length);
   const isDone = match[1] !== " ", box = make("span", isDone ? "task done" : "task");
   box.setAttribute("role", "img");
-  box.setAttribute("aria-label", isDone ? "Done" : "Open");
+  box.setAttribute("aria-label", isDone ? "Done" : "Not done");
   node.prepend(box);
   node.closest("li").classList.add("has-task");
 }

@@ -65,18 +65,18 @@ async function lookNow() {
 
 /// Why this model doesn't answer yet, for somebody who has only a browser.
 export function obstacle(name, error) {
-  if (!isConnected || error?.status === 0) return "Waiting for the connection to the server. It goes on by itself.";
-  if (isHere(name)) return `Getting ${name} ready on this computer…`;
+  if (!isConnected || error?.status === 0) return "Waiting for the server. Will resume automatically.";
+  if (isHere(name)) return `Loading ${name} on this computer…`;
   const model = (mesh.models || []).find(each => each.name === name);
   const missing = model ? model.holders.flatMap((count, layer) => count === 0 ? [layer] : []) : [];
   if (model && missing.length === model.holders.length) {
     const isInUse = (mesh.nodes || []).some(node => holdings(node, model).length);
-    return isInUse ? `Waiting: the computers that have ${name} are in use by their owners now.`
-      : `Waiting for a computer that has ${name} ready.`;
+    return isInUse ? `Waiting: the computers that have ${name} are in use by their owners.`
+      : `Waiting for a computer to load ${name}.`;
   }
   if (missing.length) return `Waiting for a computer with ${layers(missing).toLowerCase()} of ${name}.`;
-  if (!models?.length) return "Waiting for a computer that has a model ready.";
-  if (error?.status === 429) return "Many are asking now: waiting in line.";
+  if (!models?.length) return "Waiting for a computer to load a model.";
+  if (error?.status === 429) return "The server is busy. Waiting to retry.";
   return error ? `Waiting for the computers that have ${name}.` : `Looking for computers that have ${name}…`;
 }
 
@@ -85,7 +85,7 @@ const isHere = name => mesh.isAlone || (mesh.ownModels || []).includes(name);
 
 /// For the line above the chat: whether somebody can answer, and how many are there.
 export function summary(problem) {
-  if (problem) return [false, problem.status === 401 ? "Needs a key" : "No connection"];
+  if (problem) return [false, problem.status === 401 ? "API key required" : "No connection"];
   const isLonely = mesh.isAlone || !mesh.idleCount && mesh.ownModels?.length;
   return [models.length > 0, isLonely ? "This computer" : many(mesh.idleCount || 0, "computer")];
 }
@@ -105,12 +105,12 @@ function layers(numbers) {
 function verdict({ name, holders }) {
   const with_ = wanted => holders.flatMap((count, layer) => count === wanted ? [layer] : []);
   const missing = with_(0), thin = with_(1), are = list => list.length === 1 ? "is" : "are";
-  if (missing.length && isHere(name)) return ["thin", "Answers: this computer does what others don't."];
-  if (missing.length === holders.length) return ["none", "No computer has it ready."];
-  if (missing.length) return ["none", `Can't answer: ${layers(missing).toLowerCase()} ${are(missing)} missing.`];
-  if (thin.length === holders.length) return ["thin", "Answers. Each layer is on one computer only."];
-  if (thin.length) return ["thin", `Answers. ${layers(thin)} ${are(thin)} on one computer only.`];
-  return ["", "Answers, even if any one computer leaves."];
+  if (missing.length && isHere(name)) return ["thin", "Available. This computer runs the missing layers."];
+  if (missing.length === holders.length) return ["none", "Unavailable: no computer has it loaded."];
+  if (missing.length) return ["none", `Unavailable: ${layers(missing).toLowerCase()} ${are(missing)} missing.`];
+  if (thin.length === holders.length) return ["thin", "Available. Each layer is on only one computer."];
+  if (thin.length) return ["thin", `Available. ${layers(thin)} ${are(thin)} on only one computer.`];
+  return ["", "Available, even if any one computer leaves."];
 }
 
 // The map
@@ -145,7 +145,7 @@ function modelCard(model) {
     bar.style.width = `${100 * (to - from) / count}%`;
     const row = make("div", isAway ? "holder away" : "holder",
       make("span", "", node.id.slice(0, 8)), make("div", "track", bar));
-    row.title = `Layers ${from}–${to - 1}${isAway ? `, not working now (${node.presence})` : ""}`;
+    row.title = `Layers ${from}–${to - 1}${isAway ? `, unavailable (${node.presence})` : ""}`;
     row.append(make("span", "unseen", row.title));
     details.append(row);
   }
@@ -159,7 +159,7 @@ function legend() {
     sample.setAttribute("aria-hidden", "true");
     return make("span", "", sample, text);
   };
-  return make("div", "legend", entry(2, "on two or more"), entry(1, "on one"), entry(0, "on none"));
+  return make("div", "legend", entry(2, "2+ copies"), entry(1, "1 copy"), entry(0, "missing"));
 }
 
 /// What this machine could bring: models that fit, each with the command that fetches it.
@@ -173,29 +173,29 @@ function fitting() {
       make("span", "hush", [about, size(byteCount)].filter(Boolean).join(", ")),
       command ? make("div", "command", make("code", "", command), copy) : null));
   }
-  card.append(make("p", "hush", list.length ? "Type such a command in a terminal of the computer that runs this server."
-    : `Models of up to ${size(memory)} take half of its memory.`));
-  return make("section", "", make("h2", "", "Fits this machine"), card);
+  card.append(make("p", "hush", list.length ? "Run one of these commands on the computer that hosts this server."
+    : `Models up to ${size(memory)} fit in half of its memory.`));
+  return make("section", "", make("h2", "", "Models that fit this computer"), card);
 }
 
 function cost() {
   const energy = mesh.energy, price = energy?.pricePerMillionTokens;
   if (!energy?.tokensPerJoule) return null;
-  return make("section", "", make("h2", "", "What it costs"), make("div", "card",
-    make("p", "", `${many(+energy.tokensPerJoule.toPrecision(3), "token")} for each joule`),
-    price ? make("p", "hush", `A million tokens cost ${price.toPrecision(3)} at your price of electricity.`) : null));
+  return make("section", "", make("h2", "", "Energy cost"), make("div", "card",
+    make("p", "", `${many(+energy.tokensPerJoule.toPrecision(3), "token")} per joule`),
+    price ? make("p", "hush", `A million tokens cost ${price.toPrecision(3)} at your electricity price.`) : null));
 }
 
 function draw() {
   const known = mesh.models || [], away = (mesh.nodeCount || 0) - (mesh.idleCount || 0);
-  const count = `${many(mesh.idleCount || 0, "computer")} at work${away > 0 ? `, ${away} away` : ""}`;
+  const count = `${many(mesh.idleCount || 0, "computer")} available${away > 0 ? `, ${away} unavailable` : ""}`;
   const section = make("section", "", make("h2", "", mesh.isAlone ? "Models" : count));
   for (const model of known) section.append(modelCard(model));
   if (known.length) section.append(legend());
   else {
     section.append(make("div", "card",
-      make("p", "", mesh.isAlone ? "This computer answers alone." : "No computer has a model ready yet."),
-      mesh.isAlone ? null : make("p", "hush", "Others join with ", make("code", "", "bored node"), ".")));
+      make("p", "", mesh.isAlone ? "This computer runs without a mesh." : "No computer has loaded a model yet."),
+      mesh.isAlone ? null : make("p", "hush", "Add a computer with ", make("code", "", "bored node"), ".")));
   }
   $("map").replaceChildren(...[section, fitting(), cost()].filter(Boolean));
 }

@@ -79,7 +79,7 @@ export function copyButton(text, label = "Copy") {
   const node = iconButton("copy", label, async () => {
     const isCopied = await copy(text());
     node.replaceChildren(icon(isCopied ? "check" : "close"));
-    tell(isCopied ? "Copied" : "The browser didn't let it be copied");
+    tell(isCopied ? "Copied" : "The browser blocked copying");
     setTimeout(() => node.replaceChildren(icon("copy")), 2000);
   });
   return node;

@@ -23,7 +23,7 @@ function draw() {
   composer.setBusy(!!runningHere());
   const title = open.chat.title || "New chat";
   $("title").textContent = title;
-  document.title = open.chat.title ? `${title} – Bored mesh` : "Bored mesh";
+  document.title = open.chat.title ? `${title} – BoredMesh` : "BoredMesh";
 }
 
 // Keeping
@@ -37,7 +37,7 @@ async function keep(conversation, ...messages) {
     await store.saveChat(conversation.chat);
     wasFull = false;
   } catch (error) {
-    if (!wasFull) toast(`This browser can't keep more (${error.name}). Export your chats, then delete some.`);
+    if (!wasFull) toast(`Browser storage is full (${error.name}). Export your chats, then delete some.`);
     wasFull = true;
   }
 }
@@ -45,7 +45,7 @@ async function keep(conversation, ...messages) {
 // Asking
 
 function send(text, files) {
-  if (runningHere()) { toast("The answer isn't finished yet: Escape stops it."); return false; }
+  if (runningHere()) { toast("A response is still being generated. Press Escape to stop it."); return false; }
   const question = newQuestion(open.chat, open.leaf?.id || null, text, files);
   askFrom(question);
   return true;
@@ -90,7 +90,7 @@ async function run(conversation, answer, earlier) {
   running.set(answer.id, answering);
   draw();
   log.toEnd();
-  tell("Answering");
+  tell("Generating a response");
   // Words about the wait come when it lasts.
   const clock = setInterval(answering.changed, 1000);
   try {
@@ -134,12 +134,12 @@ function problem(error, path, { model }) {
   const questions = path.filter(({ role }) => role === "user").length;
   if (error.isTooLong && (error.isAlone || questions === 1)) {
     const length = mesh.models?.find(({ id }) => id === model)?.context_length;
-    const most = length ? ` It reads up to ${length.toLocaleString("en")} tokens, question and answer together.` : "";
-    return { kind: "alone", text: `This question is too long for ${model}.${most}` };
+    const most = length ? ` Its context is ${length.toLocaleString("en")} tokens, including the response.` : "";
+    return { kind: "alone", text: `This message is too long for ${model}.${most}` };
   }
-  if (error.isTooLong) return { kind: "long", text: `This chat is longer than ${model} can read at once.` };
+  if (error.isTooLong) return { kind: "long", text: `This chat no longer fits in the context of ${model}.` };
   if (error.code === "model_not_found") {
-    return { kind: "model", text: `${model} isn't there any more. Choose another model below, then try again.` };
+    return { kind: "model", text: `${model} is no longer available. Choose another model and try again.` };
   }
   return { kind: "other", text: error.message };
 }
@@ -169,7 +169,7 @@ const actions = {
   /// Cuts the longest part of a question, so that it fits.
   async shorten(message) {
     const old = open.messages.get(message.parent), model = mesh.models?.find(({ id }) => id === message.model);
-    if (!model) return toast("No computer has this model ready now.");
+    if (!model) return toast("This model is not available right now.");
     const files = (old.files || []).map(file => ({ ...file }));
     const parts = [old, ...files];
     const longest = parts.reduce((one, other) => other.text.length > one.text.length ? other : one);
@@ -295,10 +295,10 @@ function askForKey(error) {
   field.type = "password";
   field.required = true;
   field.autocomplete = "current-password";
-  field.setAttribute("aria-label", "Key");
+  field.setAttribute("aria-label", "API key");
   kept.type = "checkbox";
   const form = make("form", "key", field, make("button", "send text", "Use key"),
-    make("label", "hush", kept, " Remember it in this browser"));
+    make("label", "hush", kept, " Remember in this browser"));
   form.onsubmit = event => {
     event.preventDefault();
     useKey(field.value.trim(), kept.checked);
@@ -307,7 +307,7 @@ function askForKey(error) {
     mesh.refresh();
   };
   // The server's sentence tells a first caller how programs send a key.
-  const words = hasKey() ? error.message : "This server wants a key: the one that it was started with.";
+  const words = hasKey() ? error.message : "Enter the API key that this server was started with.";
   $("trouble").replaceChildren(make("div", "card", make("p", "", words), form));
   field.focus();
 }
@@ -363,7 +363,7 @@ async function begin() {
   composer.turnTo();
   mesh.watch(meshChanged);
   if (!await store.isKept) {
-    toast("This browser keeps nothing here: chats last as long as this tab. Export what you need.");
+    toast("Browser storage is unavailable, so chats are lost when this tab closes. Export any you need.");
   }
   store.listen(heard);
   await openAddress();

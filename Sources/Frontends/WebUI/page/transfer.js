@@ -50,7 +50,7 @@ export async function readChats(file) {
   let data;
   try { data = JSON.parse(await file.text()); } catch { /* Said below. */ }
   if (data?.format !== "bored-chats" || !Array.isArray(data.chats) || !Array.isArray(data.messages)) {
-    return toast(`${file.name} has no chats. Choose a file that “Export all” has made.`);
+    return toast(`${file.name} contains no chats. Choose a file created by “Export all”.`);
   }
   const places = new Set((await store.chats()).map(({ id }) => id)), known = new Set(places);
   await store.eachMessage(({ id }) => known.add(id));
@@ -59,7 +59,7 @@ export async function readChats(file) {
   const messages = data.messages.filter(message => isRecord(message) && !known.has(message.id)
     && places.has(message.chat) && ["user", "assistant"].includes(message.role)).map(messageFrom);
   try { await store.restore({ chats, messages }); } catch (error) {
-    return toast(`They can't be kept: this browser has no room left (${error.name}).`);
+    return toast(`Import failed: browser storage is full (${error.name}).`);
   }
-  toast(chats.length === 1 ? "One chat is added." : `${chats.length} chats are added.`);
+  toast(chats.length === 1 ? "Imported 1 chat." : `Imported ${chats.length} chats.`);
 }
