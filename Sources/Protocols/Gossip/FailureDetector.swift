@@ -2,14 +2,15 @@ internal import Identity
 internal import Primitives
 internal import Wire
 
-/// Watches the links of a node: SWIM's probes, straight and through others (Das 2002, section 3.1),
-/// with Lifeguard's local health (Dadgar 2018). A suspicion stays private: it is told to nobody.
+/// Detects dead links with SWIM's direct and indirect probes (Das 2002, section 3.1) and
+/// Lifeguard's local health (Dadgar 2018). Suspicions are never gossiped.
 struct FailureDetector: Sendable {
-    /// How far the probing of one link has come.
+    /// The probing state of one link.
     private enum Stage {
         case idle
         case waiting(number: UInt32, sentAt: Instant, until: Instant)
-        /// The peer did not answer: others probe it, and say so where they get no answer either.
+        /// The direct probe timed out. Helpers are probing the peer, and send a nack if they fail
+        /// too.
         case indirect(number: UInt32, until: Instant, helperCount: Int, unreachedCount: Int)
         case suspect(number: UInt32, until: Instant)
 
@@ -22,16 +23,17 @@ struct FailureDetector: Sendable {
         }
     }
 
+    /// The liveness and timing state of one link.
     private struct Link {
         var heardAt: Instant
         var nextProbeAt = Instant.origin
         var stage = Stage.idle
-        /// Rounds in a row in which only others reached the peer.
+        /// Consecutive rounds in which only indirect probes reached the peer.
         var indirectRoundCount = 0
         var roundTrip = RoundTripEstimator()
     }
 
-    /// A probe made because another node asked.
+    /// A probe sent on behalf of another node.
     private struct Relay {
         let asker: NodeID
         let askerNumber: UInt32
@@ -39,21 +41,21 @@ struct FailureDetector: Sendable {
         let until: Instant
     }
 
-    /// What became of a link whose stage ran out of time.
+    /// The result of checking a link's probe timeout.
     enum Timeout { case none, missed, lost }
 
-    /// What a reply says of a peer that others probed for this node.
+    /// The result of an indirect probe, as derived from a helper's reply.
     enum IndirectResult {
         case none
-        /// Others reach the peer and this node does not. After too many such rounds the link is
-        /// one-sided, and should end.
+        /// A helper reached the peer although this node could not. After too many such rounds the
+        /// link is one-sided and should be dropped.
         case reached(NodeID, isOneSided: Bool)
     }
 
     private var links = OrderedTable<NodeID, Link>()
     private var relays = OrderedTable<UInt32, Relay>()
     private var lastNumber: UInt32
-    /// Lifeguard's local health: 0 is well; timeouts are multiplied by one more than this.
+    /// Lifeguard's local health multiplier. 0 is healthy; timeouts are scaled by `health + 1`.
     private var health = 0
 
     init(firstNumber: UInt32) { lastNumber = firstNumber }
@@ -64,7 +66,7 @@ struct FailureDetector: Sendable {
 
     mutating func unwatch(_ peer: NodeID) { links.remove(peer) }
 
-    /// The smoothed round trip of a link; nil where none was measured.
+    /// A link's smoothed round-trip time; nil before the first sample.
     func roundTrip(to peer: NodeID) -> Interval? {
         guard let estimator = links[peer]?.roundTrip, estimator.isMeasured else { return nil }
         return estimator.smoothed
@@ -74,7 +76,7 @@ struct FailureDetector: Sendable {
         links.update(peer) { $0.roundTrip.add(roundTrip) }
     }
 
-    /// Whatever an authenticated peer says, it lives.
+    /// Records a message from a peer. Any authenticated message proves that the peer is alive.
     mutating func heard(_ peer: NodeID, at now: Instant, _ context: inout GossipContext) {
         var wasSuspect = false
         links.update(peer) { link in
@@ -87,7 +89,7 @@ struct FailureDetector: Sendable {
         if wasSuspect { context.counters.refutations += 1 }
     }
 
-    // MARK: probes of this node
+    // MARK: this node's probes
 
     var nextDeadline: Instant {
         var earliest = Instant.never
@@ -98,10 +100,10 @@ struct FailureDetector: Sendable {
         return earliest
     }
 
-    /// How much longer than usual this node waits before it believes that somebody is gone.
+    /// The factor by which local health currently stretches timeouts.
     var patience: Int { health + 1 }
 
-    /// The link's next probe comes no later than this.
+    /// Schedules the link's next probe no later than `latest`.
     mutating func hurry(_ peer: NodeID, until latest: Instant) {
         links.update(peer) { $0.nextProbeAt = min($0.nextProbeAt, latest) }
     }
@@ -110,8 +112,8 @@ struct FailureDetector: Sendable {
         links[peer].map { $0.nextProbeAt <= now } ?? false
     }
 
-    /// Starts a probe of a link and returns its number. Both ends probe in turn, each after
-    /// `interval`: the next turn is the other end's.
+    /// Starts a probe and returns its number. The two endpoints take turns, `interval` apart, so
+    /// the next probe is the peer's.
     mutating func beginProbe(
         of peer: NodeID, interval: Interval, at now: Instant, _ context: inout GossipContext
     ) -> UInt32 {
@@ -127,7 +129,7 @@ struct FailureDetector: Sendable {
         return number
     }
 
-    /// The other end of a link probed this node: the next turn is this node's.
+    /// Records a probe from the peer, which makes it this node's turn.
     mutating func probed(
         by peer: NodeID, interval: Interval, at now: Instant, _ context: inout GossipContext
     ) {
@@ -135,7 +137,7 @@ struct FailureDetector: Sendable {
         links.update(peer) { $0.nextProbeAt = next }
     }
 
-    /// Smoothed round trip and four variations, within bounds, longer while this node is unwell.
+    /// The smoothed round trip plus four deviations, clamped, and scaled by local health.
     private func timeout(of peer: NodeID, _ settings: GossipSettings) -> Interval {
         var timeout = settings.probeTimeoutMinimum
         if let roundTrip = links[peer]?.roundTrip, roundTrip.isMeasured {
@@ -144,7 +146,7 @@ struct FailureDetector: Sendable {
         return min(timeout, settings.probeTimeoutMaximum) * (health + 1)
     }
 
-    /// Takes a link whose stage ran out of time to the next one: direct probe, probes by others,
+    /// Escalates a link whose timeout has expired: from direct probe to indirect probes to
     /// suspicion.
     mutating func checkTimeout(
         of peer: NodeID, at now: Instant, _ context: inout GossipContext,
@@ -170,7 +172,7 @@ struct FailureDetector: Sendable {
             }
             return .missed
         case .indirect(let number, _, let helperCount, let unreachedCount):
-            // The helpers are silent too: the fault is probably here.
+            // The helpers are silent too, so the fault is probably local.
             if helperCount > 0, unreachedCount == 0 { worsenHealth(context.settings) }
             context.counters.suspicions += 1
             let until = now + context.settings.suspicionTimeout * (health + 1)
@@ -253,9 +255,10 @@ struct FailureDetector: Sendable {
 
     // MARK: probes for others
 
-    /// Probes a node for a peer that can't reach it itself.
+    /// Probes `target` on behalf of a peer that cannot reach it.
     ///
-    /// - Parameter isKnown: whether this node has the target's record: else it can't be reached.
+    /// - Parameter isKnown: Whether this node has the target's record, without which it cannot
+    ///   dial.
     mutating func relayProbe(
         of target: NodeID, isKnown: Bool, number: UInt32, for peer: NodeID, until: Instant,
         _ context: inout GossipContext, into outgoing: inout MessageQueue
@@ -271,8 +274,8 @@ struct FailureDetector: Sendable {
         context.send(probe, to: target, into: &outgoing)
     }
 
-    /// Tells those who asked for a probe that nobody answered it. Returns who was silent, and who
-    /// had asked.
+    /// Sends nacks for indirect probes that timed out. Returns each silent target with its
+    /// requester.
     mutating func expireRelays(
         at now: Instant, _ context: inout GossipContext, into outgoing: inout MessageQueue
     ) -> [(silent: NodeID, asker: NodeID)] {
@@ -287,7 +290,7 @@ struct FailureDetector: Sendable {
         return silent
     }
 
-    /// Asks a link to probe a peer that did not answer here, so that it hears of the silence too.
+    /// Asks a link to probe an unresponsive peer, so that the link observes the failure for itself.
     mutating func tell(
         _ link: NodeID, ofSilence peer: NodeID, _ context: inout GossipContext,
         into outgoing: inout MessageQueue
@@ -298,7 +301,7 @@ struct FailureDetector: Sendable {
 
     // MARK: health
 
-    /// This node did not run for a while: probes under way say nothing.
+    /// Discards pending probes after this node was stalled, since their timeouts mean nothing.
     mutating func restart(at now: Instant, _ settings: GossipSettings) {
         worsenHealth(settings)
         for index in links.keys.indices {

@@ -2,13 +2,14 @@ public import Identity
 public import Primitives
 public import Wire
 
-/// One node's part in the gossip. It verifies what comes in, and carries messages and time to the
-/// three values that do the work: `MembershipView` (with whom this node has links),
-/// `FailureDetector` (whether they live) and `StateTable` (what everybody says of itself).
-/// Full account: Protocol.md, "Gossip".
+/// The gossip state machine of one node (see Protocol.md). It verifies incoming messages and drives
+/// three components: `MembershipView` chooses the links, `FailureDetector` checks that they are
+/// alive, and `StateTable` replicates each node's signed state.
 ///
-/// Nobody can declare another node dead to a third. A state lives as long as its owner was heard
-/// of; hearsay ("I heard it n tenths ago") can lengthen that life and never shorten it.
+/// No node can declare another dead to a third. A state lives as long as someone has recently heard
+/// from its owner, and second-hand reports can only extend that lifetime. Patient nodes
+/// (`NodeRecord.isPatient`) assume that quiet neighbors are alive, which lets them probe less
+/// often.
 public struct GossipCore: ~Copyable, MessageCore {
     private let place = InMemory()
     private let puzzleBitCount: Int
@@ -17,20 +18,20 @@ public struct GossipCore: ~Copyable, MessageCore {
     var view = MembershipView()
     var detector: FailureDetector
     var states: StateTable
-    /// Messages that each peer may still send.
+    /// The message rate limiter of each peer.
     private var messageBuckets = OrderedTable<NodeID, TokenBucket>()
-    /// Joins that may still be handed on.
+    /// The rate limiter for forwarding joins.
     var joinBucket = TokenBucket(
         burst: Limits.gossipJoinBurst,
         each: .nanoseconds(1_000_000_000 / Limits.gossipJoinsPerSecond), at: .origin)
     private var expireAt = Instant.origin
-    /// When something last changed around this node: the longer ago, the rarer its probes.
+    /// When the neighborhood last changed. Probes become less frequent as this recedes.
     private var stirredAt = Instant.origin
     private var hasLeft = false
     private var hasFired = false
 
-    /// - Parameter initialSequence: above every sequence that this identity signed before; a shell
-    ///   passes wall-clock milliseconds.
+    /// - Parameter initialSequence: Greater than any sequence number that this identity has signed.
+    ///   The shell passes wall-clock milliseconds.
     public init(
         keys: NodeKeys, record: NodeRecord, settings: GossipSettings = GossipSettings(),
         puzzleBitCount: Int, initialSequence: UInt64, seed: UInt64
@@ -48,24 +49,24 @@ public struct GossipCore: ~Copyable, MessageCore {
             signedState: SignedState(ownState, record: record, keys: keys), random: random)
     }
 
-    // MARK: what the composite asks
+    // MARK: queries
 
     public var id: NodeID { context.id }
-    /// Those given, or what follows from them while the record says that the line is metered.
+    /// The settings in effect, which are adapted while the record has the metered flag.
     public var settings: GossipSettings { context.settings }
     public var counters: GossipCounters { context.counters }
-    /// What other nodes said of themselves, by id; never this node's own.
+    /// The states of other nodes, by ID. This node's own state is never included.
     public var known: OrderedTable<NodeID, KnownState> { states.known }
-    /// As last signed.
+    /// This node's state as last signed.
     public var ownState: NodeState { states.ownState }
-    /// This node's state as peers get it, for answers outside gossip.
+    /// This node's signed state, for use in replies outside gossip.
     public var signedState: SignedState { context.signedState }
-    /// The peers that this node keeps links with.
+    /// The active view: the peers with which this node has links.
     public var activePeers: [NodeID] { view.links.keys }
-    /// The peers in reserve.
+    /// The passive view: the peers kept in reserve.
     public var passivePeers: [NodeID] { view.reservePeers }
 
-    /// The record of anybody this node ever had reason to remember.
+    /// The newest known record of a peer.
     public func record(of peer: NodeID) -> NodeRecord? {
         guard let told = states.known[peer]?.signed.record else { return context.records[peer] }
         guard let kept = context.records[peer], kept.sequence > told.sequence else { return told }
@@ -74,9 +75,9 @@ public struct GossipCore: ~Copyable, MessageCore {
 
     public mutating func nextEvent() -> GossipEvent? { context.events.popFirst() }
 
-    // MARK: what the composite tells
+    // MARK: calls from the node
 
-    /// This node has new addresses or flags.
+    /// Updates this node's record after its addresses or flags changed.
     public mutating func update(
         record: NodeRecord, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -86,12 +87,12 @@ public struct GossipCore: ~Copyable, MessageCore {
         if !hasLeft { states.ownChanged(at: now, &context, into: &outgoing) }
     }
 
-    /// This machine is in another network: peers that were silent are tried again at once.
+    /// Retries silent peers immediately after this machine's network changed.
     public mutating func networkChanged(at now: Instant) { view.tryAllAgain(at: now) }
 
-    /// Says something about this node. Id, sequence and coordinate are filled in here; what says
-    /// nothing new costs nothing. At most `pushBurst` changes go out at once, then one each
-    /// `pushInterval`, the latest.
+    /// Publishes this node's state; the ID, sequence number and coordinate are filled in here. An
+    /// unchanged state is not sent. Up to `pushBurst` changes are sent immediately, and after that
+    /// the latest one every `pushInterval`.
     public mutating func setState(
         _ state: NodeState, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -100,8 +101,8 @@ public struct GossipCore: ~Copyable, MessageCore {
         states.ownChanged(at: now, &context, into: &outgoing)
     }
 
-    /// Enters the swarm through a contact; call with several, in any order. Asks for a link while
-    /// there are free places, and else keeps the contact in reserve.
+    /// Joins the swarm through a bootstrap peer. Call it once per peer, in any order. Requests a
+    /// link while more are needed, and otherwise adds the peer to the passive view.
     public mutating func join(
         through peer: NodeRecord, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -110,7 +111,7 @@ public struct GossipCore: ~Copyable, MessageCore {
         view.join(through: peer.id, at: now, &context, into: &outgoing)
     }
 
-    /// A session with a peer stands.
+    /// Handles a newly established session.
     public mutating func peerEstablished(
         _ record: NodeRecord, address: PeerAddress, at now: Instant,
         into outgoing: inout MessageQueue
@@ -120,13 +121,14 @@ public struct GossipCore: ~Copyable, MessageCore {
         view.connected(to: record.id, &context)
     }
 
-    /// A session ended. The link goes; the state stays as long as anyone hears its owner.
+    /// Handles a closed session. The link is dropped, but the peer's state stays as long as any
+    /// node hears from it.
     public mutating func peerClosed(
         _ peer: NodeID, at now: Instant, into outgoing: inout MessageQueue
     ) {
         guard view.isLink(peer) else { return }
         dropLink(to: peer, at: now)
-        // No probe will miss it now, and a patient node would believe in it for minutes.
+        // Without a link no probe detects a failure, and a patient node would take minutes to.
         if !states.isDoubted(peer) {
             let until = now + callDelay(of: peer) + settings.suspicionTimeout
             states.doubt(peer, askedAt: now, until: until, context)
@@ -136,7 +138,7 @@ public struct GossipCore: ~Copyable, MessageCore {
         tell(ofSilence: peer, heardFrom: peer, into: &outgoing)
     }
 
-    /// A message to this peer could not be delivered: no session came about.
+    /// Handles a failure to establish a session with a peer.
     public mutating func peerUnreachable(
         _ peer: NodeID, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -146,14 +148,14 @@ public struct GossipCore: ~Copyable, MessageCore {
         view.countFailure(of: peer)
     }
 
-    /// The session layer's smoothed round trip to a peer.
+    /// Records the session layer's smoothed round-trip time to a peer.
     public mutating func measured(roundTrip: Interval, to peer: NodeID, at now: Instant) {
         detector.measured(roundTrip, to: peer)
         states.measured(roundTrip, to: peer)
     }
 
-    /// Asks a peer for every state it knows, without joining its view. The answer comes as
-    /// `stateChanged` events, then `statesAnswered`.
+    /// Requests every state that a peer knows, without joining its view. The reply arrives as
+    /// `stateChanged` events followed by `statesAnswered`.
     public mutating func askStates(
         of peer: NodeID, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -161,13 +163,13 @@ public struct GossipCore: ~Copyable, MessageCore {
         states.askForAll(peer, at: now, &context, into: &outgoing)
     }
 
-    /// Asks a peer for its own state alone: whoever answers is alive.
+    /// Requests only a peer's own state, as a liveness check.
     public mutating func askOwnState(of peer: NodeID, into outgoing: inout MessageQueue) {
         guard !hasLeft, peer != id else { return }
         context.send(.askStates([peer.prefix]), to: peer, into: &outgoing)
     }
 
-    /// Says goodbye. Ignores all input afterwards.
+    /// Announces that this node is leaving. All later input is ignored.
     public mutating func leave(at now: Instant, into outgoing: inout MessageQueue) {
         guard !hasLeft else { return }
         states.signLeaving(&context)
@@ -186,9 +188,9 @@ public struct GossipCore: ~Copyable, MessageCore {
             min(expireAt, detector.nextDeadline), min(view.nextDeadline, states.nextDeadline))
     }
 
-    /// All that a node says without being spoken to. At rest that is: a probe with a digest on each
-    /// link (`probe`), its own state signed again, shuffles, and now and then a look for strangers
-    /// and for nearer links. `GossipSettings` has the intervals.
+    /// Runs the timers, which produce all unsolicited traffic. On an idle node that means a probe
+    /// with a digest on each link, state refreshes, shuffles, and occasional searches for unknown
+    /// nodes and closer links. The intervals are in `GossipSettings`.
     public mutating func fire(at now: Instant, into outgoing: inout MessageQueue) {
         guard !hasLeft else { return }
         excuseStall(at: now)
@@ -207,8 +209,9 @@ public struct GossipCore: ~Copyable, MessageCore {
         if states.handOnAt <= now { states.handOn(at: now, &context, into: &outgoing) }
     }
 
-    /// A node that slept (a closed lid, a stopped process) must not take its own absence for the
-    /// others': it moves what it remembers, and the timeouts it runs, by the time it missed.
+    /// Compensates for a stall, such as a closed lid or a stopped process. Timestamps and timeouts
+    /// move forward by the time missed, so that the node does not mistake its own absence for that
+    /// of its peers.
     private mutating func excuseStall(at now: Instant) {
         defer { hasFired = true }
         guard hasFired, nextDeadline != .never else { return }
@@ -245,8 +248,8 @@ public struct GossipCore: ~Copyable, MessageCore {
         }
     }
 
-    /// Has the other links ask a peer that did not answer: so all who know it hear within moments
-    /// that it is gone, each from its own silence.
+    /// Asks the other links to probe an unresponsive peer. Every node that knows the peer thus
+    /// learns quickly, and first-hand, that it is gone.
     private mutating func tell(
         ofSilence peer: NodeID, heardFrom asker: NodeID, into outgoing: inout MessageQueue
     ) {
@@ -258,7 +261,7 @@ public struct GossipCore: ~Copyable, MessageCore {
         }
     }
 
-    /// Something changed: links are probed as often as in the beginning.
+    /// Resets probing to its initial frequency after a change in the neighborhood.
     mutating func stir(at now: Instant) {
         stirredAt = now
         expireAt = min(expireAt, now + settings.probeInterval / 8)
@@ -268,9 +271,9 @@ public struct GossipCore: ~Copyable, MessageCore {
         }
     }
 
-    /// A probe, which carries the sequence of this node's own state and a digest of others'.
+    /// Sends a probe, which carries this node's sequence number and a digest of other states.
     ///
-    /// - Parameter farCount: how many owners beside this node's links the digest lists.
+    /// - Parameter farCount: The maximum number of digest entries for nodes that are not links.
     mutating func probe(
         _ peer: NodeID, farCount: Int, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -289,14 +292,15 @@ public struct GossipCore: ~Copyable, MessageCore {
         return isMetered ? settings.meteredProbeInterval : restInterval(isHidden: isHidden, at: now)
     }
 
-    /// Grows while nothing changes, among nodes that don't take silence for death.
+    /// The probe interval of an idle link. Among patient nodes it grows while nothing changes.
     private func restInterval(isHidden: Bool = false, at now: Instant) -> Interval {
         guard context.hasPatientCompany else { return settings.probeInterval }
         let most = isHidden ? settings.hiddenProbeIntervalMaximum : settings.probeIntervalMaximum
         return max(min(now.since(stirredAt) / 8, most), settings.probeInterval)
     }
 
-    /// Looks whether somebody is near who expects to hear of everybody every few seconds.
+    /// Updates `hasPatientCompany`. One impatient neighbor, which expects news of every node every
+    /// few seconds, restores the short intervals.
     private mutating func lookAtCompany(at now: Instant) {
         let isPatient = context.record.isPatient && states.isEverybodyPatient
         guard isPatient != context.hasPatientCompany else { return }
@@ -306,8 +310,7 @@ public struct GossipCore: ~Copyable, MessageCore {
         stir(at: now)
     }
 
-    /// Four times a second, and more rarely at rest: forgets what has ended, and states that nobody
-    /// keeps alive.
+    /// Removes expired marks and states. Runs four times a second, and less often when idle.
     private mutating func expire(at now: Instant) {
         expireAt = now + restInterval(at: now) / 8
         view.expire(at: now, settings)
@@ -429,7 +432,7 @@ public struct GossipCore: ~Copyable, MessageCore {
         view.rest(target, until: now + settings.retryInterval * 4)
     }
 
-    /// A link asks for a probe of a peer that it can't reach.
+    /// Handles a link's request to probe a peer that the link cannot reach.
     private mutating func receiveProbeRequest(
         _ number: UInt32, _ target: NodeID, from peer: NodeID, at now: Instant,
         into outgoing: inout MessageQueue
@@ -442,7 +445,7 @@ public struct GossipCore: ~Copyable, MessageCore {
             context.send(.probeReply(number: number, .reached), to: peer, into: &outgoing)
             return
         }
-        // It was asked a moment ago, and has not answered.
+        // The target was probed a moment ago and has not answered.
         guard !states.isDoubted(target) else {
             context.send(.probeReply(number: number, .unreached), to: peer, into: &outgoing)
             return
@@ -456,12 +459,13 @@ public struct GossipCore: ~Copyable, MessageCore {
             until: now + delay + settings.probeTimeoutMinimum, &context, into: &outgoing)
     }
 
-    /// A node behind a router answers later, if there is no link with it: a channel comes first.
+    /// The extra time needed to reach a node behind NAT that is not a link: a relay circuit must be
+    /// opened first.
     private func callDelay(of peer: NodeID) -> Interval {
         record(of: peer)?.isHidden == true && !view.isLink(peer) ? settings.channelDelay : .zero
     }
 
-    /// Takes in states that a peer sent. Only what is new is verified, and handed on.
+    /// Processes states from a peer. Only new ones are verified and forwarded.
     mutating func takeStates(
         _ items: [StateItem], from peer: NodeID, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -494,8 +498,8 @@ public struct GossipCore: ~Copyable, MessageCore {
         return isAuthentic
     }
 
-    /// Remembers a record whose signature and work hold; false where they do not. One older than
-    /// the known one is verified all the same: it goes on beside the state that it came with.
+    /// Verifies a record's signature and proof of work, and stores it if it is new. An outdated
+    /// record is verified too, because it is forwarded along with the state that carried it.
     mutating func verify(_ record: NodeRecord) -> Bool {
         let old = context.records[record.id]
         if let old, old == record { return true }
@@ -510,7 +514,7 @@ public struct GossipCore: ~Copyable, MessageCore {
         return true
     }
 
-    /// Makes room in the records: from a random place on, the first that nothing else refers to.
+    /// Evicts one record, preferably an unreferenced one, searching from a random position.
     private mutating func forgetRecord() {
         let start = context.random.below(context.records.count)
         for offset in 0..<context.records.count {
@@ -524,18 +528,18 @@ public struct GossipCore: ~Copyable, MessageCore {
     }
 }
 
-/// What the values of one node's gossip share: who it is, whom it has records of, chance, counters,
-/// and how messages and events go out.
+/// The state shared by the gossip components: this node's identity, known records, randomness,
+/// counters and the event queue.
 struct GossipContext: ~Copyable {
     let keys: NodeKeys
     var record: NodeRecord
     var settings: GossipSettings
-    /// This node's own state as last signed: several messages carry it.
+    /// This node's latest signed state, which several messages carry.
     var signedState: SignedState
     var random: SeededRandom
-    /// Every record here is authentic.
+    /// Only verified records are stored here.
     var records = OrderedTable<NodeID, NodeRecord>()
-    /// Everybody known here, this node included, takes quiet neighbours for alive.
+    /// Whether this node and all known nodes assume that quiet neighbors are alive.
     var hasPatientCompany = false
     var counters = GossipCounters()
     var events = Ring<GossipEvent>(capacity: Limits.gossipEventCount)
@@ -552,7 +556,7 @@ struct GossipContext: ~Copyable {
     }
 
     var id: NodeID { record.id }
-    /// With so many links a node can wait for more.
+    /// The number of links from which finding more is no longer urgent.
     var enoughLinkCount: Int { record.isMetered ? 1 : settings.joinLinkCount }
 
     mutating func send(_ message: GossipMessage, to peer: NodeID, into outgoing: inout MessageQueue)

@@ -1,16 +1,16 @@
 public import Primitives
 
-/// How often each thing happened. Wraps never in practice: 64 bits.
+/// Counters for gossip activity. At 64 bits they never wrap in practice.
 public struct GossipCounters: NamedCounters, Hashable {
     public var received: UInt64 = 0
     public var sent: UInt64 = 0
     public var sentByteCount: UInt64 = 0
     public var malformed: UInt64 = 0
-    /// Records or states whose signature does not hold; the sender is ignored from then on.
+    /// Records or states with an invalid signature. Their sender is banned.
     public var forged: UInt64 = 0
     public var ignored: UInt64 = 0
     public var flooded: UInt64 = 0
-    /// States not newer than what is known, or of an owner that has left.
+    /// States that were not newer than the known one, or whose owner has left.
     public var stale: UInt64 = 0
     public var ownStatesEchoed: UInt64 = 0
     public var transientRefused: UInt64 = 0
@@ -55,7 +55,7 @@ public struct GossipCounters: NamedCounters, Hashable {
     }
 }
 
-/// What changed in the neighbourhood.
+/// A change in the neighborhood, reported by `GossipCore` to its node.
 public enum GossipEvent: Hashable, Sendable {
     case stateChanged(NodeID)
     case stateGone(NodeID)

@@ -2,33 +2,34 @@ public import Identity
 public import Primitives
 public import Wire
 
-/// Why a node asks for a link (HyParView section 4.3).
+/// The priority of a link request (HyParView section 4.3).
 public enum NeighborPriority: UInt8, Sendable {
-    /// Takes a free place only.
+    /// Accepted only if a slot is free.
     case low = 0
-    /// From a node without links: always accepted, for a link that must go.
+    /// Sent by a node without links. The recipient drops an existing link to make room.
     case high = 1
-    /// Takes a free place, or that of a link more than twice as far.
+    /// Takes a free slot, or replaces a link with more than twice the round-trip time.
     case near = 2
 }
 
-/// What became of a probe.
+/// The result carried by a probe reply.
 public enum ProbeOutcome: UInt8, Sendable {
-    /// The sender of the reply was probed itself.
+    /// The sender is answering a direct probe.
     case alive = 0
-    /// The sender of the reply got an answer from the target.
+    /// The sender got an answer from the target.
     case reached = 1
-    /// The sender of the reply got none (Lifeguard's nack).
+    /// The sender got no answer from the target (Lifeguard's nack).
     case unreached = 2
 }
 
-/// One line of a digest: "I know this sequence, and its owner lived this long ago".
+/// One entry of a digest: which version of a node's state the sender has, and how long ago that
+/// node was last heard from.
 public struct DigestItem: Hashable, Sendable {
-    /// The first six bytes of the owner's id.
+    /// The first six bytes of the owner's ID.
     public var prefix: UInt64
-    /// The low 32 bits of the state's sequence.
+    /// The low 32 bits of the state's sequence number.
     public var sequence: UInt32
-    /// As `Age` writes it.
+    /// The time since the owner was last heard from, encoded by `Age`.
     public var age: UInt8
 
     public init(prefix: UInt64, sequence: UInt32, age: UInt8) {
@@ -38,11 +39,11 @@ public struct DigestItem: Hashable, Sendable {
     }
 }
 
-/// A state on its way, as its sender knows it.
+/// A signed state in transit, with the sender's information about its owner.
 public struct StateItem: Hashable, Sendable {
-    /// Hops from the owner to the sender: 0 where it is the sender's own.
+    /// The number of hops from the owner to the sender; 0 for the sender's own state.
     public var hopCount: UInt8
-    /// As `Age` writes it.
+    /// The time since the owner was last heard from, encoded by `Age`.
     public var age: UInt8
     public var signed: SignedState
 
@@ -53,8 +54,8 @@ public struct StateItem: Hashable, Sendable {
     }
 }
 
-/// The time since somebody was heard, in one byte, rounded up: 0 to 127 tenths of a second, then
-/// whole seconds, from 128 for 13 to 254 for 139; 255 is more than that.
+/// Encodes the time since a node was heard from in one byte, rounding up. 0 to 127 are tenths of a
+/// second, 128 to 254 stand for 13 to 139 seconds, and 255 is anything longer.
 enum Age {
     static func byte(of time: Interval) -> UInt8 {
         let tenths = (time.milliseconds + 99) / 100
@@ -68,7 +69,7 @@ enum Age {
     }
 }
 
-/// Everything that gossip says (Protocol.md, "Gossip messages").
+/// A message of the gossip protocol (see Protocol.md).
 public enum GossipMessage: Hashable, Sendable {
     case join(SignedState)
     case forwardJoin(hopsLeft: Int, SignedState)
@@ -81,10 +82,10 @@ public enum GossipMessage: Hashable, Sendable {
         number: UInt32, isNeighbor: Bool, sequence: UInt32, links: [DigestItem], far: [DigestItem])
     case probeReply(number: UInt32, ProbeOutcome, links: [DigestItem] = [])
     case probeRequest(number: UInt32, target: NodeID)
-    /// Part of an answer to `askStates`, which has so many states in all its parts together; nil
-    /// where nobody asked.
+    /// In a reply to a request for all states, `answerCount` is the total number of states across
+    /// all parts of the reply. Otherwise it is nil.
     case states(answerCount: Int?, [StateItem])
-    /// Six-byte prefixes of the ids asked for; none asks for everything.
+    /// Requests states by six-byte ID prefix. An empty list requests all states.
     case askStates([UInt64])
     case leave(SignedState)
 
@@ -106,7 +107,7 @@ public enum GossipMessage: Hashable, Sendable {
         }
     }
 
-    /// The whole message, kind first.
+    /// Encodes the message, starting with its kind byte.
     public func encoded() -> [UInt8] {
         var writer = ByteWriter(reserving: 512)
         writer.write(kind.rawValue)
@@ -156,7 +157,7 @@ public enum GossipMessage: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Reads a whole message; signatures are not looked at.
+    /// Decodes a message without verifying signatures.
     public init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = ByteReader(bytes)
         guard let kind = MessageKind(rawValue: try reader.readUInt8()) else { throw .invalid }
@@ -232,7 +233,7 @@ public enum GossipMessage: Hashable, Sendable {
 }
 
 extension NodeID {
-    /// The first six bytes, which name a node among the few hundred that two peers know.
+    /// The first six bytes, enough to identify a node among the few hundred that two peers know.
     var prefix: UInt64 { raw.first >> 16 }
 }
 

@@ -2,50 +2,49 @@ internal import Identity
 internal import Primitives
 internal import Wire
 
-/// A node's partial view of the swarm (HyParView, Leitao 2007): links that it keeps, and a reserve
-/// of nodes to replace them with. Records reach it only after they were verified.
+/// A node's partial view of the swarm (HyParView, Leitao 2007): its active links, and a passive
+/// view of peers to replace them with. It only ever receives verified records.
 struct MembershipView: Sendable {
-    /// A first contact, tried again while there are no links; the longer it is silent, the more
-    /// rarely.
+    /// A bootstrap peer. It is retried with exponential backoff while this node has no links.
     private struct Contact {
         var nextTryAt: Instant
         var wait: Interval
-        /// Handshakes in a row that failed.
+        /// The number of consecutive failed handshakes.
         var failureCount = 0
     }
 
-    /// The active view: peers that this node has links with, and since when.
+    /// The active view: each linked peer, and when the link was made.
     private(set) var links = OrderedTable<NodeID, Instant>()
-    /// The passive view, with the number of failed tries.
+    /// The passive view, with each peer's number of failed attempts.
     private var reserve = OrderedTable<NodeID, Int>()
     private var contacts = OrderedTable<NodeID, Contact>()
-    /// Asked for a link and not yet answered.
+    /// Peers with a pending link request.
     private var requested = ExpiringSet<NodeID>(limit: Limits.gossipMarkCount)
-    /// Not to be asked for a link again so soon.
+    /// Peers that must not be asked for a link again yet.
     private var resting = ExpiringSet<NodeID>(limit: Limits.gossipMarkCount)
-    /// Passed on a forgery: ignored.
+    /// Peers that are ignored because they forwarded a forgery.
     private var banned = ExpiringSet<NodeID>(limit: Limits.gossipMarkCount)
-    /// Strangers asked for a sample, whose answer would show a partition.
+    /// Peers outside the neighborhood that were sent a shuffle. A reply may reveal a partition.
     private var reachedOut = ExpiringSet<NodeID>(limit: Limits.gossipMarkCount)
 
-    /// The next time of each periodic duty; gaps grow while nothing happens, and start again (nil)
-    /// where a link was lost.
+    /// The next time and current interval of each periodic task. Intervals grow while nothing
+    /// changes, and are reset to nil when a link is lost.
     private(set) var promoteAt = Instant.origin
     private var promoteGap: Interval?
-    /// Not before this; looked at when `promoteAt` comes.
+    /// The earliest time for the next `bridge`. It is checked when `promoteAt` fires.
     private var bridgeAt = Instant.origin
     private(set) var shuffleAt = Instant.origin
     private var shuffleGap: Interval?
     private(set) var reachOutAt = Instant.origin
     private var reachOutGap: Interval?
-    /// Nodes outside the neighbourhood that answered since a link was lost.
+    /// The number of nodes outside the neighborhood that have answered since a link was last lost.
     private var strangerCount = 0
     private(set) var optimiseAt = Instant.origin
     private var optimiseGap: Interval?
 
     var nextDeadline: Instant { min(min(promoteAt, shuffleAt), min(reachOutAt, optimiseAt)) }
 
-    /// This node did not run for a while.
+    /// Shifts the timers after this node was stalled.
     mutating func postpone(by time: Interval) {
         promoteAt = promoteAt + time
         shuffleAt = shuffleAt + time
@@ -61,7 +60,7 @@ struct MembershipView: Sendable {
 
     func isRequested(_ peer: NodeID, at now: Instant) -> Bool { requested.contains(peer, at: now) }
 
-    /// Whether the record of this node is needed here.
+    /// Whether the view still needs this peer's record.
     func refers(to peer: NodeID) -> Bool {
         links.contains(peer) || reserve.contains(peer) || contacts.contains(peer)
     }
@@ -79,31 +78,32 @@ struct MembershipView: Sendable {
             && context.records[peer].map { isWorthLink($0, context) } == true
     }
 
-    /// A node that has enough links wants none that is dear: one that a third node would have to
-    /// relay, or one that takes a channel and has a metered end.
+    /// Whether a link is worth its cost. A node with enough links avoids those that would be
+    /// relayed, and those that need a relay circuit to set up and have a metered endpoint.
     private func isWorthLink(_ other: NodeRecord, _ context: borrowing GossipContext) -> Bool {
         let own = context.record
         guard other.isHidden, links.count >= context.settings.joinLinkCount else { return true }
         return !own.needsRelay(to: other) && !own.isMetered && !other.isMetered
     }
 
-    /// A link that a third node relays because of this node's router, where others are enough.
+    /// A link that is relayed because of this node's symmetric NAT, if there are enough other
+    /// links.
     func spareRelayedLink(_ context: borrowing GossipContext) -> NodeID? {
         let own = context.record
         guard own.reach?.ipv4 == .hard, links.count > context.settings.joinLinkCount else {
             return nil
         }
         for peer in links.keys {
-            // A metered link costs little, and its other end would not easily find a new one.
+            // A metered link costs little, and its peer would not easily find a new one.
             guard let other = context.records[peer], !other.isMetered else { continue }
             if own.needsRelay(to: other) { return peer }
         }
         return nil
     }
 
-    // MARK: changes of the views
+    // MARK: view changes
 
-    /// False where the peer is a link already.
+    /// Adds a link. Returns false if it already exists.
     mutating func addLink(to peer: NodeID, at now: Instant) -> Bool {
         requested.remove(peer)
         reserve.remove(peer)
@@ -112,18 +112,19 @@ struct MembershipView: Sendable {
         return true
     }
 
-    /// - Parameter isAgreed: one of the two gave the link up for a better one; else it was lost.
+    /// - Parameter isAgreed: True if one side replaced the link with a better one, false if it was
+    ///   lost.
     mutating func removeLink(
         to peer: NodeID, isAgreed: Bool, at now: Instant, _ context: inout GossipContext
     ) {
         links.remove(peer)
-        // Behind routers each search costs channels, and one exchange of links leads to the next.
+        // Behind NAT each search costs relay circuits, and one link swap leads to the next.
         if !isAgreed || !context.record.isHidden || links.count < context.settings.joinLinkCount {
             promoteGap = nil
             optimiseGap = nil
         }
         if !isAgreed {
-            // Something was lost: look around as often as in the beginning.
+            // After a loss, go back to the initial intervals.
             shuffleGap = nil
             reachOutGap = nil
             strangerCount = 0
@@ -136,7 +137,7 @@ struct MembershipView: Sendable {
 
     mutating func removeAllLinks() { links = OrderedTable() }
 
-    /// The next look for nearer links comes later each time.
+    /// Schedules the next search for closer links, with exponential backoff.
     mutating func scheduleOptimising(at now: Instant, _ context: inout GossipContext) {
         let gap = optimiseGap ?? context.settings.optimiseInterval
         optimiseAt = now + context.random.jittered(gap)
@@ -155,7 +156,7 @@ struct MembershipView: Sendable {
 
     mutating func removeFromReserve(_ peer: NodeID) { reserve.remove(peer) }
 
-    /// The peer is not asked for a link for this long.
+    /// Excludes a peer from link requests until `end`.
     mutating func rest(_ peer: NodeID, until end: Instant) { resting.insert(peer, until: end) }
 
     mutating func ban(_ peer: NodeID, until end: Instant) {
@@ -170,7 +171,7 @@ struct MembershipView: Sendable {
         if !links.contains(peer) { addToReserve(peer, &context) }
     }
 
-    /// No session came about.
+    /// Backs off from a peer with which no session could be established.
     mutating func failedToConnect(to peer: NodeID, at now: Instant, _ settings: GossipSettings) {
         requested.remove(peer)
         resting.insert(peer, until: now + settings.retryInterval)
@@ -181,7 +182,7 @@ struct MembershipView: Sendable {
         }
     }
 
-    /// This machine is in another network: whoever was silent may be reached from here.
+    /// Resets all backoff after a network change, since silent peers may be reachable now.
     mutating func tryAllAgain(at now: Instant) {
         for peer in contacts.keys {
             contacts[peer] = Contact(nextTryAt: now, wait: GossipSettings.contactWait)
@@ -191,13 +192,13 @@ struct MembershipView: Sendable {
         reachOutAt = min(reachOutAt, now)
     }
 
-    /// Counts a failed try; too many in a row remove the peer.
+    /// Counts a failed attempt, and removes the peer after too many in a row.
     mutating func countFailure(of peer: NodeID) {
         guard let failures = reserve[peer] else { return }
         reserve[peer] = failures + 1 < GossipSettings.reserveTryCount ? failures + 1 : nil
     }
 
-    /// Forgets what has ended; who did not answer a request rests.
+    /// Removes expired marks, and backs off from peers that did not answer a link request.
     mutating func expire(at now: Instant, _ settings: GossipSettings) {
         for peer in requested.removeExpired(at: now) {
             resting.insert(peer, until: now + settings.retryInterval)
@@ -209,8 +210,8 @@ struct MembershipView: Sendable {
 
     // MARK: joining
 
-    /// Enters the swarm through a contact: asks for a link while there are few, and else keeps the
-    /// contact in reserve.
+    /// Joins the swarm through a bootstrap peer. Requests a link while there are few, and otherwise
+    /// adds the peer to the passive view.
     mutating func join(
         through peer: NodeID, at now: Instant, _ context: inout GossipContext,
         into outgoing: inout MessageQueue
@@ -218,7 +219,7 @@ struct MembershipView: Sendable {
         guard contacts.contains(peer) || contacts.count < Limits.gossipContactCount else {
             return addToReserve(peer, &context)
         }
-        // What others say of a silent one is no reason to call it.
+        // Hearing about an unreachable peer from others does not cancel its backoff.
         guard !isSilent(peer, at: now) else { return }
         contacts[peer] = Contact(
             nextTryAt: now + GossipSettings.contactWait, wait: GossipSettings.contactWait)
@@ -240,8 +241,8 @@ struct MembershipView: Sendable {
         }
     }
 
-    /// One step of a join's random walk: where it ends, or where there is room, this node asks the
-    /// newcomer for a link.
+    /// Performs one step of a join's random walk. If this node has a free slot, it asks the new
+    /// node for a link.
     mutating func walk(
         _ newcomer: SignedState, hopsLeft: Int, from peer: NodeID, at now: Instant,
         _ context: inout GossipContext, into outgoing: inout MessageQueue
@@ -261,7 +262,7 @@ struct MembershipView: Sendable {
             .forwardJoin(hopsLeft: hopsLeft - 1, newcomer), to: next, into: &outgoing)
     }
 
-    // MARK: requests for links
+    // MARK: link requests
 
     mutating func request(
         _ peer: NodeID, _ priority: NeighborPriority, at now: Instant,
@@ -271,22 +272,22 @@ struct MembershipView: Sendable {
         context.send(.neighbor(priority, context.signedState), to: peer, into: &outgoing)
     }
 
-    /// Whether this node asked the peer for a link, or has or wanted one.
+    /// Consumes a pending request. Returns whether a reply from this peer was expected.
     mutating func takeAnswer(of peer: NodeID) -> Bool {
         requested.remove(peer) || contacts.contains(peer) || links.contains(peer)
     }
 
-    /// The peer has no place for this node.
+    /// Handles a peer's refusal of a link request.
     mutating func refused(by peer: NodeID, at now: Instant, _ context: inout GossipContext) {
         resting.insert(peer, until: now + context.settings.retryInterval)
         addToReserve(peer, &context)
         if links.count < context.enoughLinkCount { promoteAt = now }
     }
 
-    /// Periodic: fills free places among the links, and tries the first contacts while there are
-    /// no links.
+    /// Periodically fills free link slots, and retries the bootstrap peers while there are no
+    /// links.
     ///
-    /// - Parameter known: the neighbourhood, where new links are looked for first.
+    /// - Parameter known: The neighborhood, which supplies candidates along with the passive view.
     mutating func promote(
         from known: OrderedTable<NodeID, KnownState>, at now: Instant,
         _ context: inout GossipContext, into outgoing: inout MessageQueue
@@ -301,7 +302,7 @@ struct MembershipView: Sendable {
             gap < GossipSettings.calmPromoteInterval ? settings.promoteCount : 1,
             settings.activeLimit - links.count - requested.count)
         guard wanted > 0 else { return }
-        // Where nobody has a place left, a node with some links can wait for one.
+        // A node that has some links can back off while no peer has a free slot.
         promoteGap =
             links.count < context.enoughLinkCount
             ? nil : min(gap * 2, settings.promoteIntervalMaximum)
@@ -320,9 +321,9 @@ struct MembershipView: Sendable {
         }
     }
 
-    /// Nodes that joined together may have links only among themselves, though they know the
-    /// others: more than half of a small swarm is then farther than two hops. Such a node asks one
-    /// of the far ones for a link, with a priority that makes it free a place.
+    /// Breaks up cliques. Nodes that joined together may be linked only to each other, leaving more
+    /// than half of a small swarm over two hops away. Such a node sends a high-priority link
+    /// request to one of the distant nodes.
     private mutating func bridge(
         to known: OrderedTable<NodeID, KnownState>, at now: Instant,
         _ context: inout GossipContext, into outgoing: inout MessageQueue
@@ -336,7 +337,7 @@ struct MembershipView: Sendable {
         promoteAt = min(promoteAt, now + settings.bridgeInterval)
         let newest = links.values.reduce(Instant.origin, max)
         guard now.since(newest) >= settings.bridgeInterval else { return }
-        // Also those that have just refused.
+        // Include peers that have just refused.
         var candidates: [NodeID] = []
         for peer in far
         where !requested.contains(peer, at: now) && !banned.contains(peer, at: now)
@@ -349,8 +350,8 @@ struct MembershipView: Sendable {
 
     // MARK: shuffles
 
-    /// Periodic: sends a sample of both views on a random walk, so that each reserve holds nodes
-    /// from everywhere.
+    /// Periodically sends a sample of both views on a random walk, so that every passive view holds
+    /// nodes from all over the swarm.
     mutating func shuffle(
         at now: Instant, _ context: inout GossipContext, into outgoing: inout MessageQueue
     ) {
@@ -366,8 +367,8 @@ struct MembershipView: Sendable {
         context.send(message, to: target, into: &outgoing)
     }
 
-    /// Periodic: exchanges samples with somebody outside the neighbourhood. The other side of a
-    /// partition that has healed answers, and in a large swarm the reserve is kept fresh.
+    /// Periodically exchanges samples with a peer outside the neighborhood. This finds the other
+    /// side of a healed partition, and keeps the passive view fresh in a large swarm.
     mutating func reachOut(
         beyond known: OrderedTable<NodeID, KnownState>, at now: Instant,
         _ context: inout GossipContext, into outgoing: inout MessageQueue
@@ -375,7 +376,7 @@ struct MembershipView: Sendable {
         let settings = context.settings
         let gap = reachOutGap ?? settings.reachOutInterval
         reachOutAt = now + context.random.jittered(gap)
-        // A node on a metered line knows few, and leaves it to others to find a partition's end.
+        // A metered node knows few peers, and leaves it to others to detect a healed partition.
         reachOutGap =
             isWhole(known, settings) && !context.record.isMetered
             ? nil : min(gap * 2, settings.reachOutIntervalMaximum)
@@ -393,19 +394,19 @@ struct MembershipView: Sendable {
         context.send(message, to: peer, into: &outgoing)
     }
 
-    /// Whether the neighbourhood should be the whole swarm.
+    /// Whether the neighborhood is expected to contain the whole swarm.
     private func isWhole(
         _ known: OrderedTable<NodeID, KnownState>, _ settings: GossipSettings
     ) -> Bool {
         known.count < settings.smallSwarmLimit && strangerCount < GossipSettings.strangerCount
     }
 
-    /// Whether a first contact did not answer, and rests.
+    /// Whether a bootstrap peer was unreachable and is still in backoff.
     private func isSilent(_ peer: NodeID, at now: Instant) -> Bool {
         contacts[peer].map { $0.failureCount > 0 && $0.nextTryAt > now } ?? false
     }
 
-    /// Links that hand things on for others: those that don't pay for each byte, if there are any.
+    /// The links used for forwarding: the unmetered ones, or all if there are none.
     private func carriers(_ context: borrowing GossipContext) -> [NodeID] {
         let carriers = links.keys.filter { !(context.records[$0]?.isMetered ?? false) }
         return carriers.isEmpty ? links.keys : carriers
@@ -426,7 +427,7 @@ struct MembershipView: Sendable {
         return sample
     }
 
-    /// Hands a shuffle on, or answers it where its walk ends; true in the second case.
+    /// Forwards a shuffle, or answers it and returns true if its walk ends here.
     mutating func receiveShuffle(
         _ sample: [NodeRecord], of origin: NodeRecord, hopsLeft: Int, from peer: NodeID,
         _ context: inout GossipContext, into outgoing: inout MessageQueue
@@ -442,8 +443,8 @@ struct MembershipView: Sendable {
         return true
     }
 
-    /// A peer answered a shuffle. A stranger that this node reached out to is a partition's other
-    /// side where the swarm is small; in a large swarm most nodes are strangers, and one in eight
+    /// Handles a shuffle reply. In a small swarm, a reply from outside the neighborhood indicates a
+    /// partition, so a link is requested. In a large swarm most nodes are outside, and one in eight
     /// gets a link, which keeps the graph random.
     mutating func shuffleAnswered(
         by peer: NodeID, known: OrderedTable<NodeID, KnownState>, at now: Instant,
@@ -454,7 +455,7 @@ struct MembershipView: Sendable {
         else { return }
         let isSmall = isWhole(known, context.settings)
         let isWanted = isCandidate(peer, at: now, context)
-        // One that is too dear for a link counts, too, or it would be asked for ever.
+        // Count peers that are too costly for a link too, or they would be contacted forever.
         if isWanted || context.records[peer]?.isHidden == true { strangerCount += 1 }
         guard isWanted else { return }
         if isSmall || context.random.below(8) == 0 {
@@ -463,18 +464,19 @@ struct MembershipView: Sendable {
     }
 }
 
-/// Messages and duties that begin or end links: these concern all three values.
+/// Creating and dropping links, which involves the view, the failure detector and the state table.
 extension GossipCore {
     mutating func addLink(to peer: NodeID, at now: Instant, into outgoing: inout MessageQueue) {
         guard view.addLink(to: peer, at: now) else { return }
         detector.watch(peer, at: now)
         states.linkBegan(with: peer)
         context.emit(.neighborUp(peer))
-        // A digest of all that is known here: the peer asks for what it lacks.
+        // Send a full digest, so that the peer can request the states that it lacks.
         probe(peer, farCount: Limits.gossipDigestItemCount, at: now, into: &outgoing)
     }
 
-    /// - Parameter isAgreed: one of the two gave the link up for a better one; else it was lost.
+    /// - Parameter isAgreed: True if one side replaced the link with a better one, false if it was
+    ///   lost.
     mutating func dropLink(to peer: NodeID, isAgreed: Bool = false, at now: Instant) {
         guard view.isLink(peer) else { return }
         detector.unwatch(peer)
@@ -484,7 +486,7 @@ extension GossipCore {
         if !isAgreed { stir(at: now) }
     }
 
-    /// Ends a link and says so.
+    /// Drops a link and notifies the peer.
     private mutating func cutLink(
         to peer: NodeID, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -493,14 +495,14 @@ extension GossipCore {
         view.rest(peer, until: now + settings.retryInterval)
     }
 
-    /// A peer passed on something whose signature does not hold. Nodes verify before they pass on,
-    /// so it is taken for the forger.
+    /// Bans a peer that sent an invalid signature. Nodes verify before they forward, so the sender
+    /// is treated as the forger.
     mutating func ban(_ peer: NodeID, at now: Instant) {
         dropLink(to: peer, at: now)
         view.ban(peer, until: now + settings.banTime)
     }
 
-    // MARK: requests for links
+    // MARK: link requests
 
     mutating func receiveJoin(
         _ signed: SignedState, from peer: NodeID, at now: Instant, into outgoing: inout MessageQueue
@@ -553,7 +555,7 @@ extension GossipCore {
             into: &outgoing)
     }
 
-    /// Takes in the state of a message's sender; false where the message is not in order.
+    /// Processes the state of a message's sender. Returns false if the message must be ignored.
     private mutating func takeSender(
         _ signed: SignedState, from peer: NodeID, at now: Instant, into outgoing: inout MessageQueue
     ) -> Bool {
@@ -570,7 +572,7 @@ extension GossipCore {
         return !view.isBanned(peer, at: now) && context.records[peer] != nil
     }
 
-    /// Accepts or refuses a request for a link. A lonely node that is refused learns of others.
+    /// Accepts or refuses a link request. A refused node without links is told about other nodes.
     private mutating func answerRequest(
         of peer: NodeID, isAccepted: Bool, isLonely: Bool, at now: Instant,
         into outgoing: inout MessageQueue
@@ -597,12 +599,12 @@ extension GossipCore {
         cutSurplus(beside: peer, at: now, into: &outgoing)
     }
 
-    /// A peer counts this node among its links. If this node does not count it, one of both views
-    /// changes: links are symmetric.
+    /// Handles a probe from a peer that considers this node a link. Links are symmetric, so this
+    /// node either adds the link or tells the peer to drop it.
     mutating func restoreSymmetry(
         with peer: NodeID, at now: Instant, into outgoing: inout MessageQueue
     ) {
-        // A request is under way, and this overtook its answer.
+        // The probe overtook the reply to a pending link request.
         if view.isRequested(peer, at: now) {
             addLink(to: peer, at: now, into: &outgoing)
             return cutSurplus(beside: peer, at: now, into: &outgoing)
@@ -646,7 +648,7 @@ extension GossipCore {
             context.counters.unsolicited += 1
             return
         }
-        // Verified before it goes on: whoever passes a forgery on is taken for the forger.
+        // Verify before forwarding: a node that forwards a forgery is treated as the forger.
         let sample = sample.filter { $0.id != id && !$0.isTransient }
         for record in [origin] + sample where !verify(record) { return ban(peer, at: now) }
         let endsHere = view.receiveShuffle(
@@ -672,7 +674,7 @@ extension GossipCore {
 
     // MARK: near and far links
 
-    /// Measured where there is a link or a session, else predicted by coordinates.
+    /// The round-trip time as measured by a link or session, or else as predicted by coordinates.
     private func expectedRoundTrip(to peer: NodeID) -> Interval? {
         if let measured = detector.roundTrip(to: peer) { return measured }
         guard let entry = states.known[peer] else { return nil }
@@ -681,7 +683,7 @@ extension GossipCore {
         return own.isKnown && other.isKnown ? own.predictedRoundTrip(to: other) : nil
     }
 
-    /// Links, nearest first; those never measured last.
+    /// The links by increasing round-trip time, with unmeasured ones last.
     private func linksByNearness() -> [NodeID] {
         let links = view.links.keys.map {
             (roundTrip: detector.roundTrip(to: $0) ?? .seconds(60), peer: $0)
@@ -689,7 +691,7 @@ extension GossipCore {
         return links.sorted(by: <).map(\.peer)
     }
 
-    /// The link that a request of this priority may take the place of.
+    /// The link that a request of this priority may replace.
     private mutating func victim(
         of priority: NeighborPriority, asker: NodeID, at now: Instant
     ) -> NodeID? {
@@ -709,7 +711,8 @@ extension GossipCore {
         }
     }
 
-    /// One link too many: two requests were accepted at once, or a near link takes a place.
+    /// Drops a link if there is one too many, because two requests were accepted at once or a
+    /// closer link was added.
     private mutating func cutSurplus(
         beside peer: NodeID, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -721,7 +724,8 @@ extension GossipCore {
         cutLink(to: surplus, at: now, into: &outgoing)
     }
 
-    /// The last of the near half, where a candidate would be clearly better.
+    /// The slowest link of the near half, if a candidate with this round trip would be clearly
+    /// better.
     private func farthestNearLink(worseThan expected: Interval) -> NodeID? {
         guard let last = linksByNearness().prefix(settings.activeLimit / 2).last,
             let roundTrip = detector.roundTrip(to: last), roundTrip > expected * 2,
@@ -730,8 +734,8 @@ extension GossipCore {
         return last
     }
 
-    /// Periodic: X-BOT's exchange (Leitao 2009), reduced. Asks the nearest stranger for the place
-    /// of the farthest near link.
+    /// Periodically runs a simplified X-BOT exchange (Leitao 2009): asks the closest unlinked node
+    /// to replace the slowest link of the near half.
     mutating func optimiseLinks(at now: Instant, into outgoing: inout MessageQueue) {
         while let dear = view.spareRelayedLink(context) {
             cutLink(to: dear, at: now, into: &outgoing)
@@ -750,7 +754,7 @@ extension GossipCore {
 }
 
 extension NodeRecord {
-    /// Whether the two routers leave no direct way.
+    /// Whether the two nodes' NATs rule out hole punching.
     fileprivate func needsRelay(to other: NodeRecord) -> Bool {
         isHidden && other.isHidden && (reach?.ipv4 == .hard || other.reach?.ipv4 == .hard)
     }

@@ -2,35 +2,35 @@ internal import Identity
 public import Primitives
 public import Wire
 
-/// The state of another node, and how it is known.
+/// Another node's signed state, with local information about its freshness and distance.
 public struct KnownState: Sendable {
     public internal(set) var signed: SignedState
-    /// The latest moment at which its owner is known to have lived, on this node's clock.
+    /// The latest time at which the owner is known to have been alive, on this node's clock.
     public internal(set) var heardAt: Instant
     /// 1 for a link of this node, 2 for a link of a link, 3 for anything farther.
     public internal(set) var hopCount: Int
-    /// Measured, for nodes with a session; else ask the coordinates.
+    /// The measured round-trip time, if there was a session. Otherwise use the coordinates.
     public internal(set) var roundTrip: Interval?
 
-    /// When this sequence was first seen: the owner must sign again in time.
+    /// When this version was first seen. It expires unless the owner re-signs in time.
     fileprivate var signedAt: Instant
-    /// Who last brought news that the owner lives: that peer need not be told.
+    /// The peer that last reported the owner alive, and so need not be told.
     fileprivate var heardFrom: NodeID
-    /// Until when it counts as a link of a link.
+    /// Until when the owner counts as two hops away.
     fileprivate var secondHopUntil: Instant
-    /// Peers that sent or got this sequence, the latest ones.
+    /// The most recent peers known to have this version.
     fileprivate var toldTo: [NodeID]
 
     public var state: NodeState { signed.state }
 
-    /// The peer has this sequence from here, or this node has it from the peer.
+    /// Records that a peer has this version, because it was sent to or received from that peer.
     fileprivate mutating func tell(_ peer: NodeID) {
         guard !toldTo.contains(peer) else { return }
         if toldTo.count >= Limits.gossipToldCount { toldTo.removeFirst() }
         toldTo.append(peer)
     }
 
-    /// News of the owner's life; older news changes nothing.
+    /// Records that the owner was alive at `heardAt`. Older reports have no effect.
     fileprivate mutating func extend(to heardAt: Instant, from peer: NodeID) {
         guard heardAt > self.heardAt else { return }
         self.heardAt = heardAt
@@ -38,61 +38,62 @@ public struct KnownState: Sendable {
     }
 }
 
-/// The signed states of the neighbourhood, and this node's own. A change is sent to all links and
-/// handed on by them; digests in probes keep states alive and show which are newer; what a node
-/// lacks it asks for.
+/// The signed states of this node and its neighborhood. A change is pushed to all links, which
+/// forward it. Digests in probes keep states alive and reveal newer versions, which a node then
+/// requests.
 struct StateTable: Sendable {
-    /// Where the digest's walk over far states stands on a link, and when it was last sent.
+    /// A link's cursor in the rotation through distant states, and when its last digest was sent.
     private struct DigestWalk {
         var next = 0
         var sentAt = Instant.origin
     }
 
-    /// An answer that this node waits for: the states that came so far, and when its place is free.
+    /// A pending request for all states: how many have arrived, and when the request expires.
     private struct StateQuestion {
         var stateCount = 0
         var until: Instant
     }
 
-    /// A node that left: its last sequence, remembered so that no echo of it comes back.
+    /// The last sequence number of a node that has left, kept to reject echoes of its old states.
     private struct Departure {
         let sequence: UInt64
         let until: Instant
     }
 
-    /// An owner that was asked whether it lives and did not answer: what others heard of it before
-    /// that moment counts no more.
+    /// An unanswered liveness check of a state's owner. Reports from before the check no longer
+    /// count.
     private struct Doubt {
         let askedAt: Instant
-        /// It may still answer.
+        /// The deadline for the owner's answer.
         let until: Instant
     }
 
-    /// What other nodes said of themselves, by id; never this node's own.
+    /// The states of other nodes, by ID. This node's own state is never included.
     private(set) var known = OrderedTable<NodeID, KnownState>()
-    /// As last signed.
+    /// This node's state as last signed.
     private(set) var ownState: NodeState
     private var vivaldi: Vivaldi
     private var links = OrderedTable<NodeID, DigestWalk>()
     private var departed = OrderedTable<NodeID, Departure>()
     private var doubts = OrderedTable<NodeID, Doubt>()
-    /// States to hand on, the latest of each owner, and who brought them.
+    /// The states waiting to be forwarded: the latest of each owner, with the peer that sent it.
     private var onward = OrderedTable<NodeID, (item: StateItem, from: NodeID)>()
-    /// States asked for, by prefix.
+    /// The ID prefixes of recently requested states.
     private var requested = ExpiringSet<UInt64>(limit: Limits.gossipMarkCount)
-    /// Peers that got a complete answer a moment ago.
+    /// Peers that were recently sent all states.
     private var answered = ExpiringSet<NodeID>(limit: Limits.gossipMarkCount)
-    /// Peers asked for every state they know.
+    /// Peers that were asked for all their states.
     private var questions = OrderedTable<NodeID, StateQuestion>()
 
-    /// What was handed on lately, by its owner and by the peer that brought it.
+    /// Rate limiters for forwarding, per state owner and per sending peer.
     private var handedOfOwner = RateLimits<NodeID>(limit: Limits.gossipLimiterCount)
     private var handedOfBearer = RateLimits<NodeID>(limit: Limits.gossipLimiterCount)
 
     private var pushBucket: TokenBucket
     private(set) var pushAt = Instant.never
     private(set) var refreshAt = Instant.origin
-    /// Grows while the own state does not change; nil before the first refresh.
+    /// The refresh interval, which grows while this node's state is unchanged; nil until the first
+    /// push.
     private var refreshGap: Interval?
     private(set) var handOnAt = Instant.never
 
@@ -122,7 +123,7 @@ struct StateTable: Sendable {
         }
     }
 
-    /// A peer spoke: it lives.
+    /// Records a message from a peer, which proves that it is alive.
     mutating func heard(_ peer: NodeID, at now: Instant) {
         doubts.remove(peer)
         known.update(peer) {
@@ -131,8 +132,8 @@ struct StateTable: Sendable {
         }
     }
 
-    /// A patient owner was asked whether it lives. At the limit of doubts it is believed in until
-    /// its time is over.
+    /// Records a liveness check of a patient owner. If too many checks are pending, the owner
+    /// counts as alive until its state expires.
     mutating func doubt(
         _ owner: NodeID, askedAt: Instant, until: Instant, _ context: borrowing GossipContext
     ) {
@@ -142,7 +143,7 @@ struct StateTable: Sendable {
         doubts[owner] = Doubt(askedAt: askedAt, until: until)
     }
 
-    /// Whether nobody heard of the owner since it was asked.
+    /// Whether no node has heard from the owner since its liveness check.
     func isDoubted(_ owner: NodeID) -> Bool {
         guard let doubt = doubts[owner] else { return false }
         return known[owner].map { $0.heardAt <= doubt.askedAt } ?? true
@@ -151,23 +152,24 @@ struct StateTable: Sendable {
     var isEverybodyPatient: Bool {
         for index in known.values.indices {
             let record = known.values[index].signed.record
-            // Nodes on metered lines have always waited for longer.
+            // Metered nodes use long timeouts even if they are not patient.
             guard record.isPatient || record.isMetered else { return false }
         }
         return true
     }
 
-    /// A node on a metered line that keeps what it heard: it is told little.
+    /// Whether a peer is metered and patient. Such a peer retains states for long, so it is sent
+    /// little.
     func isLeaf(_ peer: NodeID) -> Bool {
         known[peer].map { $0.signed.record.isMetered && $0.signed.record.isPatient } ?? false
     }
 
-    /// Somebody is near who forgets what is not signed again soon.
+    /// Brings the next refresh forward for a neighbor that expires states quickly.
     mutating func refreshSoon(at now: Instant, _ settings: GossipSettings) {
         refreshAt = min(refreshAt, now + settings.stateRefreshFirst)
     }
 
-    /// Others reached the peer a moment ago.
+    /// Records that an indirect probe reached the peer.
     mutating func heardIndirectly(_ peer: NodeID, at heardAt: Instant) {
         known.update(peer) { $0.heardAt = max($0.heardAt, heardAt) }
     }
@@ -180,7 +182,7 @@ struct StateTable: Sendable {
 
     // MARK: this node's own state
 
-    /// Says something about this node; false where it says nothing new.
+    /// Updates this node's state. Returns false if nothing changed.
     mutating func setOwn(_ state: NodeState) -> Bool {
         var next = state
         next.id = ownState.id
@@ -197,14 +199,14 @@ struct StateTable: Sendable {
         context.signedState = SignedState(ownState, record: context.record, keys: context.keys)
     }
 
-    /// The node says goodbye: its last state.
+    /// Signs this node's final state, which announces that it is leaving.
     mutating func signLeaving(_ context: inout GossipContext) {
         ownState.presence = .leaving
         signOwn(&context)
         links = OrderedTable()
     }
 
-    /// The own state or record has changed: it goes out at once, or as soon as the rate allows.
+    /// Pushes this node's changed state or record as soon as the rate limit allows.
     mutating func ownChanged(
         at now: Instant, _ context: inout GossipContext, into outgoing: inout MessageQueue
     ) {
@@ -213,7 +215,7 @@ struct StateTable: Sendable {
         pushOwn(at: now, &context, into: &outgoing)
     }
 
-    /// Signs the own state and sends it to every link.
+    /// Signs this node's state and sends it to every link.
     mutating func pushOwn(
         at now: Instant, _ context: inout GossipContext, into outgoing: inout MessageQueue
     ) {
@@ -242,7 +244,8 @@ struct StateTable: Sendable {
             ? settings.patientStateRefreshSecond : settings.patientStateRefresh
     }
 
-    /// Periodic: signs again what has not changed, for the coordinate moves and signatures age.
+    /// Periodically re-signs an unchanged state, because the coordinate moves and signatures
+    /// expire.
     mutating func refreshOwn(
         at now: Instant, _ context: inout GossipContext, into outgoing: inout MessageQueue
     ) {
@@ -250,8 +253,9 @@ struct StateTable: Sendable {
         pushOwn(at: now, &context, into: &outgoing)
     }
 
-    /// A peer has a later state of this node than this node remembers: signed before a restart, by
-    /// a clock that ran ahead. The next one must be later still. False where it is a forgery.
+    /// Handles this node's own state coming back from a peer. A higher sequence number was signed
+    /// before a restart, with a clock that ran ahead, so the next one must exceed it. Returns false
+    /// if the state is forged.
     mutating func ownEchoed(
         _ signed: SignedState, at now: Instant, _ context: inout GossipContext,
         into outgoing: inout MessageQueue
@@ -274,10 +278,10 @@ struct StateTable: Sendable {
         return true
     }
 
-    // MARK: states that come in
+    // MARK: incoming states
 
-    /// Whether a state is later than what is known, and to be taken in if its signatures hold. One
-    /// that is known extends its owner's life.
+    /// Whether a state is new, and so should be verified and accepted. A duplicate of the known
+    /// state only extends its lifetime.
     mutating func isNews(
         _ item: StateItem, from peer: NodeID, at now: Instant, _ context: inout GossipContext
     ) -> Bool {
@@ -301,7 +305,7 @@ struct StateTable: Sendable {
             }
             return false
         }
-        // A farewell is no news of a life, and may come after the end of its session.
+        // A departure makes no claim of liveness, and may arrive after its session has ended.
         let isOld =
             state.presence != .leaving && doubts[owner].map { heardAt <= $0.askedAt } == true
         guard !isOld, now.since(heardAt) < expiry(of: item.signed, context) else {
@@ -311,7 +315,7 @@ struct StateTable: Sendable {
         return true
     }
 
-    /// Takes in a verified state that is newer than what is known, and hands it on.
+    /// Stores a verified new state, and forwards it if appropriate.
     mutating func accept(
         _ item: StateItem, from peer: NodeID, at now: Instant, _ context: inout GossipContext,
         into outgoing: inout MessageQueue
@@ -329,8 +333,8 @@ struct StateTable: Sendable {
             context.counters.statesAdopted += 1
             context.emit(.stateChanged(owner))
         }
-        // What its owner sent goes one hop on; everybody hears of comers and leavers in a small
-        // swarm.
+        // A state that came from its owner travels one more hop. In a small swarm, joins and
+        // departures are forwarded to every node.
         let isSmall = known.count <= context.settings.smallSwarmLimit
         let isOwnWord = item.hopCount == 0 && owner == peer
         let isFromLink = owner == peer || links.contains(peer)
@@ -343,16 +347,16 @@ struct StateTable: Sendable {
         gather(item, from: peer, at: now, &context, into: &outgoing)
     }
 
-    /// False where the owner finds no place.
+    /// Stores a state. Returns false if there is no room for its owner.
     private mutating func insert(
         _ item: StateItem, from peer: NodeID, at now: Instant, _ context: inout GossipContext
     ) -> Bool {
         let owner = item.signed.record.id
-        // Near to a peer that is no link is not near to this node.
+        // Being close to a peer that is not a link does not make the owner close to this node.
         let far = links.contains(peer) ? min(3, max(2, Int(item.hopCount) + 1)) : 3
         let hopCount = links.contains(owner) ? 1 : far
         let old = known[owner]
-        // A peer that speaks for itself may be about to become a link.
+        // A peer that sends its own state may be about to become a link.
         guard old != nil || makeRoom(for: owner, hopCount: owner == peer ? 1 : hopCount, &context)
         else { return false }
         let heardAt = self.heardAt(item, from: peer, at: now, context.settings)
@@ -367,8 +371,8 @@ struct StateTable: Sendable {
         return true
     }
 
-    /// Whether an owner not known before finds a place: far ones only in a small swarm; at the
-    /// limit, fewer hops win, then the smaller XOR distance.
+    /// Finds room for a new owner. Distant owners are admitted only in a small swarm. At the limit,
+    /// fewer hops win, then the smaller XOR distance.
     private mutating func makeRoom(
         for owner: NodeID, hopCount: Int, _ context: inout GossipContext
     ) -> Bool {
@@ -392,9 +396,10 @@ struct StateTable: Sendable {
         return true
     }
 
-    // MARK: handing on
+    // MARK: forwarding
 
-    /// A leaver's last state goes on at once, others a moment later with what comes meanwhile.
+    /// Queues a state for forwarding. Departures are sent immediately; other states are batched
+    /// briefly.
     private mutating func gather(
         _ item: StateItem, from peer: NodeID, at now: Instant, _ context: inout GossipContext,
         into outgoing: inout MessageQueue
@@ -407,7 +412,7 @@ struct StateTable: Sendable {
         handOnAt = min(handOnAt, now + context.settings.passOnDelay)
     }
 
-    /// Hands on what was gathered: one message for each link.
+    /// Forwards the queued states, in one message per link.
     mutating func handOn(
         at now: Instant, _ context: inout GossipContext, into outgoing: inout MessageQueue
     ) {
@@ -432,7 +437,7 @@ struct StateTable: Sendable {
         }
     }
 
-    /// Sends a peer the states it has not from here, links first.
+    /// Sends a peer the states that it is not known to have, starting with this node's links.
     mutating func introduce(
         to peer: NodeID, at now: Instant, _ context: inout GossipContext,
         into outgoing: inout MessageQueue
@@ -450,8 +455,8 @@ struct StateTable: Sendable {
         sendStates(of: owners, isAnswer: false, to: peer, at: now, &context, into: &outgoing)
     }
 
-    /// - Parameter isAnswer: a whole answer, which has this node's own state too and says how many
-    ///   states it has in all its messages.
+    /// - Parameter isAnswer: Whether this is the reply to a request for all states. Such a reply
+    ///   includes this node's own state and the total count across all its messages.
     private mutating func sendStates(
         of owners: [NodeID], isAnswer: Bool, to peer: NodeID, at now: Instant,
         _ context: inout GossipContext, into outgoing: inout MessageQueue
@@ -479,14 +484,14 @@ struct StateTable: Sendable {
         }
     }
 
-    // MARK: questions
+    // MARK: state requests
 
     /// Asks a peer for every state it knows.
     mutating func askForAll(
         _ peer: NodeID, at now: Instant, _ context: inout GossipContext,
         into outgoing: inout MessageQueue
     ) {
-        // A peer that never ends its answer keeps no place.
+        // A peer that never completes its reply must not hold a slot forever.
         questions.removeAll { $1.until <= now }
         if questions[peer] == nil, questions.count < Limits.gossipQuestionCount {
             questions[peer] = StateQuestion(until: now + Limits.gossipQuestionTime)
@@ -494,10 +499,11 @@ struct StateTable: Sendable {
         context.send(.askStates([]), to: peer, into: &outgoing)
     }
 
-    /// The peer can't be reached: its answer is not waited for.
+    /// Stops waiting for the reply of an unreachable peer.
     mutating func forgetQuestion(to peer: NodeID) { questions.remove(peer) }
 
-    /// Counts the states of an answer, whose parts may overtake each other, and tells its end.
+    /// Counts the states of a reply, whose parts may be reordered, and emits an event when it is
+    /// complete.
     mutating func countAnswer(
         of peer: NodeID, stateCount: Int, answerCount: Int, _ context: inout GossipContext
     ) {
@@ -508,7 +514,7 @@ struct StateTable: Sendable {
         if isWhole { context.emit(.statesAnswered(from: peer, count: question.stateCount)) }
     }
 
-    /// Answers a peer that asks for some owners, or (no prefixes) for everything.
+    /// Answers a request for specific states, or for all states if `prefixes` is empty.
     mutating func answer(
         _ prefixes: [UInt64], of peer: NodeID, at now: Instant, _ context: inout GossipContext,
         into outgoing: inout MessageQueue
@@ -536,12 +542,12 @@ struct StateTable: Sendable {
         sendStates(of: owners, isAnswer: true, to: peer, at: now, &context, into: &outgoing)
     }
 
-    /// A peer that has a new session may have forgotten what it was told.
+    /// Lets a peer request all states again, since a new session suggests that it has lost them.
     mutating func forgetAnswer(to peer: NodeID) { answered.remove(peer) }
 
     // MARK: digests
 
-    /// Where the owner stands among those known.
+    /// The index in `known` of the owner with this ID prefix.
     private func position(of prefix: UInt64) -> Int? {
         let lowest = NodeID(Bytes32(first: prefix << 16, second: 0, third: 0, fourth: 0))
         let index = known.position(of: lowest).index
@@ -549,8 +555,8 @@ struct StateTable: Sendable {
         return index
     }
 
-    /// What a probe tells a link of others: this node's links, and in a small swarm some of the
-    /// rest in turn.
+    /// Builds a probe's digest: this node's links and, in a small swarm, a rotating subset of the
+    /// other states.
     mutating func digest(
         for peer: NodeID, farCount: Int, at now: Instant, _ context: borrowing GossipContext
     ) -> (links: [DigestItem], far: [DigestItem]) {
@@ -571,7 +577,7 @@ struct StateTable: Sendable {
             isListed[index] = true
             far.append(digestItem(of: entry, at: now))
         }
-        // What is new first, then the others in turn.
+        // List new states first, then rotate through the others.
         for index in known.keys.indices where known.values[index].signedAt >= walk.sentAt {
             list(index)
         }
@@ -585,11 +591,11 @@ struct StateTable: Sendable {
         return (linkItems, far)
     }
 
-    /// What a reply to a probe tells of this node's other links.
+    /// The digest entries for this node's other links, as sent in probes and their replies.
     func linkDigest(
         for peer: NodeID, at now: Instant, _ context: borrowing GossipContext
     ) -> [DigestItem] {
-        // A metered node is a leaf: nobody learns of others through it.
+        // A metered node is a leaf: no node learns about others through it.
         guard !context.record.isMetered else { return [] }
         return links.keys.compactMap { owner in
             guard owner != peer, let entry = known[owner], entry.heardFrom != peer else {
@@ -606,9 +612,9 @@ struct StateTable: Sendable {
         )
     }
 
-    /// Reads a link's digest: it extends lives, and shows which states to ask for.
+    /// Processes a link's digest: extends the lifetimes of known states and requests newer ones.
     ///
-    /// - Parameter sequence: that of the peer's own state, where the message has it.
+    /// - Parameter sequence: The sequence number of the peer's own state, if the message has it.
     mutating func readDigest(
         sequence: UInt32?, links: [DigestItem], far: [DigestItem], from peer: NodeID,
         at now: Instant, _ context: inout GossipContext, into outgoing: inout MessageQueue
@@ -626,14 +632,14 @@ struct StateTable: Sendable {
         if !wanted.isEmpty { context.send(.askStates(wanted), to: peer, into: &outgoing) }
     }
 
-    /// Takes in one entry of a digest; true where the state behind it should be asked for.
+    /// Processes one digest entry. Returns whether its state should be requested.
     private mutating func read(
         _ item: DigestItem, _ hopCount: Int, from peer: NodeID, at now: Instant,
         _ context: borrowing GossipContext
     ) -> Bool {
         let settings = context.settings
         let heardAt = self.heardAt(age: item.age, isDirect: hopCount == 1, at: now, settings)
-        // So old an entry can only be about a metered node, or a patient one.
+        // An entry this old can only refer to a metered or patient node.
         let isOld = now.since(heardAt) >= settings.stateExpiry
         let usual = isOld ? settings.meteredStateExpiry : settings.stateExpiry
         let longest = context.record.isPatient ? settings.patientStateExpiry : usual
@@ -660,7 +666,7 @@ struct StateTable: Sendable {
         return item.isNewer(than: known.values[index].state.sequence)
     }
 
-    // MARK: the end of states
+    // MARK: expiry
 
     private func age(of entry: KnownState, at now: Instant) -> UInt8 {
         Age.byte(of: now.since(entry.heardAt))
@@ -675,16 +681,16 @@ struct StateTable: Sendable {
         return heardAt(age: item.age, isDirect: record.id == peer, at: now, settings)
     }
 
-    /// When an owner was heard that somebody heard so long ago.
+    /// Converts a reported age to the local time at which the owner was last heard from.
     ///
-    /// - Parameter isDirect: the owner speaks for itself.
+    /// - Parameter isDirect: Whether the report comes from the owner itself.
     private func heardAt(
         age: UInt8, isDirect: Bool, at now: Instant, _ settings: GossipSettings
     ) -> Instant {
         isDirect ? now : now - (Age.interval(of: age) + settings.hopAllowance)
     }
 
-    /// How long a state lives after its owner was last heard of.
+    /// How long a state lives after its owner was last heard from.
     private func expiry(of signed: SignedState, _ context: borrowing GossipContext) -> Interval {
         let (settings, isPatient) = (context.settings, context.record.isPatient)
         if isPatient, signed.record.isPatient { return settings.patientStateExpiry }
@@ -699,8 +705,8 @@ struct StateTable: Sendable {
             ? context.settings.patientSignedExpiry : context.settings.signedExpiry
     }
 
-    /// Removes the state of a node that left, or that did not sign for too long: no echo of it may
-    /// come back.
+    /// Removes the state of a node that has left or stopped signing, and leaves a tombstone so that
+    /// echoes cannot restore it.
     private mutating func remove(
         _ owner: NodeID, leftWith sequence: UInt64, at now: Instant, _ context: inout GossipContext
     ) {
@@ -715,16 +721,17 @@ struct StateTable: Sendable {
         if known.remove(owner) != nil { context.emit(.stateGone(owner)) }
     }
 
-    /// The last sequence of a node that left.
+    /// The last sequence number of a node that has left.
     func lastSequence(of owner: NodeID) -> UInt64? { departed[owner]?.sequence }
 
-    /// Nobody passes on older news of a life than this.
+    /// How long a liveness check is remembered. No node forwards reports older than this.
     private static let doubtTime = Interval.seconds(150)
 
+    /// The reason why a state expired, if it did.
     enum Expiry { case none, unheard, unsigned }
 
-    /// Removes a state whose owner nobody heard, or did not sign, for too long. Second hops fade to
-    /// third ones.
+    /// Removes a state whose owner has been silent or has not re-signed for too long. Also demotes
+    /// stale two-hop owners to three hops.
     mutating func expire(
         _ owner: NodeID, at now: Instant, _ context: inout GossipContext
     ) -> Expiry {
@@ -748,7 +755,7 @@ struct StateTable: Sendable {
         return .none
     }
 
-    /// Forgets questions, answers and departures whose time is over.
+    /// Removes expired requests, reply marks, tombstones and liveness checks.
     mutating func expireMarks(at now: Instant) {
         requested.removeExpired(at: now)
         answered.removeExpired(at: now)
@@ -756,7 +763,7 @@ struct StateTable: Sendable {
         doubts.removeAll { _, doubt in now.since(doubt.askedAt) > Self.doubtTime }
     }
 
-    /// This node did not run for a while, and could hear nobody.
+    /// Shifts all timestamps after a stall during which this node could not hear anyone.
     mutating func postpone(by time: Interval) {
         for index in known.keys.indices {
             known.update(at: index) {
@@ -771,8 +778,8 @@ struct StateTable: Sendable {
 }
 
 extension DigestItem {
-    /// Whether it is about a later state: sequences are compared by their low 32 bits, which may
-    /// wrap around.
+    /// Whether this entry refers to a later state. Only the low 32 bits are compared, allowing for
+    /// wraparound.
     fileprivate func isNewer(than sequence: UInt64) -> Bool {
         Int32(bitPattern: self.sequence &- UInt32(truncatingIfNeeded: sequence)) > 0
     }

@@ -2,13 +2,13 @@ public import Primitives
 public import Wire
 
 extension Coordinate {
-    /// The unit of axes and height.
+    /// The unit of the axes and the height.
     public static let microsecondsPerUnit = 10
 
-    /// Whether any measurement went into it.
+    /// Whether the coordinate is based on at least one measurement.
     public var isKnown: Bool { error < 255 }
 
-    /// What the coordinates predict for the round trip; says nothing unless both are known.
+    /// The predicted round-trip time. It is meaningless unless both coordinates are known.
     public func predictedRoundTrip(to other: Coordinate) -> Interval {
         var squares: Int64 = 0
         for axis in 0..<Self.axisCount {
@@ -20,8 +20,8 @@ extension Coordinate {
     }
 }
 
-/// This node's own coordinate, moved by each measured round trip (Dabek 2004; constants of serf:
-/// Protocol.md, "Coordinates"). Floating point is fine here: these are estimates.
+/// This node's Vivaldi network coordinate, updated with each measured round trip (Dabek 2004, with
+/// Serf's constants; see Protocol.md). Floating point is fine here, since these are estimates.
 struct Vivaldi: Sendable {
     private var axes: [Double] = Array(repeating: 0, count: Coordinate.axisCount)
     private var height = Vivaldi.heightMinimum
@@ -31,17 +31,17 @@ struct Vivaldi: Sendable {
 
     private static let gain = 0.25
     private static let errorMaximum = 1.5
-    /// In units, here and below: 100 microseconds of height, 150 ms of gravity's radius.
+    /// Distances are in coordinate units. The gravity radius is 150 ms.
     private static let heightMinimum = 1.0
     private static let gravityRadius = 15_000.0
     /// One sample moves a settled node by at most 50 ms.
     private static let stepMaximum = 5_000.0
-    /// A peer that claims certainty gets no more weight than this.
+    /// The lower bound on a peer's claimed error, which limits the weight of its samples.
     private static let remoteErrorMinimum = 0.1
 
     init(random: SeededRandom) { self.random = random }
 
-    /// What peers are told.
+    /// The quantized coordinate that is sent to peers.
     var coordinate: Coordinate {
         guard sampleCount > 0 else { return .unknown }
         let quantised = axes.map { Int16(max(-32_767, min(32_767, $0.rounded()))) }
@@ -50,7 +50,8 @@ struct Vivaldi: Sendable {
             error: UInt8(min(254, (error / Self.errorMaximum * 254).rounded())))
     }
 
-    /// One measurement to a peer at `remote`. Round trips of 0 or above 10 s are ignored.
+    /// Applies one measurement to a peer at `remote`. Round trips of 0, or of 10 s or more, are
+    /// ignored.
     mutating func update(roundTrip: Interval, remote: Coordinate) {
         guard roundTrip > .zero, roundTrip < .seconds(10) else { return }
         let measured = max(
@@ -74,8 +75,8 @@ struct Vivaldi: Sendable {
         sampleCount += 1
     }
 
-    /// The predicted distance, and the unit vector from there to here; any direction where both
-    /// stand in one place.
+    /// The predicted distance, and the unit vector from `remote` to this node. The direction is
+    /// random if the two coincide.
     private mutating func away(from remote: Coordinate) -> (Double, [Double]) {
         var difference = axes.indices.map { axes[$0] - Double(remote.axes[$0]) }
         let length = norm(difference)
@@ -87,7 +88,7 @@ struct Vivaldi: Sendable {
         return (distance, difference.map { $0 / scale })
     }
 
-    /// Keeps the whole cloud from drifting away.
+    /// Applies gravity, which keeps the coordinate system as a whole from drifting.
     private mutating func pullToOrigin() {
         let length = norm(axes)
         guard length > 0 else { return }
