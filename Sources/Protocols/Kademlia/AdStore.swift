@@ -2,8 +2,9 @@ internal import Identity
 internal import Primitives
 internal import Wire
 
-/// Ads that this node keeps for others, one for each topic and holder.
+/// The provider records (`Ad`) that this node stores, at most one per topic and holder.
 struct AdStore: Sendable {
+    /// A topic and a holder, ordered so that a topic's records are adjacent.
     private struct Key: Hashable, Comparable, Sendable {
         var topic: NodeID
         var holder: NodeID
@@ -13,6 +14,7 @@ struct AdStore: Sendable {
         }
     }
 
+    /// A provider record with its expiry and origin.
     private struct Stored: Sendable {
         var ad: Ad
         var expiry: Instant
@@ -22,15 +24,15 @@ struct AdStore: Sendable {
 
     private var stored = OrderedTable<Key, Stored>()
     private var counts = OrderedTable<NodeID, Int>()
-    /// When the next ad expires; never later.
+    /// A lower bound on the next expiry.
     private(set) var nextExpiry = Instant.never
 
     var count: Int { stored.count }
     var isEmpty: Bool { stored.isEmpty }
 
-    /// Keeps an authentic ad of `ad.record.id` until `expiry`.
+    /// Stores a verified provider record until `expiry`.
     ///
-    /// - Parameter address: where the holder was met; nil for this node's own ad.
+    /// - Parameter address: The address of the holder's session; nil for this node's own record.
     mutating func put(
         _ ad: Ad, topic: NodeID, expiry: Instant, from address: PeerAddress?, at now: Instant
     ) -> AdVerdict {
@@ -38,10 +40,10 @@ struct AdStore: Sendable {
         let key = Key(topic: topic, holder: ad.record.id)
         let (isOwn, network) = (address == nil, Party(ad.record.id, at: address).network)
         if let known = stored[key], known.expiry > now {
-            // The same ad again extends its life.
+            // Republishing the same record extends its lifetime.
             let isNewer = ad.sequence > known.ad.sequence
             guard isNewer || ad.encoded == known.ad.encoded else { return .refused }
-            // An own ad stays one when a peer sends it back.
+            // This node's own record stays marked as such when a peer sends it back.
             keep(
                 Stored(ad: ad, expiry: expiry, isOwn: isOwn || known.isOwn, network: network),
                 as: key)
@@ -53,7 +55,7 @@ struct AdStore: Sendable {
         makeRoom(for: ad, under: topic)
         let ofTopic = range(of: topic).count
         let ofHolder = counts[ad.record.id] ?? 0
-        // This node's own ads are few and always kept: a node that asks the holder must find them.
+        // This node's own records are few and always stored, so that asking the holder finds them.
         guard
             isOwn
                 || (stored.count < Limits.storedAdCount && ofTopic < Limits.storedAdsPerTopic
@@ -69,8 +71,8 @@ struct AdStore: Sendable {
         nextExpiry = min(nextExpiry, entry.expiry)
     }
 
-    /// Makes room in a full topic: an ad for layers with many holders gives way to one for layers
-    /// with fewer. Otherwise early ads would hide the rarest layers.
+    /// Makes room in a full topic by evicting a record for well-replicated layers in favor of one
+    /// for rarer layers. Otherwise early records would hide the rarest layers.
     private mutating func makeRoom(for ad: Ad, under topic: NodeID) {
         let range = range(of: topic)
         guard range.count >= Limits.storedAdsPerTopic,
@@ -103,7 +105,7 @@ struct AdStore: Sendable {
         return first..<last
     }
 
-    /// Up to `count` living ads of a topic, chosen by chance.
+    /// A random sample of up to `count` unexpired provider records of a topic.
     func ads(
         of topic: NodeID, count: Int, at now: Instant, random: inout SeededRandom
     ) -> [AgedAd] {
@@ -126,7 +128,7 @@ struct AdStore: Sendable {
     }
 }
 
-/// Serves the ads that this node keeps, and takes new ones in.
+/// Serving and storing provider records.
 extension KademliaCore {
     mutating func serve(
         _ message: FindAds, to id: NodeID, at now: Instant, into outgoing: inout MessageQueue
@@ -146,7 +148,7 @@ extension KademliaCore {
     ) {
         guard isAllowed(id, at: now) else { return }
         var verdict = AdVerdict.refused
-        // Only the holder itself may store its ads: the session has proven who it is.
+        // Only the holder may store its provider records. The session has authenticated the sender.
         let ad = message.ad
         if ad.record.id == id, let address = peers[id]?.address, isAuthentic(ad) {
             verdict = store.put(

@@ -2,17 +2,17 @@ public import Identity
 public import Primitives
 internal import Wire
 
-/// A node's part of the distributed hash table (Protocol.md; Maymounkov and Mazieres 2002):
-/// the routing table, lookups, the ads it stores for others, and the publishing of its own.
+/// A node's part of the distributed hash table (Maymounkov and Mazieres 2002; see Protocol.md): the
+/// routing table, lookups, the provider records that it stores, and the publishing of its own.
 ///
-/// Messages may go to nodes without a session: the driver then connects with `record(of:)`, and
-/// calls `peerUnreachable` where that fails.
+/// Messages may be addressed to nodes without a session. The driver then connects using
+/// `record(of:)`, and calls `peerUnreachable` if that fails.
 public struct KademliaCore: ~Copyable, MessageCore {
     private let place = InMemory()
     let suite: CryptoSuite
     let puzzleBitCount: Int
     private let givenSettings: KademliaSettings
-    /// Those given, or what follows from them while the record says that the line is metered.
+    /// The settings in effect, which are adapted while the record has the metered flag.
     private(set) var settings: KademliaSettings
     var own: NodeRecord
     var random: SeededRandom
@@ -29,13 +29,13 @@ public struct KademliaCore: ~Copyable, MessageCore {
     var sizeEstimator = SizeEstimator()
     var sights: [LookupSample] = []
 
-    // Ads of others, and this node's own on their way out.
+    // Stored provider records, and this node's pending publications.
     var store = AdStore()
     var waitingAds = OrderedTable<NodeID, Ad>()
     var publications = OrderedTable<LookupID, Publication>()
     var replicas = ReplicaCache()
 
-    // The routing table, and when it is looked after next.
+    // The routing table and its maintenance timers.
     var table: RoutingTable
     var nextCheckAt = Instant.never
     var checkGap: Interval
@@ -63,54 +63,55 @@ public struct KademliaCore: ~Copyable, MessageCore {
         nextRequest = UInt32(truncatingIfNeeded: random.next())
     }
 
-    /// This node's own record changed; the id never does.
+    /// Updates this node's record. The ID never changes.
     public mutating func update(record: NodeRecord) {
         precondition(record.id == own.id)
         own = record
         settings = record.isMetered ? givenSettings.onMeteredLine : givenSettings
     }
 
-    /// Looks for the nodes nearest to `target`; ends in `foundNodes`. Where somebody waits, the
-    /// answer comes when the target or half of the nearest `closestCount` have answered, else
-    /// when all of these have.
+    /// Starts a lookup of the nodes closest to `target`, which ends with `foundNodes`. An urgent
+    /// lookup ends once the target or half of the closest `closestCount` nodes have answered; any
+    /// other waits for all of them.
     public mutating func findNodes(
         near target: NodeID, urgent: Bool, at now: Instant, into outgoing: inout MessageQueue
     ) -> LookupID {
         startLookup(target, .nodes, urgent: urgent, at: now, into: &outgoing)
     }
 
-    /// Looks for ads under a topic; ends in `foundAds`, early where `wanted` holders are known.
+    /// Starts a lookup of a topic's provider records, which ends with `foundAds`. It ends early
+    /// once `wanted` holders are known.
     public mutating func findAds(
         topic: NodeID, wanted: Int, urgent: Bool, at now: Instant, into outgoing: inout MessageQueue
     ) -> LookupID {
         startLookup(topic, .ads(wanted: max(wanted, 1)), urgent: urgent, at: now, into: &outgoing)
     }
 
-    /// Nodes of the table nearest to a key, nearest first.
+    /// The routing table's nodes closest to `target`, closest first.
     public func closest(to target: NodeID, count: Int) -> [NodeRecord] {
         table.closest(to: target, count: count).map(\.record)
     }
 
-    /// The freshest record known of a node, for connecting to it.
+    /// The newest known record of a node, for connecting to it.
     public func record(of id: NodeID) -> NodeRecord? {
         let known = [peers[id]?.record, table.entry(of: id)?.freshest, cache.record(of: id)]
-        // Of equals the first: what the node said itself.
+        // On a tie, prefer the first: the record that came from the node itself.
         return known.compactMap { $0 }.reduce(nil) { best, record in
             guard let best, best.sequence >= record.sequence else { return record }
             return best
         }
     }
 
-    /// All nodes of the swarm that can be reached, this one included; the standard error is about
-    /// a quarter after one lookup and 6 percent after 25.
+    /// The estimated number of reachable nodes in the swarm, including this one. The standard error
+    /// is about 25% after one lookup and 6% after 25.
     public var nodeCountEstimate: Int { max(sizeEstimator.median ?? 0, table.count + 1) }
 
     public var tableCount: Int { table.count }
 
-    /// Ads that this node keeps, its own included.
+    /// The number of stored provider records, including this node's own.
     public var adCount: Int { store.count }
 
-    /// The entries most worth keeping on disk: proven often, heard lately.
+    /// The entries most worth saving to disk: the most reliable, then the most recently heard from.
     public func seeds(count: Int) -> [NodeRecord] {
         table.entries.sorted { left, right in
             if left.score != right.score { return left.score > right.score }
@@ -119,7 +120,7 @@ public struct KademliaCore: ~Copyable, MessageCore {
         }.prefix(count).map(\.freshest)
     }
 
-    /// The oldest event that was not taken yet.
+    /// The oldest pending event, or nil.
     public mutating func nextEvent() -> KademliaEvent? { events.popFirst() }
 
     mutating func emit(_ event: KademliaEvent) {
@@ -129,8 +130,8 @@ public struct KademliaCore: ~Copyable, MessageCore {
 
     // MARK: peers with a session
 
-    /// A session with an authentic peer stands, or its record or address changed. Sessions whose
-    /// peer's record was not verified must not come here.
+    /// Handles a new session, or a change of the peer's record or address. The caller must have
+    /// verified the record.
     public mutating func peerEstablished(
         _ record: NodeRecord, address: PeerAddress, roundTrip: Interval?, at now: Instant,
         into outgoing: inout MessageQueue
@@ -155,7 +156,7 @@ public struct KademliaCore: ~Copyable, MessageCore {
         if nextCheckAt == .never { nextCheckAt = now + random.jittered(settings.livenessInterval) }
     }
 
-    /// The session with this peer is gone; the node may still be alive.
+    /// Handles a closed session. The peer may still be alive.
     public mutating func peerClosed(
         _ id: NodeID, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -163,7 +164,7 @@ public struct KademliaCore: ~Copyable, MessageCore {
         askAgain(id, at: now, into: &outgoing)
     }
 
-    /// A message's recipient could not be connected to.
+    /// Handles a failure to connect to a message's recipient.
     public mutating func peerUnreachable(
         _ id: NodeID, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -172,14 +173,14 @@ public struct KademliaCore: ~Copyable, MessageCore {
         if let record = table.entry(of: id)?.freshest ?? cache.record(of: id) {
             cache.fail(record, at: now)
         }
-        // A handshake is tried for longer than a request: its failure counts as two misses.
+        // A handshake is tried for longer than a request, so its failure counts as two misses.
         countMiss(id)
         if lost.isEmpty { countMiss(id) }
         for number in lost { failRequest(number, at: now, into: &outgoing) }
     }
 
-    /// A record from elsewhere (gossip, disk), which the caller verified: a candidate for look-ups,
-    /// or a later record of a node in the table.
+    /// Adds a record that the caller got elsewhere (gossip, disk) and has verified. It becomes a
+    /// lookup candidate, or updates a node in the table.
     public mutating func learn(
         _ record: NodeRecord, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -199,8 +200,8 @@ public struct KademliaCore: ~Copyable, MessageCore {
         return next
     }
 
-    /// All that this node does without being spoken to. At rest these are liveness checks, lookups
-    /// of its own id and bucket refreshes; `KademliaSettings` has the intervals.
+    /// Runs the timers, which produce all unsolicited traffic. On an idle node that means liveness
+    /// checks, self-lookups and bucket refreshes. The intervals are in `KademliaSettings`.
     public mutating func fire(at now: Instant, into outgoing: inout MessageQueue) {
         expireRequests(at: now, into: &outgoing)
         for id in lookups.keys {
@@ -231,7 +232,7 @@ public struct KademliaCore: ~Copyable, MessageCore {
         do throws(WireError) {
             guard let kind = MessageKind(rawValue: try reader.readUInt8()) else { throw .invalid }
             table.update(id) { $0.lastHeard = now }
-            // The peer is alive, even if an earlier answer of it was lost.
+            // The peer is alive, even if one of its earlier replies was lost.
             cache.succeed(id)
             switch kind {
             case .findNodes:
@@ -267,7 +268,7 @@ public struct KademliaCore: ~Copyable, MessageCore {
         return message
     }
 
-    /// Whether a request is within the peer's rate.
+    /// Charges a request to the peer's rate limit. Returns whether it may be served.
     mutating func isAllowed(_ id: NodeID, at now: Instant) -> Bool {
         var isAllowed = false
         peers.update(id) { isAllowed = $0.requestBucket.take(at: now) }
@@ -276,12 +277,12 @@ public struct KademliaCore: ~Copyable, MessageCore {
     }
 }
 
-/// A peer that this node has a session with now.
+/// A peer with which this node currently has a session.
 struct KademliaPeer: Sendable {
     var record: NodeRecord
     var address: PeerAddress
     var roundTrip = RoundTripEstimator()
-    /// Requests that it may still send.
+    /// The rate limiter for the peer's requests.
     var requestBucket: TokenBucket
 
     /// Nil before the first measurement.

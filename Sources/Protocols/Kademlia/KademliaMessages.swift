@@ -2,11 +2,11 @@ internal import Identity
 internal import Primitives
 internal import Wire
 
-/// "Which nodes do you know at these log-distances from you?" The target stays hidden from the
-/// node asked, so that it can't make up nodes just beside it.
+/// A request for the nodes at certain log-distances from the recipient. The lookup target stays
+/// hidden, so that the recipient cannot fabricate nodes right next to it.
 struct FindNodes: Hashable, Sendable {
     var request: UInt32
-    /// One to three different numbers, 1 ... 256, the most wanted first.
+    /// One to three distinct values in 1...256, in order of preference.
     var distances: [Int]
 
     init(request: UInt32, distances: [Int]) {
@@ -38,7 +38,7 @@ struct FindNodes: Hashable, Sendable {
     }
 }
 
-/// The answer to `FindNodes`.
+/// The reply to `FindNodes`.
 struct Nodes: Hashable, Sendable {
     var request: UInt32
     var records: [NodeRecord]
@@ -62,7 +62,7 @@ struct Nodes: Hashable, Sendable {
     }
 }
 
-/// "Keep this ad of mine under this topic."
+/// A request to store the sender's provider record under a topic.
 struct PutAd: Hashable, Sendable {
     var request: UInt32
     var topic: NodeID
@@ -90,16 +90,16 @@ struct PutAd: Hashable, Sendable {
     }
 }
 
-/// What became of a `PutAd`.
+/// The outcome of a `PutAd`.
 enum AdVerdict: UInt8, Sendable {
     case stored = 0
-    /// A limit is reached: of the store, of the topic, or of the holder.
+    /// The store's overall limit, or its limit per topic, holder or network, has been reached.
     case full = 1
-    /// Not authentic, not the sender's, expired, or older than what is stored.
+    /// The record is forged, expired, not the sender's, or older than the stored one.
     case refused = 2
 }
 
-/// The answer to `PutAd`.
+/// The reply to `PutAd`.
 struct AdStored: Hashable, Sendable {
     var request: UInt32
     var verdict: AdVerdict
@@ -124,7 +124,7 @@ struct AdStored: Hashable, Sendable {
     }
 }
 
-/// "Which ads do you keep under this topic, and who is nearer to it?"
+/// A request for a topic's provider records and for nodes closer to the topic.
 struct FindAds: Hashable, Sendable {
     var request: UInt32
     var topic: NodeID
@@ -148,13 +148,13 @@ struct FindAds: Hashable, Sendable {
     }
 }
 
-/// An ad and how much longer its keeper will keep it, in seconds.
+/// A provider record and its remaining lifetime on the node that stores it.
 struct AgedAd: Hashable, Sendable {
     var remainingSeconds: UInt32
     var ad: Ad
 }
 
-/// The answer to `FindAds`.
+/// The reply to `FindAds`.
 struct Ads: Hashable, Sendable {
     var request: UInt32
     var ads: [AgedAd]

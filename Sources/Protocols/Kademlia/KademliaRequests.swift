@@ -2,8 +2,9 @@ internal import Identity
 internal import Primitives
 internal import Wire
 
-/// A request that waits for its reply.
+/// A request that is awaiting its reply.
 struct KademliaRequest: Sendable {
+    /// The operation that a request belongs to, which determines the expected reply.
     enum Purpose: Sendable {
         case lookup(LookupID, distances: [Int])
         case lookupAds(LookupID)
@@ -14,13 +15,14 @@ struct KademliaRequest: Sendable {
     var peer: NodeID
     var purpose: Purpose
     var sentAt: Instant
-    /// Whether a session stood when the request was sent, so that its round trip means something.
+    /// Whether a session existed when the request was sent, which makes its round trip a valid
+    /// sample.
     var hadSession: Bool
     var softDeadline: Instant
     var hardDeadline: Instant
     var isSlow = false
 
-    /// The lookup that the request belongs to, while it may still ask others.
+    /// The lookup that this request belongs to, if any.
     var lookup: LookupID? {
         switch purpose {
         case .lookup(let id, _), .lookupAds(let id): id
@@ -29,9 +31,10 @@ struct KademliaRequest: Sendable {
     }
 }
 
-/// Requests of this node: each ends with its reply or its timeout.
+/// Outgoing requests. Each ends with a reply or a timeout.
 extension KademliaCore {
-    /// A request with its timeouts: soft `max(150 ms, srtt + 4 var)`, hard 2 s.
+    /// Registers a request. By default its soft timeout is `max(150 ms, srtt + 4 var)` and its hard
+    /// timeout 2 s.
     mutating func beginRequest(
         _ peer: NodeID, _ purpose: KademliaRequest.Purpose, at now: Instant
     ) -> UInt32 {
@@ -44,7 +47,7 @@ extension KademliaCore {
             soft = max(
                 settings.softTimeoutMinimum, roundTrip.smoothed + roundTrip.variation * 4)
         }
-        // Also with a session: its way through the router may be closed by now.
+        // This applies even with a session, whose NAT mapping may have expired.
         let needsChannel = record(of: peer)?.isHidden == true
         requests[number] = KademliaRequest(
             peer: peer, purpose: purpose, sentAt: now, hadSession: known != nil,
@@ -54,7 +57,7 @@ extension KademliaCore {
         return number
     }
 
-    /// Takes out the request that a reply belongs to; nil where the peer was not asked that.
+    /// Removes and returns the request that a reply belongs to; nil if the reply was not expected.
     mutating func finishRequest(
         _ number: UInt32, from id: NodeID, at now: Instant,
         where fits: (KademliaRequest.Purpose) -> Bool
@@ -93,8 +96,8 @@ extension KademliaCore {
         }
     }
 
-    /// Behind routers one end can lose a session without a word to the other, which notices only
-    /// when it asks something. Lookups ask such a peer once more, in a new session.
+    /// Retries a closed session's lookup requests in a new session. Behind NAT, one side can lose a
+    /// session silently, and the other notices only when it sends a request.
     mutating func askAgain(_ peer: NodeID, at now: Instant, into outgoing: inout MessageQueue) {
         guard record(of: peer)?.isHidden == true else { return }
         for number in requests.keys {
@@ -107,7 +110,7 @@ extension KademliaCore {
         }
     }
 
-    /// A request was not answered: the peer's score falls, and the lookup goes on without it.
+    /// Handles an unanswered request: lowers the peer's score and continues the lookup without it.
     mutating func failRequest(_ number: UInt32, at now: Instant, into outgoing: inout MessageQueue)
     {
         guard let request = requests.remove(number) else { return }

@@ -2,55 +2,55 @@ public import Identity
 public import Primitives
 public import Wire
 
-/// Timeouts, intervals and widths; the defaults are for a line that is not metered.
+/// The timeouts, intervals and fan-out of the DHT. The defaults are for an unmetered connection.
 public struct KademliaSettings: Sendable {
-    /// Requests of one lookup that may wait for an answer at once (Kademlia's alpha).
+    /// The number of concurrent requests per lookup (Kademlia's alpha).
     public var concurrency = 3
-    /// The same where a person waits.
+    /// The concurrency of a lookup that a user is waiting for.
     public var urgentConcurrency = 5
-    /// Nodes that a lookup wants to hear of, and nodes that store an ad (Kademlia's k).
+    /// The number of nodes that a lookup finds, and that store a provider record (Kademlia's k).
     public var closestCount = 16
-    /// Of those, how many behind routers get the ad.
+    /// The maximum number of nodes behind NAT that are sent a provider record.
     public var hiddenKeeperCount = 4
-    /// Whether ads are also kept by, and looked for at, all nodes of their topic's region.
+    /// Whether provider records are also stored at, and requested from, all nodes in their topic's
+    /// region.
     public var keepsRegions = true
-    /// Between two liveness checks, whatever the size of the table. After a failed one the gap is
-    /// `livenessInterval`; it grows by half with each answered one, up to the maximum.
+    /// The interval between liveness checks, regardless of table size. A failure resets it to
+    /// `livenessInterval`, and each answered check lengthens it by half, up to the maximum.
     public var livenessInterval = Interval.seconds(5)
     public var livenessIntervalMaximum = Interval.minutes(10)
     /// Nodes heard from within this time are not checked.
     public var quietInterval = Interval.seconds(30)
-    /// Between two lookups of the own id, once the node has joined.
+    /// The interval between self-lookups once the node has joined.
     public var selfLookupInterval = Interval.hours(2)
-    /// Before the second lookup of the own id; the gap grows fourfold until it is longer than
-    /// `joinTime`, and is `selfLookupInterval` then.
+    /// The delay before the second self-lookup. It quadruples each time until it exceeds
+    /// `joinTime`, after which `selfLookupInterval` applies.
     public var joinLookupInterval = Interval.milliseconds(500)
     public var joinTime = Interval.minutes(1)
-    /// The longest gap between lookups of the own id while the table is empty.
+    /// The longest interval between self-lookups while the table is empty.
     public var emptyLookupInterval = Interval.seconds(10)
-    /// Between two bucket refreshes, one bucket each.
+    /// The interval between bucket refreshes. Each refresh covers one bucket.
     public var refreshInterval = Interval.hours(1)
-    /// How long the nodes found near a topic are taken for its replicas when an ad is published
-    /// again.
+    /// How long the nodes found for a topic are reused when a provider record is republished.
     public var replicaMemory = Interval.hours(2)
-    /// A slower answer frees its place in the lookup, and still counts when it comes.
+    /// A slower request frees its concurrency slot in the lookup, but its reply still counts.
     public var softTimeoutMinimum = Interval.milliseconds(150)
-    /// The soft timeout where no round trip is known.
+    /// The soft timeout if the round-trip time is unknown.
     public var softTimeoutUnknown = Interval.milliseconds(500)
-    /// No answer by then is a miss.
+    /// A request that is unanswered for this long counts as a miss.
     public var hardTimeout = Interval.seconds(2)
-    /// The same of a node behind a router: its anchor has to be met first.
+    /// The hard timeout for a node behind NAT, whose home relay has to be contacted first.
     public var channelTimeout = Interval.seconds(5)
     /// A node that just failed is not asked again for this long.
     public var failureMemory = Interval.seconds(30)
-    /// The longest life of a lookup.
+    /// The maximum duration of a lookup.
     public var lookupTimeout = Interval.seconds(30)
-    /// The longest that an ad is kept after it came.
+    /// The maximum time for which a received provider record is stored.
     public var adLifetimeMaximum = Interval.minutes(60)
 
     public init() {}
 
-    /// The same for a node whose owner pays for each byte.
+    /// These settings, with longer intervals for a metered connection.
     var onMeteredLine: KademliaSettings {
         var settings = self
         settings.livenessInterval = .seconds(30)
@@ -62,7 +62,7 @@ public struct KademliaSettings: Sendable {
     }
 }
 
-/// One lookup of this node, from its start until its event.
+/// Identifies a lookup from its start until its result event.
 public struct LookupID: Hashable, Comparable, Sendable {
     public let number: UInt64
 
@@ -71,52 +71,53 @@ public struct LookupID: Hashable, Comparable, Sendable {
     public static func < (left: LookupID, right: LookupID) -> Bool { left.number < right.number }
 }
 
-/// What a caller learns of the work it asked for.
+/// The result of a lookup or publication, reported by `KademliaCore` to its node.
 public enum KademliaEvent: Sendable {
-    /// The nodes that answered, nearest to the target first; empty where nobody did.
+    /// The nodes that answered, closest to the target first. May be empty.
     case foundNodes(LookupID, [NodeRecord])
-    /// One authentic ad for each holder, in the holders' order. The caller judges whether an ad
-    /// concerns what it looked for: only the topic of layers can be recomputed from an ad.
+    /// One verified provider record per holder, ordered by holder. The caller must check that a
+    /// record is relevant, because only layer topics can be recomputed from a record.
     case foundAds(LookupID, [Ad])
-    /// Nodes that said they keep the ad. Publishing again before it expires is the caller's part.
+    /// The number of nodes that confirmed storing the provider record. The caller must republish it
+    /// before it expires.
     case published(topic: NodeID, holderCount: Int)
 }
 
-/// What happened since the start.
+/// Counters for DHT activity since the core was created.
 public struct KademliaCounters: NamedCounters, Hashable {
     public var requestsSent: UInt64 = 0
     public var requestsAnswered: UInt64 = 0
     public var requestsMissed: UInt64 = 0
-    /// Requests of others that got a reply, and those dropped because a peer sent too many.
+    /// Incoming requests that were answered, and those dropped by the rate limit.
     public var requestsServed: UInt64 = 0
     public var requestsRefused: UInt64 = 0
     public var lookupsFinished: UInt64 = 0
     /// Lookups that ended early because too many were under way.
     public var lookupsCutShort: UInt64 = 0
-    /// Of the requests, those to nodes without a session: each cost a handshake.
+    /// Requests sent to nodes without a session, each of which cost a handshake.
     public var strangersAsked: UInt64 = 0
-    /// Steps from this node's table to the nearest node that answered, over all lookups.
+    /// The total, over all lookups, of the hops to the closest node that answered.
     public var hopCount: UInt64 = 0
     public var messagesMalformed: UInt64 = 0
-    /// Replies to nothing that was asked, or from somebody else.
+    /// Replies that matched no request or came from the wrong peer.
     public var repliesUnexpected: UInt64 = 0
-    /// Messages of peers that no session was announced for.
+    /// Messages from peers for which `peerEstablished` was not called.
     public var messagesOfStrangers: UInt64 = 0
     public var recordsForged: UInt64 = 0
-    /// Records at a distance that was not asked for.
+    /// Records at a distance that was not requested.
     public var recordsMisplaced: UInt64 = 0
     public var recordsOfOurselves: UInt64 = 0
     public var recordsTransient: UInt64 = 0
     /// Records without an address that could be reached from here.
     public var recordsUnreachable: UInt64 = 0
-    /// Two records with one sequence and different bytes; the first is kept.
+    /// Records with a known sequence number but different contents. The first version is kept.
     public var recordsConflicting: UInt64 = 0
     public var adsForged: UInt64 = 0
     public var adsStored: UInt64 = 0
     public var adsRefused: UInt64 = 0
     public var entriesAdmitted: UInt64 = 0
     public var entriesDropped: UInt64 = 0
-    /// Nodes not admitted because their /24 or /48 has its share.
+    /// Nodes that were not admitted because their /24 or /48 has reached its limit.
     public var entriesRefused: UInt64 = 0
 
     public init() {}

@@ -2,19 +2,19 @@ internal import Identity
 internal import Primitives
 internal import Wire
 
-/// One iterative lookup (Kademlia section 2.3): ask the nearest known, learn nearer ones, until the
-/// nearest `closestCount` have answered.
+/// One iterative lookup (Kademlia section 2.3). It queries the closest known nodes and learns of
+/// closer ones, until the closest `closestCount` have answered.
 struct Lookup: Sendable {
     let target: NodeID
     let purpose: LookupPurpose
     let isUrgent: Bool
     let deadline: Instant
-    /// Every node no farther from the target than this belongs to the target's region, in units of
-    /// 2^-64 of the space; nil where the region is not known, or nothing depends on it.
+    /// The radius of the target's region, in units of 2^-64 of the ID space; nil if it is unknown
+    /// or irrelevant to this lookup.
     let regionRadius: UInt64?
-    /// In order of distance to the target.
+    /// Ordered by distance to the target.
     private(set) var candidates = OrderedTable<Bytes32, Candidate>()
-    /// The best ad of each holder.
+    /// The newest provider record of each holder.
     var ads = OrderedTable<NodeID, Ad>()
     private(set) var requestCount = 0
 
@@ -33,7 +33,7 @@ struct Lookup: Sendable {
         regionRadius.map { distance.first <= $0 } ?? false
     }
 
-    /// Whether a caller waits for this lookup's event.
+    /// Whether a caller is waiting for this lookup's event.
     var isAwaited: Bool {
         switch purpose {
         case .nodes, .ads, .publish: true
@@ -41,7 +41,7 @@ struct Lookup: Sendable {
         }
     }
 
-    /// Whether it ends only when all nodes near the target have answered or failed.
+    /// Whether the lookup ends only when all nodes near the target have answered or failed.
     var isThorough: Bool {
         switch purpose {
         case .ads, .refresh(isQuick: true): false
@@ -49,8 +49,8 @@ struct Lookup: Sendable {
         }
     }
 
-    /// Whether nodes on metered lines are left in peace: they keep no ads, and others know the way
-    /// as well. Who looks for nodes wants all of them.
+    /// Whether metered nodes are skipped. They store no provider records and other nodes can route
+    /// just as well, but a search for nodes has to find them too.
     var sparesMetered: Bool {
         switch purpose {
         case .nodes: false
@@ -58,13 +58,13 @@ struct Lookup: Sendable {
         }
     }
 
-    /// Whether the request tells the whole target: only where ads are asked for.
+    /// Whether the lookup sends `FindAds`, the only query that reveals the whole target.
     var asksForAds: Bool { if case .ads = purpose { true } else { false } }
 
     mutating func add(_ record: NodeRecord, hopCount: Int) {
         let distance = record.id.distance(to: target)
         if var known = candidates[distance] {
-            // A failed node with a later record may be back at another address.
+            // A failed node with a newer record may be back at another address.
             guard known.record.sequence < record.sequence, known.progress == .failed else { return }
             known = Candidate(record: record, hopCount: known.hopCount)
             candidates[distance] = known
@@ -78,7 +78,7 @@ struct Lookup: Sendable {
         }
     }
 
-    /// Asks nodes on metered lines after all, where there are no others.
+    /// Falls back to querying metered nodes if there are no others.
     mutating func spareNobodyIfAlone() {
         guard candidates.values.allSatisfy({ $0.progress == .spared }) else { return }
         for index in candidates.keys.indices {
@@ -92,7 +92,8 @@ struct Lookup: Sendable {
 
     func candidate(_ id: NodeID) -> Candidate? { candidates[id.distance(to: target)] }
 
-    /// The nearest candidate to ask now, marked as asked; nil while enough answers are awaited.
+    /// The closest candidate to query next, now marked as asked; nil if there is none or a limit
+    /// has been reached.
     mutating func nextToAsk(concurrency: Int, closestCount: Int) -> NodeRecord? {
         let awaited = candidates.values.count { $0.progress == .asked }
         guard awaited < concurrency, requestCount < Limits.lookupRequestCount else { return nil }
@@ -111,30 +112,30 @@ struct Lookup: Sendable {
         return nil
     }
 
-    /// Nodes that answered, nearest first.
+    /// The nodes that answered, closest first.
     var answered: [NodeRecord] {
         candidates.values.filter { $0.progress == .answered }.map(\.record)
     }
 
-    /// The same, and those that were spared.
+    /// The nodes that answered or were skipped as metered, closest first.
     var living: [NodeRecord] {
         candidates.values.filter { $0.progress == .answered || $0.progress == .spared }
             .map(\.record)
     }
 
-    /// Of those that answered the nearest `closestCount`, and the others of the region.
+    /// The closest `closestCount` nodes that answered, plus any others in the region.
     func nearest(closestCount: Int) -> [NodeRecord] {
         let answered = answered
         let inRegion = answered.prefix { isInRegion($0.id.distance(to: target)) }
         return Array(answered.prefix(max(closestCount, inRegion.count)))
     }
 
-    /// Whether asking on can change nothing: the nearest `closestCount`, and all of the region,
-    /// have answered or failed.
+    /// Whether the lookup is finished. Normally that is when the closest `closestCount` nodes and
+    /// all nodes in the region have answered or failed.
     func isSettled(closestCount: Int) -> Bool {
         if case .ads(let wanted) = purpose, ads.count >= wanted { return true }
         switch purpose {
-        // Nodes behind routers are missing from some tables, even from their neighbours'.
+        // Nodes behind NAT are missing from some tables, even from their neighbors'.
         case .nodes where isUrgent: if isAnswerKnown(by: closestCount / 2) { return true }
         case .refresh(isQuick: true): if isAnswerKnown(by: 3) { return true }
         case .nodes, .refresh, .ads, .publish, .ownNeighbours: break
@@ -152,8 +153,8 @@ struct Lookup: Sendable {
         return true
     }
 
-    /// Whether somebody who waits can have the answer: the target itself answered, or so many of
-    /// the nearest did (go-libp2p's beta).
+    /// Whether the result is good enough to return early: the target itself or the closest `count`
+    /// nodes have answered (go-libp2p's beta).
     private func isAnswerKnown(by count: Int) -> Bool {
         var seen = 0
         for candidate in candidates.values where candidate.progress != .failed {
@@ -166,28 +167,29 @@ struct Lookup: Sendable {
     }
 }
 
-/// What a lookup is for, and with it which request it sends and which event it ends in.
+/// The goal of a lookup, which determines its request type and its final event.
 enum LookupPurpose: Sendable {
     case nodes
     case ads(wanted: Int)
     case publish(Ad)
     case ownNeighbours
-    /// A quick one wants a few nodes of a bucket, not the nearest to its target.
+    /// A quick refresh needs only a few nodes in a bucket, not the closest ones to its target.
     case refresh(isQuick: Bool)
 }
 
-/// A node that a lookup knows of.
+/// A node that a lookup has discovered.
 struct Candidate: Sendable {
-    /// A spared one pays for each byte: it counts as alive, and is not asked.
+    /// A candidate's query state. A `spared` node is metered: it counts as alive but is not
+    /// queried.
     enum Progress: Sendable { case fresh, spared, asked, slow, answered, failed }
 
     var record: NodeRecord
     var progress = Progress.fresh
-    /// Steps from this node's table: 1 for a node in it.
+    /// The number of hops from this node's table; 1 for a node in the table.
     var hopCount: Int
 }
 
-/// Lookups of this node: what starts them, what they send, and how they end.
+/// Starting, advancing and finishing lookups.
 extension KademliaCore {
     mutating func startLookup(
         _ target: NodeID, _ purpose: LookupPurpose, urgent: Bool, at now: Instant,
@@ -205,12 +207,12 @@ extension KademliaCore {
         where !cache.hasFailed(entry.freshest, after: recently) {
             lookup.add(entry.freshest, hopCount: 1)
         }
-        // Nodes it has only heard of may be nearer than any in its table.
+        // Cached nodes may be closer than any in the table.
         for record in cache.closest(to: target, count: limit, unfailedSince: recently) {
             lookup.add(record, hopCount: 1)
         }
         if lookup.candidates.count < Limits.lookupSeedMinimum {
-            // With so few to ask, try those that failed a moment ago as well.
+            // With so few candidates, also try nodes that failed recently.
             let all = table.closest(to: target, count: limit).map(\.freshest)
             let cached = cache.closest(to: target, count: limit, unfailedSince: now)
             for record in all + cached { lookup.add(record, hopCount: 1) }
@@ -221,8 +223,8 @@ extension KademliaCore {
         return id
     }
 
-    /// Where ads are kept and looked for: within a distance at which as many honest nodes are
-    /// expected as keep an ad, so that ids placed beside a topic don't push them aside
+    /// The radius within which provider records are stored and looked up. It is expected to hold
+    /// `closestCount` honest nodes, so Sybil IDs placed next to a topic cannot displace them
     /// (SR-DHT-Store; decision 13).
     private func regionRadius(for purpose: LookupPurpose) -> UInt64? {
         switch purpose {
@@ -235,10 +237,10 @@ extension KademliaCore {
         return isWhole ? .max : radius
     }
 
-    /// Failures after this moment keep a node out of lookups.
+    /// Nodes that failed after this time are left out of lookups.
     func recentFailure(at now: Instant) -> Instant { now - settings.failureMemory }
 
-    /// Starts with the ads that this node stores itself.
+    /// Seeds a lookup with the provider records stored on this node.
     private mutating func collectOwnAds(_ lookup: inout Lookup, at now: Instant) {
         let kept = store.ads(
             of: lookup.target, count: Limits.storedAdsPerTopic, at: now, random: &random)
@@ -252,7 +254,7 @@ extension KademliaCore {
         endEarly(lookups.keys[index], lookups.values[index], at: now, into: &outgoing)
     }
 
-    /// Ends a lookup with what it has.
+    /// Ends a lookup with its partial results.
     mutating func endEarly(
         _ id: LookupID, _ lookup: Lookup, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -261,8 +263,8 @@ extension KademliaCore {
         finish(id, lookup, isWhole: false, at: now, into: &outgoing)
     }
 
-    /// Sends what a lookup may send now; ends it where nothing is left to learn. Callers take the
-    /// lookup out of the table: two owners would have its candidates copied.
+    /// Sends a lookup's next requests, or finishes it if it has converged. Callers remove the
+    /// lookup from the table first, because a second reference would make it copy its candidates.
     mutating func advance(
         _ id: LookupID, _ lookup: consuming Lookup, at now: Instant,
         into outgoing: inout MessageQueue
@@ -349,7 +351,7 @@ extension KademliaCore {
         adopt(ad.record)
     }
 
-    /// Gives a reply's records to the lookup that asked, which goes on.
+    /// Adds a reply's records to the lookup that requested them, and advances it.
     mutating func continueLookup(
         _ request: KademliaRequest, with records: [NodeRecord], at now: Instant,
         into outgoing: inout MessageQueue
@@ -392,16 +394,16 @@ extension KademliaCore {
     }
 }
 
-/// Which log-distances to ask `peer` for so that it names nodes near `target`.
+/// The log-distances to request from `peer` so that it returns nodes near `target`.
 ///
-/// Nodes of the peer's bucket i are nearer to the target than the peer exactly where bit i of the
-/// XOR of both is set: so the two highest set bits first, then the highest clear bit below, whose
-/// nodes are hardly farther than the peer.
+/// The nodes in the peer's bucket i are closer to the target than the peer exactly if bit i of
+/// `peer XOR target` is set. The two highest set bits therefore come first, followed by the highest
+/// clear bit below the top one, whose nodes are barely farther away than the peer.
 func distancesToAsk(_ peer: NodeID, for target: NodeID, nodeCount: Int) -> [Int] {
     let distance = peer.distance(to: target)
     let top = 256 - distance.leadingZeroBitCount
     guard top > 0 else {
-        // The peer is the target: its neighbours begin where one node is expected.
+        // The peer is the target. Its neighbors start at the distance where one node is expected.
         let nearest = 256 - (Int.bitWidth - max(nodeCount, 1).leadingZeroBitCount)
         return [nearest + 1, nearest + 2, nearest].map { min(max($0, 1), 256) }.unique
     }
@@ -418,21 +420,20 @@ extension [Int] {
     }
 }
 
-/// Estimates how many nodes there are, from how densely they lie around the targets of finished
-/// lookups.
+/// Estimates the swarm's size from the density of nodes around the targets of finished lookups.
 struct SizeEstimator: Sendable {
     private var samples = OrderedTable<NodeID, Int>()
     private var order: [NodeID] = []
 
-    /// Adds what a whole lookup saw: the distances of all nodes near `target` that are alive, this
-    /// node's own among them, nearest first. One sample for each target, because two lookups of the
-    /// same target say the same.
+    /// Adds the result of a complete lookup: the sorted distances of all live nodes near `target`,
+    /// including this one. Only one sample per target is kept, because repeating a lookup gives the
+    /// same result.
     mutating func add(target: NodeID, distances: [Bytes32], closestCount: Int) {
         let estimate: Int
         if distances.count < closestCount {
             estimate = distances.count
         } else {
-            // (k - 1) / d_k with d_k as a fraction of the space: unbiased for one lookup.
+            // (k - 1) / d_k, with d_k as a fraction of the ID space, is unbiased for one lookup.
             let last = max(distances[closestCount - 1].first, 1)
             let (high, low) = (UInt64(closestCount - 1), UInt64(0))
             estimate =
@@ -444,8 +445,8 @@ struct SizeEstimator: Sendable {
         if order.count > Limits.densitySampleCount { samples.remove(order.removeFirst()) }
     }
 
-    /// The median of all samples; nil before the first. The median of a Gamma(16) variable lies
-    /// 4.2 percent off its mean, which is divided out where the samples are many enough for it.
+    /// The median of all samples; nil before the first. The median of a Gamma(16) variable is 4.2%
+    /// off its mean, which is corrected once there are enough samples.
     var median: Int? {
         guard !samples.isEmpty else { return nil }
         let sorted = samples.values.sorted()

@@ -1,12 +1,13 @@
 internal import Identity
 public import Primitives
 
-/// What a lookup saw of the nodes around its target, for who counts them.
+/// The nodes that one lookup found around its target, used to take a census of the swarm.
 public struct LookupSample: Sendable {
     public let target: NodeID
-    /// The nodes that answered, nearest first, as many as a lookup wants.
+    /// The closest `closestCount` nodes that answered, closest first.
     public let answered: [NodeID]
-    /// Those that others named and that did not answer, none farther than the last that did.
+    /// The nodes that others reported but that did not answer, up to the distance of the last one
+    /// that did.
     public let silent: [NodeID]
 
     public init(target: NodeID, answered: [NodeID], silent: [NodeID]) {
@@ -22,16 +23,16 @@ extension KademliaCore {
         lookups.values.contains { $0.target == target }
     }
 
-    /// Whether a person waits for a lookup.
+    /// Whether a user is waiting for a lookup.
     public var hasUrgentLookup: Bool { lookups.values.contains(where: \.isUrgent) }
 
-    /// What lookups of nodes saw that ended since the last call.
+    /// Returns and clears the samples of the node lookups that have finished since the last call.
     public mutating func takeSights() -> [LookupSample] {
         defer { sights = [] }
         return sights
     }
 
-    /// Remembers what a lookup saw. Only visitors count others.
+    /// Stores a lookup's sample. Only ephemeral clients take a census.
     mutating func keepSight(of lookup: Lookup) {
         guard own.isTransient, case .nodes = lookup.purpose, !lookup.isUrgent,
             sights.count < Limits.lookupCount

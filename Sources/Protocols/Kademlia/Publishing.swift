@@ -2,16 +2,16 @@ internal import Identity
 public import Primitives
 public import Wire
 
-/// An ad on its way to the nodes nearest to its topic.
+/// The progress of storing a provider record at the nodes closest to its topic.
 struct Publication: Sendable {
     var topic: NodeID
     var awaitedCount: Int
     var storedCount: Int
 }
 
-/// The nodes that store this node's ads: an ad that is published again goes straight to them,
-/// without a lookup.
+/// The nodes that store this node's provider records, cached so that republishing needs no lookup.
 struct ReplicaCache: Sendable {
+    /// The nodes found for one topic, and the time of that lookup.
     private struct Replicas: Sendable {
         var nodes: [NodeRecord]
         var foundAt: Instant
@@ -19,7 +19,7 @@ struct ReplicaCache: Sendable {
 
     private var topics = OrderedTable<NodeID, Replicas>()
 
-    /// The nodes that a lookup found after `moment`; nil where it must be made again.
+    /// The cached nodes, if they were found after `moment`; nil if a new lookup is needed.
     func nodes(of topic: NodeID, foundAfter moment: Instant) -> [NodeRecord]? {
         guard let known = topics[topic], known.foundAt > moment, !known.nodes.isEmpty else {
             return nil
@@ -27,7 +27,7 @@ struct ReplicaCache: Sendable {
         return known.nodes
     }
 
-    /// Remembers what a lookup found; at the limit the oldest entry makes room.
+    /// Caches a lookup's result, evicting the oldest entry if the cache is full.
     mutating func remember(_ nodes: [NodeRecord], of topic: NodeID, at now: Instant) {
         if topics.count >= Limits.replicaTopicCount, !topics.contains(topic) {
             var oldest = 0
@@ -38,14 +38,15 @@ struct ReplicaCache: Sendable {
         topics[topic] = Replicas(nodes: nodes, foundAt: now)
     }
 
-    /// One of them did not answer: others may be nearer now.
+    /// Invalidates a topic after one of its nodes failed to answer, since others may be closer now.
     mutating func forget(_ topic: NodeID) { topics[topic] = nil }
 }
 
-/// Sends this node's own ads to the nodes nearest to their topics.
+/// Publishing this node's provider records.
 extension KademliaCore {
-    /// Brings this node's ad to the 16 nodes nearest to each topic that answer; one `published`
-    /// event for each topic. A later ad replaces one that still waits under the same topic.
+    /// Stores this node's provider record at the 16 closest responsive nodes of each topic, and
+    /// emits one `published` event per topic. A newer record replaces one that is still queued for
+    /// the same topic.
     public mutating func publish(
         _ ad: Ad, topics: [NodeID], at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -63,12 +64,12 @@ extension KademliaCore {
         publishWaiting(at: now, into: &outgoing)
     }
 
-    /// Starts publications while fewer than the limit are under way.
+    /// Starts queued publications, up to the concurrency limit.
     mutating func publishWaiting(at now: Instant, into outgoing: inout MessageQueue) {
         while publications.count < Limits.publicationCount, let topic = waitingAds.keys.first,
             let ad = waitingAds.remove(topic)
         {
-            // The lookup that `startLookup` makes next has this number; it may end at once.
+            // `startLookup` assigns this ID next, and its lookup may finish immediately.
             let publication = LookupID(number: nextLookup)
             publications[publication] = Publication(
                 topic: topic, awaitedCount: 0, storedCount: 0)
@@ -83,7 +84,7 @@ extension KademliaCore {
         }
     }
 
-    /// Sends an ad to the nodes that a lookup found, and remembers them.
+    /// Sends a provider record to the nodes that a lookup found, and caches them.
     mutating func put(
         _ ad: Ad, topic: NodeID, to nodes: [NodeRecord], publication: LookupID, at now: Instant,
         into outgoing: inout MessageQueue
@@ -93,8 +94,9 @@ extension KademliaCore {
         sendAd(ad, topic: topic, to: nodes, publication: publication, at: now, into: &outgoing)
     }
 
-    /// Each ad for a node behind a router costs a channel, so a few of these are enough. They are
-    /// drawn, since the nearest could be anybody's choice.
+    /// Chooses the nodes that store a provider record. Each node behind NAT costs a relay circuit,
+    /// so only a few of them are used. They are picked at random, since an attacker could be
+    /// closest.
     private mutating func keepers(among nodes: [NodeRecord]) -> [NodeRecord] {
         var (keepers, hidden) = (nodes.filter { !$0.isHidden }, nodes.filter(\.isHidden))
         for _ in 0..<min(hidden.count, settings.hiddenKeeperCount) {
@@ -126,7 +128,7 @@ extension KademliaCore {
             publication, stored: message.verdict == .stored, at: now, into: &outgoing)
     }
 
-    /// One of a publication's requests ended, or there was none to send.
+    /// Records that one of a publication's requests has ended, or that there were none to send.
     mutating func countPut(
         _ id: LookupID, stored: Bool, at now: Instant, into outgoing: inout MessageQueue
     ) {

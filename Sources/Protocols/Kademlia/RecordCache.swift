@@ -1,9 +1,10 @@
 internal import Identity
 internal import Primitives
 
-/// Records that are authentic, and nothing more: where lookups and messages find addresses of nodes
-/// that are in no table. Two generations; the older one is forgotten when the younger is full.
+/// A cache of verified node records, which supplies addresses for nodes outside the routing table.
+/// It has two generations, and discards the older one when the younger is full.
 struct RecordCache: Sendable {
+    /// A node record and the time of its latest failure.
     private struct Cached: Sendable {
         var record: NodeRecord
         var failedAt: Instant?
@@ -14,8 +15,8 @@ struct RecordCache: Sendable {
 
     func record(of id: NodeID) -> NodeRecord? { (young[id] ?? old[id])?.record }
 
-    /// Keeps the record with the highest sequence, but none of a transient node: nobody looks for
-    /// one.
+    /// Stores a record unless a newer one is known. Transient nodes are skipped, because they are
+    /// never looked up.
     mutating func insert(_ record: NodeRecord) {
         guard !record.isTransient else { return }
         var cached = young[record.id] ?? old[record.id] ?? Cached(record: record)
@@ -32,7 +33,7 @@ struct RecordCache: Sendable {
         young[cached.record.id] = cached
     }
 
-    /// Remembers that this record's addresses did not work; a later record starts without failures.
+    /// Records that this record's addresses did not work. A newer record starts with a clean slate.
     mutating func fail(_ record: NodeRecord, at now: Instant) {
         insert(record)
         young.update(record.id) { $0.failedAt = now }
@@ -43,7 +44,7 @@ struct RecordCache: Sendable {
         old.update(id) { $0.failedAt = nil }
     }
 
-    /// Whether exactly this record, or a later one of its node, failed after `moment`.
+    /// Whether this record, or a newer one of the same node, failed after `moment`.
     func hasFailed(_ record: NodeRecord, after moment: Instant) -> Bool {
         guard let cached = young[record.id] ?? old[record.id], let failedAt = cached.failedAt
         else { return false }
@@ -52,7 +53,7 @@ struct RecordCache: Sendable {
 
     var isEmpty: Bool { young.isEmpty && old.isEmpty }
 
-    /// Up to `count` records nearest to `target` that did not fail after `moment`.
+    /// Up to `count` records closest to `target` that have not failed since `moment`.
     func closest(to target: NodeID, count: Int, unfailedSince moment: Instant) -> [NodeRecord] {
         var places: [(distance: Bytes32, isYoung: Bool, index: Int)] = []
         for index in young.keys.indices
@@ -69,9 +70,9 @@ struct RecordCache: Sendable {
     }
 }
 
-/// Records of others, as replies bring them.
+/// Validating the node records in replies.
 extension KademliaCore {
-    /// The records of a reply that may be used, each the freshest known of its node.
+    /// The usable records of a reply, each replaced by the newest known version.
     mutating func verified(
         _ records: [NodeRecord], toldBy peer: KademliaPeer
     ) -> [NodeRecord] {
@@ -102,14 +103,14 @@ extension KademliaCore {
         return usable
     }
 
-    /// Keeps an authentic record that others told; an older one than is known changes nothing.
+    /// Stores a verified second-hand record, unless a newer one is known.
     mutating func adopt(_ record: NodeRecord) {
         guard record.id != own.id, !record.isTransient else { return }
         cache.insert(record)
         let session = peers[record.id]?.address
         table.update(record.id) { entry in
             guard record.sequence > entry.freshest.sequence else { return }
-            // Proven at once where the open session is at one of the new record's addresses.
+            // The new record is confirmed at once if it lists the address of the open session.
             if let session, record.addresses.contains(session) {
                 entry.record = record
                 entry.newerRecord = nil
@@ -121,9 +122,9 @@ extension KademliaCore {
 }
 
 extension NodeRecord {
-    /// Whether one of the addresses can be reached from here: private ones only where the teller
-    /// has one too, loopback only where it is on this machine (discv5's rationale). Where none can,
-    /// anchors open channels to the node.
+    /// Whether the node is reachable from here, through a home relay or at one of its addresses. A
+    /// private address counts only if the reporting peer has one too, and loopback only if that
+    /// peer is on this machine (following discv5).
     fileprivate func isReachable(toldFrom teller: PeerAddress) -> Bool {
         if let reach, !reach.anchors.isEmpty { return true }
         return addresses.contains { address in

@@ -1,8 +1,8 @@
 internal import Identity
 internal import Primitives
 
-/// Kademlia's k-buckets (Maymounkov and Mazieres 2002, section 2.4), the two farthest widened as
-/// libtorrent does, so that the first step of a lookup goes further.
+/// Kademlia's k-buckets (Maymounkov and Mazieres 2002, section 2.4). As in libtorrent, the two
+/// farthest buckets are larger, so that the first hop of a lookup gets closer to its target.
 struct RoutingTable: Sendable {
     let own: NodeID
     private(set) var buckets = OrderedTable<Int, Bucket>()
@@ -10,14 +10,15 @@ struct RoutingTable: Sendable {
 
     init(own: NodeID) { self.own = own }
 
+    /// The outcome of `admit`. A `waiting` node found its bucket full.
     enum Admission: Sendable { case added, known, waiting, refused }
 
-    /// Takes in a node that this node has a session with. A full bucket keeps its entries, except
-    /// that the first node in an empty part of it replaces one in the most crowded part.
+    /// Adds a node with which this node has a session. A full bucket keeps its entries, except that
+    /// the first node in an empty subrange replaces one in the most crowded subrange.
     mutating func admit(_ entry: TableEntry) -> Admission {
         precondition(entry.id != own && !entry.record.isTransient)
         let logDistance = own.logDistance(to: entry.id)
-        // Taken out of the table, so that its entries are changed without a copy.
+        // Remove the bucket from the table so that it can be mutated without a copy.
         var bucket = buckets.remove(logDistance) ?? Bucket()
         defer { buckets[logDistance] = bucket }
         if let index = bucket.entries.firstIndex(where: { $0.id == entry.id }) {
@@ -45,8 +46,8 @@ struct RoutingTable: Sendable {
         bucket.replacements.append(entry)
     }
 
-    /// Whether a /24 or /48 may have one more node; loopback and private space may always, because
-    /// a home or a test runs many nodes there.
+    /// Whether a /24 or /48 may have another entry. Loopback and private addresses are exempt,
+    /// because home networks and tests run many nodes there.
     private func hasRoom(
         for address: PeerAddress, in bucket: Bucket, at logDistance: Int
     ) -> Bool {
@@ -61,8 +62,8 @@ struct RoutingTable: Sendable {
         return total < Limits.tablePrefixEntryCount
     }
 
-    /// The entry that gives way to a node whose part of the bucket is empty: of the most crowded
-    /// part, the one with the longest round trip.
+    /// The entry to evict for a node whose subrange is empty: the one with the longest round trip
+    /// in the most crowded subrange.
     private func crowded(in bucket: Bucket, at logDistance: Int, for id: NodeID) -> Int? {
         let capacity = Bucket.capacity(at: logDistance)
         var counts = Array(repeating: 0, count: capacity)
@@ -74,7 +75,7 @@ struct RoutingTable: Sendable {
             .max { bucket.entries[$0].cost < bucket.entries[$1].cost }
     }
 
-    /// Which part of a bucket an id lies in: the bits of the distance behind its first one.
+    /// An ID's subrange within its bucket, given by the distance bits after the leading one.
     private func slot(of id: NodeID, at logDistance: Int, capacity: Int) -> Int {
         let distance = own.distance(to: id)
         let bitCount = capacity.trailingZeroBitCount
@@ -98,8 +99,8 @@ struct RoutingTable: Sendable {
         }
     }
 
-    /// A request to this node found no answer. True where it was dropped for that; its place goes
-    /// to a replacement chosen by chance, so that a flood of newcomers can't choose who follows.
+    /// Records an unanswered request, and returns true if the node was dropped as a result. Its
+    /// replacement is chosen at random, so that a flood of new nodes cannot control the choice.
     mutating func miss(_ id: NodeID, random: inout SeededRandom) -> Bool {
         let logDistance = own.logDistance(to: id)
         guard var bucket = buckets[logDistance] else { return false }
@@ -129,10 +130,10 @@ struct RoutingTable: Sendable {
         return true
     }
 
-    /// Every entry, nearest bucket first.
+    /// All entries, closest bucket first.
     var entries: [TableEntry] { buckets.values.flatMap(\.entries) }
 
-    /// Up to `count` entries nearest to `target`, nearest first.
+    /// Up to `count` entries closest to `target`, closest first.
     func closest(to target: NodeID, count: Int) -> [TableEntry] {
         var places: [(distance: Bytes32, bucket: Int, entry: Int)] = []
         places.reserveCapacity(self.count)
@@ -146,7 +147,8 @@ struct RoutingTable: Sendable {
         return places.prefix(count).map { buckets.values[$0.bucket].entries[$0.entry] }
     }
 
-    /// Records at the asked log-distances, in their order; of a bucket too big a random part.
+    /// The records at the requested log-distances, in that order. A bucket that does not fit is
+    /// sampled at random.
     func records(
         at distances: [Int], except asker: NodeID, count: Int, random: inout SeededRandom
     ) -> [NodeRecord] {
@@ -161,7 +163,7 @@ struct RoutingTable: Sendable {
         return records
     }
 
-    /// Who was not heard from for the longest time, before `moment`.
+    /// The node that has been silent the longest, if it was last heard from before `moment`.
     func leastRecentlyHeard(before moment: Instant) -> NodeID? {
         var oldest: TableEntry?
         for bucket in buckets.values {
@@ -173,17 +175,17 @@ struct RoutingTable: Sendable {
     }
 }
 
-/// A node in the table: one that this node had an authenticated session with.
+/// A node in the routing table. This node has had an authenticated session with it.
 struct TableEntry: Sendable {
-    /// Learnt from the node itself: the one that others are told.
+    /// The record received from the node itself. Only this one is shared with others.
     var record: NodeRecord
-    /// A later record learnt from others: used for connecting, and not told to others yet.
+    /// A newer second-hand record, used for connecting but not shared yet.
     var newerRecord: NodeRecord?
-    /// Where the session was; what the prefix limits count.
+    /// The session's address, which counts toward the prefix limits.
     var address: PeerAddress
     var lastHeard: Instant
-    /// Answers so far, capped; a miss divides it by three, and at zero the node is dropped
-    /// (go-ethereum's rule). A newcomer may miss once.
+    /// A capped count of replies. A miss divides it by three, and at zero the node is dropped
+    /// (go-ethereum's rule). A new entry survives one miss.
     var score = 3
     var roundTrip: Interval?
 
@@ -192,8 +194,8 @@ struct TableEntry: Sendable {
     var id: NodeID { record.id }
     var freshest: NodeRecord { newerRecord ?? record }
 
-    /// A record can't be changed, so one from the internet is handed on only where it names the
-    /// network in which its owner was met, or anchors.
+    /// Whether the record is shared with others. Signed records cannot be corrected, so that of a
+    /// node met on the internet must list either the network where it was met or home relays.
     var isToldToOthers: Bool {
         address.isPrivate || record.addresses.contains { $0.prefix == address.prefix }
             || record.reach?.anchors.isEmpty == false
@@ -201,10 +203,10 @@ struct TableEntry: Sendable {
 }
 
 extension TableEntry {
-    /// Nanoseconds of round trip; an unmeasured node costs most.
+    /// The round-trip time in nanoseconds. An unmeasured node has the highest cost.
     fileprivate var cost: UInt64 { roundTrip?.nanoseconds ?? .max }
 
-    /// Learns from a new session with the same node: what the node says of itself wins.
+    /// Updates the entry from a new session. The node's own record takes precedence.
     fileprivate mutating func meet(_ entry: TableEntry) {
         record = entry.record
         if let newer = newerRecord, newer.sequence <= record.sequence { newerRecord = nil }
@@ -215,7 +217,7 @@ extension TableEntry {
     }
 }
 
-/// The nodes at one log-distance, and those that wait for a place among them.
+/// The nodes at one log-distance, and their replacement cache.
 struct Bucket: Sendable {
     var entries: [TableEntry] = []
     var replacements: [TableEntry] = []
@@ -227,11 +229,10 @@ struct Bucket: Sendable {
     }
 }
 
-/// Keeps the table full and fresh: liveness checks, lookups of this node's own id, and bucket
-/// refreshes.
+/// Routing table maintenance: liveness checks, self-lookups and bucket refreshes.
 extension KademliaCore {
-    /// Takes a peer with a session into the table: one that is new, or one that was dropped for its
-    /// silence and answers again.
+    /// Adds a connected peer to the table, either for the first time or after it was dropped as
+    /// unresponsive.
     mutating func admit(_ peer: KademliaPeer, at now: Instant) {
         guard !peer.record.addresses.isEmpty else {
             counters.recordsUnreachable += 1
@@ -253,19 +254,20 @@ extension KademliaCore {
         if table.miss(id, random: &random) { counters.entriesDropped += 1 }
     }
 
-    /// A liveness check of the node that was silent longest. It has its own schedule: if newcomers
-    /// caused checks, they could empty the table. The longer all answer, the rarer the checks.
+    /// Checks the liveness of the node that has been silent the longest. Checks run on their own
+    /// timer, because new nodes could empty the table if they triggered them. The interval grows
+    /// while nodes keep answering.
     mutating func checkOldest(at now: Instant, into outgoing: inout MessageQueue) {
         nextCheckAt = now + random.jittered(checkGap)
         let quiet = now - settings.quietInterval
         guard let id = table.leastRecentlyHeard(before: quiet) else { return }
-        // No two nodes are that near: the answer is short.
+        // No two nodes are that close, so the reply is short.
         let distances = [1]
         let number = beginRequest(id, .check(distances: distances), at: now)
         outgoing.send(FindNodes(request: number, distances: distances).encoded, to: id)
     }
 
-    /// Looks for this node's own id soon, where the table is as good as empty.
+    /// Schedules an immediate self-lookup if the table is practically empty.
     mutating func joinNow(at now: Instant) {
         guard table.count <= 1, !isSelfLookupRunning else { return }
         nextSelfLookupAt = now
@@ -284,9 +286,9 @@ extension KademliaCore {
         }
     }
 
-    /// A lookup of a random id in one bucket: all buckets in turn, the farthest first. The first
-    /// round is part of joining: it only sees to it that no bucket is bare, and meets no more
-    /// strangers than it needs for that.
+    /// Looks up a random ID in one bucket, rotating through the buckets from the farthest. The
+    /// first round is part of joining: it only fills sparse buckets, and contacts as few new peers
+    /// as possible.
     mutating func refresh(at now: Instant, into outgoing: inout MessageQueue) {
         let nearest = table.buckets.keys.first ?? 256
         let isJoining = isFirstRefreshRound
@@ -333,7 +335,7 @@ extension KademliaCore {
 }
 
 extension Bytes32 {
-    /// Bit `index`, 0 being the last one and 255 the first.
+    /// The bit at `index`, where 0 is the least significant and 255 the most significant.
     func bit(_ index: Int) -> Bool {
         let word =
             switch index >> 6 {
@@ -345,7 +347,7 @@ extension Bytes32 {
         return word >> UInt64(index & 63) & 1 == 1
     }
 
-    /// Sets bit `index`, 0 being the last one and 255 the first.
+    /// Sets the bit at `index`, where 0 is the least significant and 255 the most significant.
     mutating func set(_ index: Int, to isSet: Bool) {
         let mask: UInt64 = 1 << UInt64(index & 63)
         func changed(_ word: UInt64) -> UInt64 { isSet ? word | mask : word & ~mask }
