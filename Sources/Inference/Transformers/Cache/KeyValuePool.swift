@@ -1,7 +1,7 @@
 public import Primitives
 import Tensors
 
-/// Why a request gets no room for its keys and values.
+/// The error thrown when the pool has too little free memory for a request's KV cache.
 public struct KeyValueRefusal: Error, Hashable, Sendable, CustomStringConvertible {
     public var neededByteCount: Int
     public var freeByteCount: Int
@@ -16,31 +16,31 @@ public struct KeyValueRefusal: Error, Hashable, Sendable, CustomStringConvertibl
     }
 }
 
-/// The memory for the keys and values of all requests of a stage, counted in pages.
+/// A paged allocator for the KV caches of all requests on a stage.
 ///
-/// A request reserves pages as its positions come: most texts end long before they reach what they
-/// may. Where the memory is short then, the caller decides whose request goes on. When a request
-/// ends, its pages are freed, or kept for requests with the same prefix until their time is over or
-/// the memory is needed.
+/// A request reserves pages as it grows, because most sequences end well short of their maximum
+/// length. If memory runs out, the caller decides which request continues. When a request ends, its
+/// pages are either freed or retained in the prefix cache until they expire or the memory is
+/// needed.
 public final class KeyValuePool {
-    /// What a pool holds at a moment.
+    /// A snapshot of the pool's usage.
     public struct Figures: Hashable, Sendable {
         public var requestCount = 0
-        /// Pages that exist.
+        /// The number of allocated pages.
         public var pageCount = 0
-        /// Memory that those pages take.
+        /// The memory used by allocated pages.
         public var pageByteCount = 0
-        /// Memory that requests have reserved, their pages included.
+        /// The memory reserved by requests, including their allocated pages.
         public var promisedByteCount = 0
-        /// Pages that other requests can find, and the memory of their outputs.
+        /// The number of pages in the prefix cache, and the memory used by their cached outputs.
         public var knownPageCount = 0
         public var outputByteCount = 0
-        /// Of those, pages that no request holds.
+        /// The number of prefix cache pages that no request references.
         public var keptPageCount = 0
-        /// Copies of recurrent layers' states, and their memory.
+        /// The number of recurrent state snapshots, and the memory they use.
         public var keptStateCount = 0
         public var keptStateByteCount = 0
-        /// Rows that were taken from another request instead of being computed, so far.
+        /// The total number of tokens served from the prefix cache instead of being computed.
         public var sharedRowCount: UInt64 = 0
 
         public init() {}
@@ -49,10 +49,10 @@ public final class KeyValuePool {
     public let byteLimit: Int
     private var counted = Figures()
     private var prefixes = PrefixCache()
-    /// Copies of recurrent layers' states; those first whose time is over first.
+    /// Recurrent state snapshots, ordered by expiry, earliest first.
     private var keptStates: [KeptStates] = []
 
-    /// - Parameter byteLimit: what all requests together can reserve.
+    /// - Parameter byteLimit: the total memory that requests can reserve.
     public init(byteLimit: Int) { self.byteLimit = byteLimit }
 
     public var figures: Figures {
@@ -65,19 +65,20 @@ public final class KeyValuePool {
         return figures
     }
 
-    /// Memory that can still be reserved. Kept pages are freed where it is needed.
+    /// The memory that can still be reserved. Unreferenced cached pages count as free, because they
+    /// are evicted on demand.
     public var freeByteCount: Int { byteLimit - counted.promisedByteCount }
 
-    /// A request's memory, for up to `capacity` positions of `layers`. Throws where that is more
-    /// than is free.
+    /// Creates a request's KV cache for up to `capacity` positions of `layers`. Throws if there is
+    /// not enough free memory.
     ///
-    /// - Parameter firstCount: reserves room for so many positions alone, and the others as they
-    ///   come. Where other requests run, a part of the memory must be free beside it: what is taken
-    ///   in to be sent away soon costs more than it brings.
+    /// - Parameter firstCount: reserves only this many positions up front, and the rest on demand.
+    ///   If other requests are running, some headroom must also be free, because admitting a
+    ///   request only to evict it soon afterward wastes work.
     public func open(
         shape: ModelShape, layers: LayerRange, capacity: Int, firstCount: Int? = nil
     ) throws(KeyValueRefusal) -> RequestKVCache {
-        // Layers of a valid shape, and a context that is limited: no overflow.
+        // Cannot overflow: the shape is valid and the context length is bounded.
         func byteCount(_ positionCount: Int) -> Int {
             RequestKVCache.byteCount(shape: shape, layers: layers, positionCount: positionCount)
         }
@@ -94,7 +95,7 @@ public final class KeyValuePool {
             shape: shape, layers: layers, capacity: capacity, promisedByteCount: first, pool: self)
     }
 
-    /// Reserves more for a request; false where that is more than is free.
+    /// Reserves more memory for a request. Returns false if not enough is free.
     func promise(_ byteCount: Int) -> Bool {
         guard byteCount <= freeByteCount else { return false }
         counted.promisedByteCount += byteCount
@@ -102,26 +103,27 @@ public final class KeyValuePool {
         return true
     }
 
-    // MARK: kept pages
+    // MARK: cached pages
 
-    /// When the next kept page is freed, or the next copy of states.
+    /// The time at which the next cached page or state snapshot expires.
     public var nextForgetting: Instant? {
         guard let states = keptStates.first else { return prefixes.nextForgetting }
         return min(states.until, prefixes.nextForgetting ?? .never)
     }
 
-    /// Frees the kept pages and states whose time is over.
+    /// Frees the cached pages and state snapshots that have expired.
     public func forget(at now: Instant) {
         while let next = nextForgetting, next <= now { forgetNext() }
     }
 
-    /// Frees every kept page and all kept states, and will keep no page of those in use.
+    /// Frees all unreferenced pages and state snapshots, and cancels the retention of pages that
+    /// are still in use.
     public func forgetKept() {
         while forgetNext() {}
         prefixes.forgetKeeping()
     }
 
-    /// Frees what is kept for the shortest time; false where nothing is.
+    /// Evicts the page or snapshot that expires first. Returns false if there is none.
     @discardableResult
     private func forgetNext() -> Bool {
         if let states = keptStates.first, states.until <= prefixes.nextForgetting ?? .never {
@@ -139,8 +141,8 @@ public final class KeyValuePool {
         KeyValuePage.release(&page)
     }
 
-    /// Frees kept pages and states until so many bytes fit beside what is reserved and kept; false
-    /// if they still don't.
+    /// Evicts cached pages and snapshots until `byteCount` more bytes fit. Returns false if they
+    /// still don't fit once everything is evicted.
     func makeRoom(_ byteCount: Int) -> Bool {
         func isRoom() -> Bool {
             prefixes.keptByteCount + keptStateByteCount + prefixes.outputByteCount + byteCount
@@ -150,18 +152,19 @@ public final class KeyValuePool {
         return isRoom()
     }
 
-    // MARK: kept states
+    // MARK: state snapshots
 
     private var keptStateByteCount: Int { keptStates.reduce(0) { $0 + $1.byteCount } }
 
-    /// Keeps a copy of states, in place of one for the same rows; the caller has made room for it.
+    /// Stores a snapshot, replacing any snapshot of the same prefix. The caller must have freed
+    /// enough memory for it.
     func keep(_ states: KeptStates) {
         keptStates.removeAll { $0.digests.last == states.digests.last }
         keptStates.append(states)
         if keptStates.count > Limits.keptStateCount { keptStates.removeFirst() }
     }
 
-    /// Keeps a copy for longer, by the digest of its last row.
+    /// Extends the lifetime of the snapshot whose last prefix digest is `key`.
     func renewStates(_ key: Digest, until moment: Instant) {
         guard let place = keptStates.firstIndex(where: { $0.digests.last == key }) else { return }
         let states = keptStates.remove(at: place)
@@ -169,26 +172,27 @@ public final class KeyValuePool {
         keptStates.append(states)
     }
 
-    /// States behind `place` rows, the last of which has this digest.
+    /// Returns a snapshot that can resume after the first `place` tokens, whose prefix digest is
+    /// `digest`.
     func states(behind digest: Digest, at place: Int) -> KeptStates? {
         keptStates.last { $0.places.contains(place) && $0.follows(digest, at: place) }
     }
 
-    /// Whether states are kept behind these rows, or behind some that follow them soon.
+    /// Whether a snapshot exists at the end of this prefix or shortly after it.
     ///
-    /// - Parameter first: the position whose states the request has.
+    /// - Parameter first: the position that the request's own recurrent state has reached.
     func leadsToStates(_ digest: Digest, at place: Int, from first: Int) -> Bool {
         keptStates.contains {
             $0.follows(digest, at: place) && $0.places.lowerBound - first <= Limits.lateRowCount
         }
     }
 
-    // MARK: sharing
+    // MARK: prefix sharing
 
-    /// The page in which rows with this digest end, by its key.
+    /// Returns the key of the page in which the prefix with this digest ends.
     func pageKey(of digest: Digest) -> Digest? { prefixes.pageKey(of: digest) }
 
-    /// The outputs of some rows of a page; nil unless those of all of them are kept.
+    /// Returns the cached outputs for a range of a page's tokens, or nil if any are missing.
     func output(
         of key: Digest, rows: Range<Int>, rowByteCount: Int
     ) -> ArraySlice<UInt8>? {
@@ -199,8 +203,8 @@ public final class KeyValuePool {
 
     func retain(_ key: Digest) -> KeyValuePage? { prefixes.retain(key) }
 
-    /// Lets other requests find a page. Where a page with the same rows is there already, that one
-    /// is returned, retained for the caller.
+    /// Adds a page to the prefix cache. If an equivalent page is already cached, retains and
+    /// returns that page instead.
     func publish(
         _ page: KeyValuePage, digests: [Digest], output: [UInt8]
     ) -> (key: Digest, page: KeyValuePage)? {
@@ -215,24 +219,24 @@ public final class KeyValuePool {
         return (key, found)
     }
 
-    /// Makes a page the caller's own, to be written to, if nobody else holds it and it has no more
-    /// than `rowCount` rows.
+    /// Gives the caller exclusive write access to a page, provided that no other request references
+    /// it and it holds at most `rowCount` tokens.
     func takeOwnership(_ key: Digest, rowCount: Int) -> Bool {
         prefixes.takeOwnership(key, rowCount: rowCount)
     }
 
-    /// One reference less, at the end of a request; true if the page is still in memory.
+    /// Drops a reference when a request ends. Returns true if the page stays in memory.
     func release(_ key: Digest, keptUntil: Instant?) -> Bool {
         let isKept = prefixes.release(key, keptUntil: keptUntil)
         while prefixes.keptCount > Limits.keptPageCount { forgetOldest() }
         return isKept
     }
 
-    /// One reference less, of a request that continues with another page; true if this page is
-    /// still in memory.
+    /// Drops a reference when a request switches to another page. Returns true if the old page
+    /// stays in memory.
     func detach(_ key: Digest) -> Bool {
         let isKept = prefixes.detach(key)
-        // The request was promised that memory, and takes it for its own page.
+        // The request has already reserved this memory and now needs it for its own page.
         _ = makeRoom(0)
         return isKept
     }
@@ -253,31 +257,34 @@ public final class KeyValuePool {
     }
 }
 
-// MARK: prefixes
+// MARK: prefix cache
 
-/// Pages by the rows that they were computed from, so that a request with the same prefix need not
-/// compute them again. Requests hold them by reference counts; pages without a reference are kept
-/// for a while. All are full but the last one of a request that has ended.
+/// An index of KV cache pages by the input that produced them, which lets requests with a common
+/// prefix skip recomputing it. Pages are reference counted, and unreferenced pages are retained for
+/// a limited time. Every page is full, except for the last page of a finished request.
 ///
-/// A page's key is the digest of all rows of its request up to the page's end. It can be found by
-/// the digest up to any of its rows, since a common prefix may end within the page.
+/// A prefix digest is the hash of a request's input up to and including a given token. A page's key
+/// is the prefix digest of its last token. A page can also be looked up by the prefix digest of any
+/// other token in it, since a common prefix may end mid-page.
 struct PrefixCache {
+    /// A cached page and its bookkeeping.
     struct Page {
         var page: KeyValuePage
-        /// By row: of all rows of the request up to that one.
+        /// The prefix digest of each token in the page.
         var digests: [Digest]
-        /// Outputs of its last rows; empty if nobody wanted them, or once the memory was needed.
+        /// The outputs for the page's last tokens. Empty if they were not requested or have been
+        /// evicted.
         var output: [UInt8]
         var referenceCount: Int
-        /// Its place among the kept pages, and until when it is kept: also for a page that was
-        /// found there and is in use again.
+        /// The page's position in the eviction order, and its expiry. Stays set when a cached page
+        /// is referenced again.
         var keeping: (number: UInt64, until: Instant)?
     }
 
     private var pages: [Digest: Page] = [:]
-    /// By the digest up to a row: the page that the row is in.
+    /// Maps each token's prefix digest to the key of the page that contains the token.
     private var pageKeys: [Digest: Digest] = [:]
-    /// Pages without a reference, in the order in which they are freed, and when.
+    /// Unreferenced pages and their expiry times, in eviction order.
     private var kept = OrderedTable<UInt64, (key: Digest, until: Instant)>()
     private var nextNumber: UInt64 = 0
     private(set) var outputByteCount = 0
@@ -285,13 +292,13 @@ struct PrefixCache {
 
     var count: Int { pages.count }
     var keptCount: Int { kept.count }
-    /// When the next one is freed.
+    /// The time at which the next unreferenced page expires.
     var nextForgetting: Instant? { kept.values.first?.until }
 
-    /// The page in which rows with this digest end.
+    /// Returns the key of the page in which the prefix with this digest ends.
     func pageKey(of digest: Digest) -> Digest? { pageKeys[digest] }
 
-    /// The outputs of some rows of a page; nil unless those of all of them are kept.
+    /// Returns the cached outputs for a range of a page's tokens, or nil if any are missing.
     func output(
         of key: Digest, rows: Range<Int>, rowByteCount: Int
     ) -> ArraySlice<UInt8>? {
@@ -302,7 +309,7 @@ struct PrefixCache {
         return start >= 0 ? page.output[start..<end] : nil
     }
 
-    /// One reference more to a page.
+    /// Adds a reference to a page.
     mutating func retain(_ key: Digest) -> KeyValuePage? {
         guard let page = pages[key] else { return nil }
         pages[key]?.referenceCount += 1
@@ -313,18 +320,18 @@ struct PrefixCache {
         return page.page
     }
 
-    /// A new page with one reference.
+    /// Inserts a new page with a reference count of one.
     mutating func add(_ page: KeyValuePage, digests: [Digest], output: [UInt8]) {
         guard let key = digests.last else { return }
         precondition(pages[key] == nil)
         pages[key] = Page(page: page, digests: digests, output: output, referenceCount: 1)
-        // Replaces pages that begin with the same rows: this one is kept for longer.
+        // Supersedes pages that start with the same tokens, because the new page outlives them.
         for digest in digests { pageKeys[digest] = key }
         outputByteCount += output.count
     }
 
-    /// Gives a page to its only holder, who will write behind its last row: it can't be found any
-    /// more. False if others hold it, or if it has more rows than `rowCount`.
+    /// Removes a page from the index so that its sole owner can append to it. Returns false if
+    /// other requests reference the page or it holds more than `rowCount` tokens.
     mutating func takeOwnership(_ key: Digest, rowCount: Int) -> Bool {
         guard let page = pages[key], page.referenceCount == 1, page.digests.count <= rowCount else {
             return false
@@ -333,15 +340,15 @@ struct PrefixCache {
         return true
     }
 
-    /// Keeps more outputs of a page's rows than were there.
+    /// Replaces a page's cached outputs if `output` covers more tokens.
     mutating func extendOutput(of key: Digest, to output: [UInt8]) {
         guard let count = pages[key]?.output.count, count < output.count else { return }
         pages[key]?.output = output
         outputByteCount += output.count - count
     }
 
-    /// One reference less, at the end of a request. True if the page is still in memory: others
-    /// hold it, or it is kept until a moment.
+    /// Drops a reference when a request ends. Returns true if the page stays in memory, either
+    /// because other requests reference it or because it is retained until `keptUntil`.
     mutating func release(_ key: Digest, keptUntil: Instant?) -> Bool {
         guard let page = pages[key] else { return false }
         if let keptUntil {
@@ -353,8 +360,8 @@ struct PrefixCache {
         return detach(key)
     }
 
-    /// One reference less. True if the page is still in memory: others hold it, or it was kept
-    /// before.
+    /// Drops a reference. Returns true if the page stays in memory, either because other requests
+    /// reference it or because it was already marked for retention.
     mutating func detach(_ key: Digest) -> Bool {
         guard let page = pages[key] else { return false }
         pages[key]?.referenceCount -= 1
@@ -368,7 +375,7 @@ struct PrefixCache {
         return true
     }
 
-    /// Removes, of the pages without a reference, the one whose time is over first.
+    /// Evicts the unreferenced page that expires first.
     mutating func forgetOldest() -> KeyValuePage? {
         guard let number = kept.keys.first, let key = kept[number]?.key else { return nil }
         kept[number] = nil
@@ -378,7 +385,8 @@ struct PrefixCache {
         return page
     }
 
-    /// Pages in use will be freed with their last reference, unless a request asks to keep them.
+    /// Cancels the retention of pages in use. Each is freed with its last reference, unless a
+    /// request asks to retain it again.
     mutating func forgetKeeping() {
         pages = pages.mapValues { page in
             var page = page
@@ -387,7 +395,7 @@ struct PrefixCache {
         }
     }
 
-    /// Frees the outputs of all pages, but not the pages.
+    /// Frees all cached outputs but keeps the pages.
     mutating func forgetOutputs() {
         pages = pages.mapValues { page in
             var page = page

@@ -1,18 +1,18 @@
 import Primitives
 import Tensors
 
-/// What recurrent layers keep of one request in place of keys and values: for each of them the last
-/// rows that its convolution read, and the states of its heads.
+/// One request's state in the recurrent layers, which have no KV cache. For each layer it holds the
+/// convolution's most recent inputs and the state of every head.
 ///
-/// Two copies take turns: a step reads one and writes the other. A step that is given up therefore
-/// leaves everything as it was. Rows that did not hold, since they were guessed, are taken back by
-/// running those before them again, from what was noted of them.
+/// The state is double-buffered: a step reads one copy and writes the other, so a canceled step
+/// changes nothing. Short steps also record their per-token inputs in a replay log, `notes`.
+/// Rejected draft tokens are rolled back by replaying the accepted tokens from that log.
 final class RecurrentState {
-    /// Where the numbers of each layer begin; nil for a layer that keeps none.
+    /// The offset of each layer's state within the buffers, or nil for a non-recurrent layer.
     struct Layout {
         var offsets: [Int?] = []
         var count = 0
-        /// Numbers that are noted of a row, by layer.
+        /// The offset of each layer's values within one token's replay log record.
         var noteOffsets: [Int] = []
         var noteWidth = 0
 
@@ -26,29 +26,29 @@ final class RecurrentState {
             }
         }
 
-        /// Of both copies, and of the notes.
+        /// The memory used by both state buffers and the replay log.
         var byteCount: Int { 4 * (2 * count + RecurrentState.noteRowCount * noteWidth) }
     }
 
     let layout: Layout
-    /// The states behind the last position.
+    /// The state after the last position.
     var current: FloatBuffer
-    /// Those behind position `start`; the next step writes here.
+    /// The state after the first `start` positions. The next step overwrites this buffer.
     var previous: FloatBuffer { didSet { isOverwritten = true } }
     private var isOverwritten = false
-    /// By layer, then by row: what the rows behind `start` brought.
+    /// The replay log: the inputs of the tokens after `start`, indexed by layer and then by token.
     var notes: FloatBuffer
     private(set) var positionCount = 0
     private var start = 0
     private var notedRowCount = 0
-    /// Of the noted rows, those that `current` has still to be made of; nil where it is right.
+    /// The number of logged tokens to replay to rebuild `current`, or nil if `current` is valid.
     private(set) var pendingRowCount: Int?
-    /// What that was before the step under way.
+    /// The value of `pendingRowCount` before the step in progress.
     private var settledRowCount: Int?
-    /// Parts that came from another stage.
+    /// The number of parts received from another stage during a migration.
     private var takenPartCount = 0
 
-    /// The most rows that can be taken back.
+    /// The maximum number of tokens that can be rolled back.
     static var noteRowCount: Int { Limits.shortStepRowCount }
 
     init(_ layout: Layout) {
@@ -60,21 +60,21 @@ final class RecurrentState {
 
     var byteCount: Int { layout.byteCount }
 
-    /// Memory of one request; 0 for layers that all have keys and values.
+    /// The memory needed per request, or 0 if none of the layers is recurrent.
     static func byteCount(_ shape: ModelShape, _ layers: LayerRange) -> Int {
         Layout(shape, layers).byteCount
     }
 
-    /// Where a row's notes of a layer begin.
+    /// The offset of a layer's records in the replay log.
     func noteOffset(layer: Int) -> Int { Self.noteRowCount * layout.noteOffsets[layer] }
 
-    /// Whether the states behind position `count` can be had again.
+    /// Whether the state after the first `count` positions can be restored.
     func canTruncate(to count: Int) -> Bool {
         count == positionCount || count == 0 || count == start
             || (start...start + notedRowCount).contains(count)
     }
 
-    /// Goes back to position `count`. Traps where `canTruncate` says no.
+    /// Rolls back to the first `count` positions. Traps unless `canTruncate` allows it.
     func truncate(to count: Int) {
         precondition(canTruncate(to: count), "the caller asks first")
         guard count != positionCount else { return }
@@ -90,14 +90,15 @@ final class RecurrentState {
         }
     }
 
-    /// `current` was made of the rows that hold.
+    /// Records that `current` has been rebuilt from the accepted tokens.
     func settle() {
         settledRowCount = pendingRowCount
         pendingRowCount = nil
         isOverwritten = false
     }
 
-    /// A step has written `previous`. `isNoted`: its rows can be taken back.
+    /// Commits a step that has written `previous`. `isNoted` means that the step's tokens are in
+    /// the replay log and can be rolled back.
     func advance(by rowCount: Int, isNoted: Bool) {
         guard rowCount > 0 else { return }
         swap(&current, &previous)
@@ -107,11 +108,11 @@ final class RecurrentState {
         settledRowCount = nil
     }
 
-    /// A step was given up: what it wrote is no state.
+    /// Discards whatever a canceled step wrote.
     func giveUp() {
         defer { settledRowCount = nil }
         if let settledRowCount, !isOverwritten {
-            // Perhaps even `current` was not finished.
+            // The rebuild of `current` may not have finished either.
             pendingRowCount = settledRowCount
             return
         }
@@ -119,18 +120,20 @@ final class RecurrentState {
         notedRowCount = 0
     }
 
-    // MARK: to another stage
+    // MARK: migration to another stage
 
-    /// Rows behind `start` that hold: with their notes and `previous`, all behind them follows.
+    /// The number of accepted tokens after `start`. Replaying them on top of `previous` yields the
+    /// current state.
     private var heldRowCount: Int { notedRowCount > 0 ? positionCount - start : 0 }
 
-    /// What travels, in numbers of 4 bytes: `heldRowCount`, the states before these rows, the
-    /// notes.
+    /// The size of the serialized state in 4-byte words: `heldRowCount`, the state before those
+    /// tokens, and the replay log.
     private var travellingCount: Int { 1 + layout.count + notes.count }
     private static var partSize: Int { Limits.cachePartByteCount / 4 }
     var partCount: Int { (travellingCount + Self.partSize - 1) / Self.partSize }
 
-    /// Those of a part; of them the states and the notes, by their own places.
+    /// The words that make up a part, as ranges into the serialized state, the state buffer and the
+    /// replay log.
     private func numbers(ofPart part: Int) -> (
         all: Range<Int>, states: Range<Int>, notes: Range<Int>
     ) {
@@ -155,7 +158,8 @@ final class RecurrentState {
         return bytes + notes.littleEndianBytes(of: numbers.notes)
     }
 
-    /// Takes the next part; with the last one, these are the states behind `positionCount`.
+    /// Receives the next part. After the last part, the state is that after the first
+    /// `positionCount` positions.
     func take(_ bytes: [UInt8], asPart part: Int, positionCount: Int) -> Bool {
         guard part == takenPartCount, part < partCount else { return false }
         let numbers = numbers(ofPart: part)
@@ -176,7 +180,8 @@ final class RecurrentState {
         return true
     }
 
-    /// `previous` has other states now, to which so many of the noted rows are to be added.
+    /// Resumes from a state that was just loaded into `previous`, with `rowCount` logged tokens
+    /// still to replay on top of it.
     private func goOn(behind positionCount: Int, _ rowCount: Int) {
         start = positionCount - rowCount
         self.positionCount = positionCount
@@ -185,14 +190,16 @@ final class RecurrentState {
         if rowCount == 0 { swap(&current, &previous) }
     }
 
-    // MARK: for later requests
+    // MARK: snapshots for the prefix cache
 
-    /// Memory of a copy.
+    /// The memory needed for a snapshot.
     func copyByteCount(positionCount: Int) -> Int {
         4 * (layout.count + notes.count) + MemoryLayout<Digest>.stride * positionCount
     }
 
-    /// - Parameter digests: by position, of all rows up to that one.
+    /// Takes a snapshot.
+    ///
+    /// - Parameter digests: the prefix digest of each position.
     func copy(_ digests: [Digest], until: Instant) -> KeptStates {
         precondition(digests.count == positionCount)
         var states = FloatBuffer(count: layout.count)
@@ -208,7 +215,7 @@ final class RecurrentState {
             until: until)
     }
 
-    /// Goes on behind one of the places of a copy.
+    /// Restores a snapshot at `place`, which must be one of its resumable positions.
     func take(_ kept: KeptStates, at place: Int) {
         precondition(kept.places.contains(place))
         previous.copy(kept.states, count: layout.count)
@@ -217,11 +224,12 @@ final class RecurrentState {
     }
 }
 
-/// A copy of a request's states, for later ones that begin with the same rows.
+/// A snapshot of a request's recurrent state, which later requests with the same prefix can resume
+/// from.
 final class KeptStates {
-    /// By position: of all rows up to that one.
+    /// The prefix digest of each position.
     let digests: [Digest]
-    /// Behind which positions a request can go on: the last rows are noted.
+    /// The prefix lengths at which a request can resume. The replay log covers this range.
     let places: ClosedRange<Int>
     let states: FloatBuffer
     let notes: FloatBuffer
@@ -242,15 +250,15 @@ final class KeptStates {
         4 * (states.count + notes.count) + MemoryLayout<Digest>.stride * digests.count
     }
 
-    /// Whether these are the states behind `place` rows, the last of which has this digest, or
-    /// behind some that follow.
+    /// Whether the snapshot's sequence starts with the prefix of `place` tokens whose digest is
+    /// `digest`.
     func follows(_ digest: Digest, at place: Int) -> Bool {
         place <= digests.count && digests[place - 1] == digest
     }
 }
 
 extension ModelShape {
-    /// Numbers that a layer keeps of a request in place of keys and values.
+    /// The number of values in a layer's recurrent state, per request.
     func recurrentSize(ofLayer layer: Int) -> Int {
         let earlierCount = (recurrence?.rowCount ?? 1) - 1
         return switch mixer(ofLayer: layer) {
@@ -261,7 +269,7 @@ extension ModelShape {
         }
     }
 
-    /// Numbers by which a row changes that.
+    /// The number of values that a layer records per token in the replay log.
     func notedSize(ofLayer layer: Int) -> Int {
         switch mixer(ofLayer: layer) {
         case .attention, .latentAttention: 0

@@ -1,27 +1,28 @@
 public import Primitives
 import Tensors
 
-/// A stage's KV cache of one request: keys and values of every position so far, for each of its
-/// layers, in Float16 pages. Pages are allocated as positions come, out of what was reserved.
+/// One request's KV cache on a stage: the keys and values of every position so far, for each of the
+/// stage's layers, in Float16 pages. Pages are allocated on demand from the request's reservation.
 public final class RequestKVCache {
     public let layers: LayerRange
-    /// Positions that the request may reach.
+    /// The maximum number of positions.
     public let capacity: Int
-    /// What the residual stream is rounded to after each layer. Set before the first step.
+    /// The format that the residual stream is rounded to after each layer. Set it before the first
+    /// step.
     public var activations = ActivationFormat.f32
     var keyValues: KeyValueCache
-    /// Of recurrent layers; nil where there are none.
+    /// The state of the recurrent layers, or nil if there are none.
     let states: RecurrentState?
     private let pool: KeyValuePool?
-    /// What is reserved in the pool.
+    /// The memory reserved in the pool.
     public private(set) var promisedByteCount: Int
-    /// By page: its key in the prefix cache, or nil if only this request can use it.
+    /// Each page's key in the prefix cache, or nil if the page is private to this request.
     private var pageKeys: [Digest?] = []
     private var keptUntil: Instant?
-    /// Copies of states that this request made or used, by the digests of their last rows.
+    /// The keys of the state snapshots that this request created or used.
     private var stateKeys: [Digest] = []
 
-    /// Room for `capacity` positions outside of any pool.
+    /// Creates a cache for `capacity` positions that does not belong to a pool.
     public convenience init(shape: ModelShape, layers: LayerRange, capacity: Int) {
         self.init(
             shape: shape, layers: layers, capacity: capacity, promisedByteCount: 0, pool: nil)
@@ -41,14 +42,13 @@ public final class RequestKVCache {
         states = layout.count > 0 ? RecurrentState(layout) : nil
     }
 
-    /// Traps where no layer keeps a state.
+    /// Calls `body` with the recurrent state. Traps if there are no recurrent layers.
     func withStates(_ body: (RecurrentState) -> Void) {
         guard let states else { preconditionFailure("made with the shape") }
         body(states)
     }
 
-    /// Keeps the pages for requests with the same prefix until `moment`, once this request has
-    /// ended.
+    /// Retains the pages in the prefix cache until `moment` after this request ends.
     public func keepPages(until moment: Instant) {
         keptUntil = moment
         for key in stateKeys { pool?.renewStates(key, until: moment) }
@@ -56,8 +56,8 @@ public final class RequestKVCache {
 
     deinit {
         guard let pool else { return }
-        // Kept pages are freed in this order: the last ones first, since each page is of use only
-        // with all pages before it.
+        // Pages are evicted in the order they are released. Release the last page first, because a
+        // page is useless without all the pages before it.
         for key in pageKeys.reversed() {
             if let key, pool.release(key, keptUntil: keptUntil) { continue }
             pool.countFreedPage(keyValues.layout.pageByteCount)
@@ -66,8 +66,8 @@ public final class RequestKVCache {
         pool.close(promisedByteCount: promisedByteCount)
     }
 
-    /// Memory that `positionCount` positions of `layers` take: pages, and the states of recurrent
-    /// layers, which have one size.
+    /// The memory needed for `positionCount` positions of `layers`: the pages plus the fixed-size
+    /// state of any recurrent layers.
     public static func byteCount(shape: ModelShape, layers: LayerRange, positionCount: Int) -> Int {
         let layout = layout(shape, layers)
         return layout.pageCount(ofPositions: positionCount) * layout.pageByteCount
@@ -97,13 +97,14 @@ public final class RequestKVCache {
             })
     }
 
-    /// Positions held.
+    /// The number of cached positions.
     public var positionCount: Int { keyValues.count }
     public var pageCount: Int { keyValues.pages.count }
-    /// One position's keys and values as bytes: one byte where no layer has any.
+    /// The serialized size of one position's keys and values, or one byte if no layer has any.
     public var positionByteCount: Int { max(1, keyValues.layout.positionByteCount) }
 
-    /// Reserves memory for this many positions in all; false where the pool has not that much.
+    /// Grows the reservation to cover `positionCount` positions in total. Returns false if the pool
+    /// has too little free memory.
     public func promise(positionCount: Int) -> Bool {
         let wanted =
             keyValues.layout.pageCount(ofPositions: positionCount) * keyValues.layout.pageByteCount
@@ -114,8 +115,8 @@ public final class RequestKVCache {
         return true
     }
 
-    /// Allocates pages for `rowCount` more positions, and copies shared ones that would be written
-    /// to. Traps beyond the capacity, and beyond what can be promised.
+    /// Allocates pages for `rowCount` more positions, and copies any shared page that would be
+    /// written to. Traps if this exceeds the capacity or the memory cannot be reserved.
     public func reserve(rowCount: Int) {
         precondition(rowCount >= 0 && positionCount + rowCount <= capacity)
         let isPromised = promise(positionCount: positionCount + rowCount)
@@ -144,46 +145,46 @@ public final class RequestKVCache {
         pool.countPage(keyValues.layout.pageByteCount)
     }
 
-    /// Whether positions from `newCount` on can be dropped: recurrent layers go back to the
-    /// beginning, or to a row of the last short step.
+    /// Whether the cache can be truncated to `newCount` positions. Recurrent layers can only roll
+    /// back to the start of the sequence or to a token of the last short step.
     public func canTruncate(to newCount: Int) -> Bool {
         guard (0...positionCount).contains(newCount) else { return false }
         guard let states, newCount < states.positionCount else { return true }
         return states.canTruncate(to: newCount)
     }
 
-    /// Drops every position from `newCount` on. Traps where `canTruncate` says no.
+    /// Drops every position from `newCount` on. Traps unless `canTruncate` allows it.
     public func truncate(to newCount: Int) {
         precondition(newCount >= 0 && newCount <= positionCount)
         keyValues.truncate(to: newCount)
         if let states, newCount < states.positionCount { states.truncate(to: newCount) }
     }
 
-    /// Counts positions that every layer has taken up.
+    /// Commits `rowCount` positions after every layer has processed them.
     func advance(by rowCount: Int) {
         precondition(lateRowCount == 0, "the layers would go on from other states")
         keyValues.advance(by: rowCount)
         states?.advance(by: rowCount, isNoted: rowCount <= RecurrentState.noteRowCount)
     }
 
-    /// A step ended before all layers had run.
+    /// Discards a step that was canceled before all layers had run.
     func giveUp() {
         keyValues.truncate(to: positionCount)
         states?.giveUp()
     }
 
-    // MARK: sharing
+    // MARK: prefix sharing
 
     /// Whether some layers are recurrent.
     public var hasStates: Bool { states != nil }
 
-    /// Last positions that the states of recurrent layers lack: their keys and values were taken
-    /// from other requests, whose states are kept at few places only.
+    /// The number of positions by which the recurrent state lags the KV cache. A lag arises on a
+    /// prefix cache hit, because state snapshots exist at only a few positions.
     public var lateRowCount: Int { states.map { positionCount - $0.positionCount } ?? 0 }
 
-    /// Keeps a copy of the states for requests that begin with the same rows.
+    /// Stores a snapshot of the recurrent state for later requests with the same prefix.
     ///
-    /// - Parameter digests: by position, of all rows of the request up to that one.
+    /// - Parameter digests: the prefix digest of each position.
     public func keepStates(_ digests: some Collection<Digest>, until moment: Instant) {
         guard let pool, let states, lateRowCount == 0, positionCount > 0,
             digests.count == positionCount,
@@ -194,8 +195,8 @@ public final class RequestKVCache {
         stateKeys += copy.digests.suffix(1)
     }
 
-    /// Takes the states that are kept behind the last of these rows, up to which the request has
-    /// keys and values.
+    /// Restores the latest state snapshot among the most recently cached positions, whose prefix
+    /// digests are `digests`.
     private func takeStates(_ digests: ArraySlice<Digest>) {
         guard let pool, let states else { return }
         let first = positionCount - digests.count
@@ -208,18 +209,17 @@ public final class RequestKVCache {
         }
     }
 
-    /// Positions of a page.
+    /// The number of positions per page.
     public var pagePositionCount: Int { keyValues.layout.pagePositionCount }
 
-    /// Takes keys and values from a page of another request with the same prefix, instead of
-    /// computing them; at most one page.
+    /// Takes up to one page of keys and values from the prefix cache instead of computing them.
     ///
     /// - Parameters:
-    ///   - digests: by row, of all rows of the request up to that one, for the rows that come next.
-    ///   - silentCount: how many of those rows need no output.
-    ///   - rowByteCount: bytes of one row's output.
-    /// - Returns: how many rows, and the outputs of those behind the silent ones; nil if no page
-    /// has   them.
+    ///   - digests: the prefix digests of the upcoming tokens.
+    ///   - silentCount: how many of the leading tokens need no output.
+    ///   - rowByteCount: the size of one token's output.
+    /// - Returns: the number of tokens reused and the outputs of those that need one, or nil on a
+    ///   cache miss.
     public func share(
         _ digests: ArraySlice<Digest>, silentCount: Int, rowByteCount: Int
     ) -> (rowCount: Int, output: ArraySlice<UInt8>)? {
@@ -229,7 +229,7 @@ public final class RequestKVCache {
         for rowCount in stride(from: most, to: 0, by: -1) {
             let wanted = first + min(silentCount, rowCount)..<first + rowCount
             let digest = digests[digests.startIndex + rowCount - 1]
-            // Without states to go on from, the rows would have to be run after all.
+            // Without a state snapshot to resume from, the tokens would have to be computed anyway.
             let isUseful =
                 states.map {
                     pool.leadsToStates(digest, at: positionCount + rowCount, from: $0.positionCount)
@@ -246,7 +246,7 @@ public final class RequestKVCache {
         return nil
     }
 
-    /// Puts a shared page in place of this request's own.
+    /// Replaces this request's page at `index` with a shared page.
     private func usePage(_ key: Digest, at index: Int) {
         guard index == pageKeys.count || pageKeys[index] != key, let pool,
             let page = pool.retain(key)
@@ -264,13 +264,13 @@ public final class RequestKVCache {
         keyValues.replace(at: index, with: page)
     }
 
-    /// Lets other requests share a page. If there is a page with the same rows already, this
-    /// request uses that one from now on.
+    /// Adds a page to the prefix cache. If an equivalent page is already cached, this request
+    /// switches to that page.
     ///
     /// - Parameters:
-    ///   - digests: by row of the page, of all rows of the request up to that one; as many as the
-    ///     page has, or those that are held of the last page.
-    ///   - output: outputs of these rows, or of the last ones, as far as they are wanted.
+    ///   - digests: the prefix digest of each token in the page. The last page may be partly
+    ///     filled.
+    ///   - output: the outputs to cache, for all of the page's tokens or only the last ones.
     public func publish(page index: Int, digests: [Digest], output: [UInt8]) {
         guard let pool, pageKeys[index] == nil,
             index * pagePositionCount + digests.count <= positionCount
@@ -290,8 +290,9 @@ public final class RequestKVCache {
 
     // MARK: migration to another stage
 
-    /// Keys and values of some positions, for another node with the same layers: 4 bytes for each
-    /// number of a key, position after position (Protocol.md, "Handing over").
+    /// Serializes the keys and values of `positions` for another node with the same layers.
+    /// Positions are written in order, at 4 bytes per key element (see Protocol.md on migrating a
+    /// request).
     public func bytes(of positions: Range<Int>) -> [UInt8] {
         guard keyValues.layout.positionByteCount > 0 else {
             return Array(repeating: 0, count: positions.count)
@@ -299,8 +300,8 @@ public final class RequestKVCache {
         return keyValues.bytes(of: positions)
     }
 
-    /// Takes positions behind those held, as `bytes(of:)` gave them; false, and nothing changed,
-    /// where they are not whole positions or more than fit.
+    /// Appends positions serialized by `bytes(of:)`. Returns false and changes nothing if the bytes
+    /// are not a whole number of positions or do not fit.
     public func append(bytes: [UInt8]) -> Bool {
         let rowCount = bytes.count / positionByteCount
         guard rowCount <= capacity - positionCount,
@@ -314,15 +315,15 @@ public final class RequestKVCache {
         return keyValues.append(bytes: bytes)
     }
 
-    /// Parts in which the states of recurrent layers travel, once all positions have; 0 without
-    /// such layers.
+    /// The number of parts in which the recurrent state is sent after all positions, or 0 if there
+    /// are no recurrent layers.
     public var statePartCount: Int { states?.partCount ?? 0 }
 
-    /// A part of the states behind the last position.
+    /// Serializes one part of the recurrent state after the last position.
     public func stateBytes(ofPart part: Int) -> [UInt8] { states?.bytes(ofPart: part) ?? [] }
 
-    /// Takes a part of another request's states, as `stateBytes(ofPart:)` gave it, in order. False
-    /// where it can't be one.
+    /// Receives a part serialized by `stateBytes(ofPart:)`. Parts must arrive in order. Returns
+    /// false if the part is invalid.
     public func append(stateBytes bytes: [UInt8], ofPart part: Int) -> Bool {
         states?.take(bytes, asPart: part, positionCount: positionCount) ?? false
     }

@@ -1,13 +1,14 @@
 public import Tensors
 
-/// Proposes tokens for speculative decoding. A wrong proposal costs some time and never changes the
-/// text: a position's token follows from its logits and its random number alone.
+/// A source of draft tokens for speculative decoding. A wrong draft costs time but never changes
+/// the output, because each token depends only on its position's logits and random number.
 public protocol Drafter: AnyObject {
-    /// Up to `count` ids that may follow `ids`, which only grow from call to call of one answer.
+    /// Proposes up to `count` tokens to follow `ids`. Within one response, `ids` only grows between
+    /// calls.
     func draft(after ids: [Int], count: Int) -> [Int]
 
-    /// Gets the rows that the last layer gave for the positions from `start` on, where tokens are
-    /// chosen by them. What was drafted and did not hold is among them; the next ones replace it.
+    /// Receives the last layer's hidden states for the sampled positions from `start` on. These
+    /// include rejected draft positions, which the next call replaces.
     func read(_ rows: [Float], start: Int)
 }
 
@@ -15,7 +16,7 @@ extension Drafter {
     public func read(_ rows: [Float], start: Int) {}
 }
 
-/// A drafter and a clock: how much is drafted depends on how much time it saves.
+/// A drafter paired with a clock, so that the draft length can adapt to the time it saves.
 public struct Drafting {
     public var drafter: any Drafter
     public var microseconds: () -> UInt64
@@ -26,18 +27,19 @@ public struct Drafting {
     }
 }
 
-/// Proposes what followed the last ids where they occurred before (prompt lookup decoding, Saxena
-/// 2023).
+/// A drafter that finds an earlier occurrence of the last few tokens and proposes what followed it
+/// (prompt lookup decoding, Saxena 2023).
 public final class PromptLookup: Drafter {
-    /// Neighbouring ids. Copied out: a slice would keep every length of a growing array alive.
+    /// A 2-gram or 3-gram. The IDs are copied, because slices would keep every version of the
+    /// growing array alive.
     private struct Run: Hashable {
         var first: Int
         var second: Int
-        /// -1 in a run of two.
+        /// -1 in a 2-gram.
         var third = -1
     }
 
-    /// Where the ids that followed a run begin; the last place wins.
+    /// The index just past each n-gram's most recent occurrence.
     private var places: [Run: Int] = [:]
     private var indexedCount = 0
 
@@ -45,14 +47,14 @@ public final class PromptLookup: Drafter {
 
     public func draft(after ids: [Int], count: Int) -> [Int] {
         if ids.count < indexedCount {
-            // Another text.
+            // This is a different sequence.
             places = [:]
             indexedCount = 0
         }
         index(ids)
         // A match of three ids is more reliable than one of two.
         guard let place = lookUp(ids, 3) ?? lookUp(ids, 2) else { return [] }
-        // A draft that is longer than what followed continues with its own beginning.
+        // A draft that runs past the end of the sequence repeats from its own start.
         var guess: [Int] = []
         for source in place..<place + count {
             guess.append(source < ids.count ? ids[source] : guess[source - ids.count])
@@ -64,7 +66,7 @@ public final class PromptLookup: Drafter {
         run(of: runCount, endingAt: ids.count, in: ids).flatMap { places[$0] }
     }
 
-    /// Notes every run that something follows.
+    /// Indexes every n-gram that is followed by a token.
     private func index(_ ids: [Int]) {
         while indexedCount < ids.count {
             for runCount in 2...3 {
@@ -84,8 +86,8 @@ public final class PromptLookup: Drafter {
     }
 }
 
-/// A second, smaller model of the same vocabulary proposes what it would sample itself with the
-/// same random numbers, unless prompt lookup finds something.
+/// A drafter backed by a smaller draft model with the same vocabulary, which samples with the same
+/// random numbers as the target model. A prompt lookup match takes precedence.
 public final class ModelDrafter<Members: ParallelFor>: Drafter {
     private let lookup = PromptLookup()
     private let pool: Members
@@ -93,11 +95,11 @@ public final class ModelDrafter<Members: ParallelFor>: Drafter {
     private let capacity: Int
     private var run: LocalRun
     private var sampler: Sampler
-    /// What the run holds.
+    /// The tokens in the draft model's KV cache.
     private var ids: [Int] = []
 
-    /// - Parameter positionCount: what the answer can reach; beyond the model's own context it
-    ///   guesses nothing.
+    /// - Parameter positionCount: the maximum sequence length. The draft model proposes nothing
+    ///   beyond its own context length.
     public init(
         _ model: LocalModel, sampling: SamplingSettings, promptCount: Int, positionCount: Int,
         kernels: Kernels, pool: Members
@@ -116,7 +118,7 @@ public final class ModelDrafter<Members: ParallelFor>: Drafter {
         let found = lookup.draft(after: newIDs, count: count)
         guard found.isEmpty, newIDs.count + count <= capacity, count > 0 else { return found }
         var common = 0
-        // The last id is run in any case: its logits are wanted.
+        // Always run the last token, because its logits are needed.
         while common < min(ids.count, newIDs.count - 1), ids[common] == newIDs[common] {
             common += 1
         }
@@ -139,41 +141,44 @@ public final class ModelDrafter<Members: ParallelFor>: Drafter {
     }
 }
 
-/// Decides how many ids to draft, by the time that drafts have saved so far.
+/// Chooses the draft length from the time that speculative decoding has saved so far.
 ///
-/// A step of n rows takes longer than one of a single row, by an amount that depends on the machine
-/// and the network; each accepted row saves a step. Drafts may cost a small part of the whole time
-/// and no more, so that no text is noticeably slower for them.
+/// A step with several tokens takes longer than a single-token step, by an amount that depends on
+/// the machine and the network, while each accepted token saves a whole step. Drafting may waste
+/// only a small fraction of the total time, so it never slows a response noticeably.
 struct DraftBudget: Sendable {
-    /// The part of the whole time that drafts may cost.
+    /// The fraction of the total time that drafting may waste.
     private static let loss = 0.03
-    /// Steps without a draft that are timed first.
+    /// The number of steps timed without a draft before drafting starts.
     private static let plainCount = 2
-    /// The most savings that are remembered, in single steps' time: later text may repeat less.
+    /// The cap on accumulated savings, in single-token steps, since later output may be less
+    /// repetitive.
     private static let savingsCount = 8.0
-    /// Ids of the first draft, before anything is known of its cost.
+    /// The length of the first draft, before any cost has been measured.
     private static let firstCount = 4
-    /// The least that a row is assumed to cost, in steps: a measured 0 is noise.
+    /// The minimum assumed cost of a draft token, in steps. A measured cost of 0 is noise.
     private static let leastCost = 1.0 / 64
-    /// The decay of earlier drafts' weight with each new one.
+    /// The factor by which each new draft decays the weight of earlier ones.
     private static let memory = 0.85
 
     private var plainCount = 0
-    /// The time of a step without a draft, in microseconds, averaged.
+    /// The moving average of the time of a step without a draft, in microseconds.
     private var plainTime = 0.0
     private var wholeTime = 0.0
     private var savedTime = 0.0
-    /// What each drafted row adds to a step's time, averaged; nil before the first draft.
+    /// The moving average of the time that each draft token adds to a step, or nil before the first
+    /// draft.
     private var rowTime: Double?
-    /// Ids that held, and drafts that did not hold to their end, of late.
+    /// Exponentially decayed counts of accepted tokens and of drafts that had a rejection.
     private var heldWeight = 1.0
     private var missWeight = 1.0
 
-    /// Ids to draft now, at most.
+    /// The maximum number of tokens to draft for the next step.
     func draftCount(maximum: Int) -> Int {
         guard plainCount >= Self.plainCount, savedTime >= -Self.loss * wholeTime else { return 0 }
         guard let rowTime else { return min(Self.firstCount, maximum) }
-        // One more row pays as long as it is likely enough that all before it hold.
+        // Add draft tokens while the probability of accepting all of them outweighs the cost of one
+        // more.
         let cost = max(rowTime / max(1, plainTime), Self.leastCost)
         let chance = heldWeight / (heldWeight + missWeight)
         var (count, likelihood) = (1, chance * chance)

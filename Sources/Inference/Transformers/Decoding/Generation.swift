@@ -1,22 +1,23 @@
 public import Grammars
 
-/// The decoding loop of one answer, as a value: which positions to run next, and which token their
-/// logits choose.
+/// The state of one response's decoding loop. It decides which positions to run next and samples
+/// tokens from their logits.
 ///
-/// The caller asks for `nextRows`, embeds their ids, sends the rows through all layers, and passes
-/// the result to `accept`. Several steps of a prompt may be in flight at the same time; only the
-/// last row of the last one yields a token. Local and distributed generation share this loop.
+/// The caller takes `nextRows`, embeds the tokens, runs them through all layers, and passes the
+/// result to `accept`. Several prefill steps may be in flight at once, and only the final position
+/// of the last one yields a token. Local and distributed generation share this loop.
 public struct Generation: Sendable {
-    /// Positions for one step: `ids[start ..< start + count]` of the generation, and behind them
-    /// what was drafted ahead.
+    /// The input of one step: the generation's `ids[start ..< start + count]`, followed by any
+    /// draft tokens.
     public struct Rows: Hashable, Sendable {
         public var start: Int
         public var count: Int
-        /// Ids that may follow; never behind rows that yield no token.
+        /// The draft tokens. Always empty if the step yields no token.
         public var draft: [Int]
-        /// Whether the last row's logits choose a token, and those of drafted rows the next ones.
+        /// Whether a token is sampled from the last position's logits, and from those of any draft
+        /// positions.
         public var yieldsToken: Bool
-        /// Whether the logits of all rows are wanted: they say how likely the prompt's own ids are.
+        /// Whether every position's logits are needed, to compute the prompt logprobs.
         public var foretellsPrompt: Bool
 
         public init(
@@ -30,50 +31,52 @@ public struct Generation: Sendable {
             self.foretellsPrompt = foretellsPrompt
         }
 
-        /// Rows of the step.
+        /// The number of tokens in the step, including draft tokens.
         public var rowCount: Int { count + draft.count }
-        /// The last rows, whose logits are wanted. `accept` takes them where there are any.
+        /// The number of trailing positions whose logits `accept` needs.
         public var yieldingRowCount: Int {
             foretellsPrompt ? rowCount : yieldsToken ? 1 + draft.count : 0
         }
-        /// The position of the first of them.
+        /// The first position whose logits are needed.
         public var firstYieldingPosition: Int { start + rowCount - yieldingRowCount }
     }
 
     public let settings: GenerationSettings
-    /// Prompt and answer so far. A request can be resumed from these alone.
+    /// The prompt and the response so far. These tokens are enough to resume the request.
     public private(set) var ids: [Int]
     public let promptCount: Int
     public private(set) var finishReason: FinishReason?
-    /// How likely the tokens of the answer were, where the settings ask for it.
+    /// The logprobs of the generated tokens, if the settings request them.
     public private(set) var likelihoods: [LogProbabilities] = []
-    /// How likely the tokens of the prompt were, from its second one on, where the settings ask for
-    /// it. Nothing foretells the first.
+    /// The logprobs of the prompt tokens, if the settings request them. They start at the second
+    /// token, because nothing predicts the first.
     public private(set) var promptLikelihoods: [LogProbabilities] = []
     private let contextLength: Int
     private let originalContextLength: Int
-    /// Caches have no more positions than this while the text is within.
+    /// The initial KV cache capacity, which applies until the sequence outgrows it.
     private let firstCachePositionCount: Int
     private var sampler: Sampler
-    /// How far the answer has come in its grammar. A later answer with the same grammar is quicker
-    /// when it begins with this, restarted.
+    /// The response's progress through its grammar. Restarting this matcher speeds up a later
+    /// response with the same grammar.
     public private(set) var matcher: GrammarMatcher?
     /// Positions handed out by `nextRows`.
     private var issuedCount = 0
-    /// Positions whose rows came back.
+    /// The number of positions whose results have come back.
     private var acceptedCount = 0
     private var budget = DraftBudget()
-    /// Prompt positions of the next steps at most. Changes speed, never a bit of the answer.
+    /// The maximum number of prompt tokens in each upcoming step. Affects speed but never the
+    /// output.
     public var stepRowLimit = Int.max
-    /// Ids that were drafted, and how many of them were accepted.
+    /// The number of tokens drafted, and how many of them were accepted.
     public private(set) var draftedCount = 0
     public private(set) var heldDraftCount = 0
 
     /// - Parameters:
-    ///   - contextLength: positions that prompt and answer may have.
-    ///   - originalContextLength: texts beyond it are rotated by other divisors, all of their
-    ///     positions; 0 where there is only one set.
-    ///   - firstCachePositionCount: caches get larger only for texts beyond it.
+    ///   - contextLength: the maximum combined length of the prompt and the response.
+    ///   - originalContextLength: the length beyond which a sequence uses the long RoPE factors for
+    ///     all of its positions, or 0 if the model has only one set.
+    ///   - firstCachePositionCount: the initial KV cache capacity. Caches grow only if the sequence
+    ///     exceeds it.
     public init(
         promptIDs: [Int], settings: GenerationSettings, vocabularySize: Int, contextLength: Int,
         originalContextLength: Int = 0, firstCachePositionCount: Int = .max
@@ -94,18 +97,19 @@ public struct Generation: Sendable {
         matcher = settings.grammar
     }
 
-    /// The ids of the answer so far.
+    /// The tokens generated so far.
     public var answerIDs: ArraySlice<Int> { ids[promptCount...] }
-    /// Whether more than a single position waits to be issued, as of a prompt or after `rewind`.
+    /// Whether more than one position is waiting to be issued, as during prefill or after `rewind`.
     public var hasPromptRows: Bool { ids.count - issuedCount > 1 }
-    /// Positions that the answer can reach.
+    /// The maximum length that the sequence can reach.
     public var positionCountMaximum: Int {
         min(contextLength, promptCount + settings.maximumTokenCount)
     }
 
-    /// Positions that the caches are made for at present: all, or those up to the original context
-    /// or the size of the first caches while the text is within. Once this has grown, new caches
-    /// are due and `rewind`: the rotation of every position may be another one then.
+    /// The KV cache capacity currently needed: the maximum sequence length, capped at the original
+    /// context length and at the initial capacity while the sequence fits in them. When this value
+    /// grows, the caller must create new caches and call `rewind`, because RoPE may have changed
+    /// for every position.
     public var cachePositionCount: Int {
         var count = positionCountMaximum
         for limit in [originalContextLength, firstCachePositionCount]
@@ -115,7 +119,7 @@ public struct Generation: Sendable {
         return count
     }
 
-    /// The next positions to run, or nil while all are in flight, and after the end.
+    /// Returns the next positions to run, or nil if all are in flight or generation has finished.
     public mutating func nextRows() -> Rows? {
         guard finishReason == nil, issuedCount < ids.count else { return nil }
         let start = issuedCount
@@ -123,7 +127,7 @@ public struct Generation: Sendable {
         let foretellsPrompt =
             settings.keepsPromptLikelihoods && start < promptCount - 1
             && promptLikelihoods.count < promptCount - 1
-        // Callers have room for the logits of so many rows.
+        // Callers only have room for this many positions' logits.
         if foretellsPrompt { count = min(count, 1 + settings.draftCountMaximum) }
         issuedCount += count
         return Rows(
@@ -131,11 +135,12 @@ public struct Generation: Sendable {
             foretellsPrompt: foretellsPrompt)
     }
 
-    /// As above, with ids that `drafter` proposes behind a single position.
+    /// Like `nextRows()`, but appends draft tokens from `drafter` to a single-token step.
     public mutating func nextRows(draftedBy drafter: (any Drafter)?) -> Rows? {
         guard var rows = nextRows() else { return nil }
         guard let drafter, rows.count == 1, rows.yieldsToken else { return rows }
-        // The last token of an answer needs no row; at the end of a smaller cache it does.
+        // The response's last token needs no forward pass, but the last token that fits a smaller
+        // cache does.
         let room = min(positionCountMaximum - 1, cachePositionCount) - ids.count
         let count = budget.draftCount(maximum: min(settings.draftCountMaximum, room))
         if count > 0 {
@@ -148,20 +153,21 @@ public struct Generation: Sendable {
         return rows
     }
 
-    /// The ids of a step's rows.
+    /// Returns a step's input tokens, including the draft.
     public func ids(of rows: Rows) -> [Int] {
         Array(ids[rows.start..<rows.start + rows.count]) + rows.draft
     }
 
-    /// Rows came back that yield nothing. They come back in the order in which they were issued.
+    /// Completes a step that needs no logits. Steps must complete in the order they were issued.
     public mutating func accept(_ rows: Rows) {
         precondition(
             rows.yieldingRowCount == 0 && rows.start == acceptedCount, "rows out of order")
         acceptedCount += rows.count
     }
 
-    /// Rows came back whose last one has these logits: the id chosen, or nil where the answer ended
-    /// instead. `finishReason` tells afterwards whether there is more.
+    /// Completes a step, given the logits of its last position. Returns the sampled token, or nil
+    /// if the response ended instead. Check `finishReason` afterward to see whether generation
+    /// continues.
     public mutating func accept(_ rows: Rows, logits: Span<Float>) -> Int? {
         var chosen: Int?
         accept(rows, logits: logits, microseconds: 0) { id in
@@ -171,11 +177,11 @@ public struct Generation: Sendable {
         return chosen
     }
 
-    /// Rows came back with the logits of those that yield, (yieldingRowCount, vocabulary). Each id
-    /// chosen is passed to `tell`; drafted rows count as long as they match the ids chosen and
+    /// Completes a step, given logits of shape (yieldingRowCount, vocabulary). Passes each sampled
+    /// token to `tell`. Draft tokens are accepted for as long as they match the sampled tokens and
     /// `tell` returns true.
     ///
-    /// - Parameter microseconds: how long the step took: it decides how much is drafted from now.
+    /// - Parameter microseconds: the duration of the step, which is used to adapt the draft length.
     public mutating func accept(
         _ rows: Rows, logits: Span<Float>, microseconds: UInt64, tell: (Int) -> Bool
     ) {
@@ -195,7 +201,7 @@ public struct Generation: Sendable {
             let rowLogits = logits.extracting(place..<place + width)
             let allowed = matcher?.allowedIDs()
             if let allowed, allowed.isEmpty {
-                // The vocabulary cannot spell what has to follow.
+                // No token in the vocabulary can continue the grammar.
                 finishReason = .length
                 break
             }
@@ -216,7 +222,7 @@ public struct Generation: Sendable {
             guard finishReason == nil, row < rows.draft.count, id == rows.draft[row] else { break }
             heldCount += 1
         }
-        // What was drafted behind the last id that held is overwritten by the next rows.
+        // The next step overwrites the positions of rejected draft tokens.
         issuedCount = rows.start + rows.count + heldCount
         acceptedCount = issuedCount
         draftedCount += rows.draft.count
@@ -225,7 +231,7 @@ public struct Generation: Sendable {
             draftCount: rows.draft.count, acceptedCount: heldCount, microseconds: microseconds)
     }
 
-    /// Notes how likely the prompt's ids were behind these rows, but for those that came before.
+    /// Records the prompt logprobs from this step, skipping any that are already recorded.
     private mutating func notePrompt(_ rows: Rows, _ logits: Span<Float>, width: Int) {
         for row in 0..<rows.count {
             let next = rows.start + row + 1
@@ -237,35 +243,36 @@ public struct Generation: Sendable {
         }
     }
 
-    /// Ends the answer, whose text has reached a stop string.
+    /// Ends the response because it has reached a stop string.
     public mutating func stop() { finishReason = .stop }
 
-    /// Ends the answer before its time: nobody has memory for more positions.
+    /// Ends the response early because no memory is available for more positions.
     public mutating func cut() { finishReason = .length }
 
-    /// The next rows begin at position 0 again. Ids stay, so that new KV caches are filled and the
-    /// answer continues unchanged.
+    /// Restarts from position 0 but keeps the tokens, so that new KV caches are filled and the
+    /// response continues unchanged.
     public mutating func rewind() {
         issuedCount = 0
         acceptedCount = 0
     }
 }
 
-/// Ends an answer by its text, which arrives in parts.
+/// A stop condition that is evaluated on a response's streamed text.
 public protocol TextStops: Sendable {
-    /// What ended the text.
+    /// The text that triggered the stop, if any.
     var found: String? { get }
-    /// Adds text and returns what can be shown.
+    /// Appends text and returns the part that is safe to emit.
     mutating func append(_ text: String) -> String
-    /// The text ends: returns what was held back.
+    /// Ends the stream and returns any text that was held back.
     mutating func finish() -> String
 }
 
-/// Finds the first stop string in a text that arrives in parts, and holds back what may become one.
+/// Finds the first stop string in streamed text, holding back any suffix that could be the start of
+/// one.
 public struct StopStrings: TextStops {
     private let patterns: [[UInt8]]
     private var held: [UInt8] = []
-    /// The stop string that came.
+    /// The stop string that matched, if any.
     public private(set) var found: String?
     public var isFound: Bool { found != nil }
 
@@ -274,7 +281,8 @@ public struct StopStrings: TextStops {
         patterns = texts.map { Array($0.utf8) }
     }
 
-    /// Adds text and returns what can be shown. After a stop string nothing can be.
+    /// Appends text and returns the part that is safe to emit. Returns nothing once a stop string
+    /// has matched.
     public mutating func append(_ text: String) -> String {
         guard !isFound else { return "" }
         guard !patterns.isEmpty else { return text }
@@ -282,10 +290,10 @@ public struct StopStrings: TextStops {
         return scan(isComplete: false)
     }
 
-    /// The text ends: what was held back can be shown, up to a stop string in it.
+    /// Ends the stream and returns the held-back text, up to any stop string in it.
     public mutating func finish() -> String { isFound ? "" : scan(isComplete: true) }
 
-    /// Releases text up to the first place where a stop string begins, or may begin.
+    /// Releases the text before the first full or partial match of a stop string.
     private mutating func scan(isComplete: Bool) -> String {
         var shownCount = 0
         while shownCount < held.count {
@@ -303,6 +311,7 @@ public struct StopStrings: TextStops {
         return release(shownCount, keepRest: true)
     }
 
+    /// How much of a stop string matches at an offset.
     private enum Match { case none, beginning, whole }
 
     private func matches(_ pattern: [UInt8], at start: Int) -> Match {

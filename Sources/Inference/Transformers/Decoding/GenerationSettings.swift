@@ -1,29 +1,32 @@
 public import Grammars
 public import Primitives
 
-/// What a request asks for, besides its prompt.
+/// A request's generation parameters: everything except the prompt.
 public struct GenerationSettings: Hashable, Sendable {
     public var sampling: SamplingSettings
-    /// Like the seed, it is part of what determines the output.
+    /// The activation format. Like the seed, it affects the output.
     public var activations = ActivationFormat.f32
-    /// Tokens of the answer at most; at least 1.
+    /// The maximum number of tokens to generate, at least 1.
     public var maximumTokenCount: Int
-    /// Ids that end the answer; they are not part of it.
+    /// The tokens that end the response. They are not included in it.
     public var stopIDs: [Int]
-    /// Texts that end the answer where they would begin.
+    /// The strings that end the response. It is cut off just before the match.
     public var stopStrings: [String]
-    /// Prompt positions of one step, at least 1. Changes speed, never a bit of the answer.
+    /// The prefill chunk size in tokens, at least 1. Affects speed but never the output.
     public var prefillRowCount: Int
-    /// The size that steps of a prompt shrink to towards its end: over a chain, the last stage's
-    /// work for the last step overlaps with nothing. Changes speed, never a bit of the answer.
+    /// The size that prefill chunks shrink to near the end of the prompt, because in a chain
+    /// nothing overlaps with the last stage's work on the last chunk. Affects speed but never the
+    /// output.
     public var lastStepRowCount = Int.max
-    /// Ids that may be drafted behind one position. Changes speed, never a bit of the answer.
+    /// The maximum number of draft tokens per step. Affects speed but never the output.
     public var draftCountMaximum = Limits.shortStepRowCount - 1
-    /// Keeps each token's log-probability, and those of this many most likely ones; nil keeps none.
+    /// The number of top logprobs to record along with each token's own, or nil to record no
+    /// logprobs.
     public var likelihoodCount: Int?
-    /// Keeps the prompt's log-probabilities, too: it is read in small steps then.
+    /// Whether to record the prompt logprobs too, which forces prefill into small chunks.
     public var keepsPromptLikelihoods = false
-    /// What the answer is held to, from its beginning; nil for free text.
+    /// The grammar that constrains the response from its first token, or nil for unconstrained
+    /// text.
     public var grammar: GrammarMatcher?
 
     public init(
@@ -38,15 +41,16 @@ public struct GenerationSettings: Hashable, Sendable {
         self.likelihoodCount = likelihoodCount
     }
 
-    /// Prompt positions of the next step: a tenth of the `left` ones and ten more, in whole passes
-    /// of a kernel. The last step is small, since only the last stage works on it; and each step is
-    /// only a little smaller than the one before, so that later stages keep up.
+    /// The size of the next prefill chunk: a tenth of the `left` remaining tokens plus ten, rounded
+    /// down to whole kernel passes. The last chunk is small, because only the last stage is busy
+    /// while it finishes. Each chunk is only slightly smaller than the one before, so that later
+    /// stages keep up.
     ///
-    /// - Parameter limit: a further limit, as for a slow link.
+    /// - Parameter limit: an additional cap, for example for a slow link.
     public func rowCount(left: Int, limit: Int = .max) -> Int {
         let most = min(prefillRowCount, limit)
         guard left > lastStepRowCount else { return min(left, most) }
-        // Only so many steps are in flight: tiny ones would leave a slow link idle.
+        // The number of steps in flight is limited, so tiny chunks would leave a slow link idle.
         let least = limit == .max ? 0 : most * 3 / 4
         let wanted = max(least, left / Limits.promptStepDivisor + Limits.promptStepAddedRowCount)
         let pass = Limits.promptPassRowCount
@@ -68,16 +72,16 @@ public struct GenerationSettings: Hashable, Sendable {
     }
 }
 
-/// Why an answer ended.
+/// The reason a response ended.
 public enum FinishReason: String, Hashable, Sendable {
-    /// The model ended it, or a stop string came.
+    /// The model emitted a stop token, or a stop string matched.
     case stop
-    /// As many tokens as were asked for, or as the context holds.
+    /// The response reached the token limit or filled the context.
     case length
 }
 
-/// How the next token is chosen from its logits. The defaults of everything but temperature change
-/// nothing.
+/// The parameters for sampling the next token from its logits. Every parameter except the
+/// temperature has a default that disables it.
 public struct SamplingSettings: Hashable, Sendable {
     /// A number added to a token's logit.
     public struct Bias: Hashable, Sendable {
@@ -90,29 +94,30 @@ public struct SamplingSettings: Hashable, Sendable {
         }
     }
 
-    /// 0 takes the best token; above, logits are divided by it.
+    /// The divisor applied to the logits, or 0 for greedy decoding.
     public let temperature: Float
-    /// Only this many of the best tokens; 0 for all.
+    /// Restricts sampling to this many of the most likely tokens. 0 disables it.
     public let topK: Int
-    /// Only the best tokens that together reach this share of the probability; 1 for all.
+    /// Restricts sampling to the most likely tokens whose cumulative probability reaches this
+    /// value. 1 disables it.
     public let topP: Float
-    /// Only tokens at least this many times as likely as the best; 0 for all.
+    /// Drops tokens whose probability is below this fraction of the top token's. 0 disables it.
     public let minP: Float
-    /// Above 1, tokens of the prompt and the answer become less likely: positive logits are divided
-    /// by it, others multiplied (Keskar et al. 2019, CTRL).
+    /// Values above 1 penalize tokens that occur in the prompt or the response. Positive logits are
+    /// divided by the penalty and the others are multiplied by it (Keskar et al. 2019, CTRL).
     public let repetitionPenalty: Float
-    /// Taken from a logit for each time that the answer has the token.
+    /// Subtracted from a token's logit once for each occurrence in the response.
     public let frequencyPenalty: Float
-    /// Taken from a logit once where the answer has the token.
+    /// Subtracted once from the logit of every token that occurs in the response.
     public let presencePenalty: Float
-    /// By id, each id once.
+    /// The logit biases, sorted by token ID, without duplicates.
     public let biases: [Bias]
     public var seed: UInt64
 
     public static let temperatureMaximum: Float = 100
     public static let penaltyMaximum: Float = 100
 
-    /// The best token, always.
+    /// Greedy decoding, which always picks the most likely token.
     public static let greedy = SamplingSettings(greedyWithSeed: 0)
 
     private init(greedyWithSeed seed: UInt64) {
@@ -121,8 +126,8 @@ public struct SamplingSettings: Hashable, Sendable {
         self.seed = seed
     }
 
-    /// Throws where a value is not a number or outside of its range. Biases may come in any order;
-    /// none may name an id twice.
+    /// Throws if a value is NaN or out of range. Biases may be in any order, but each token may
+    /// appear only once.
     public init(
         temperature: Float, topK: Int = 0, topP: Float = 1, minP: Float = 0,
         repetitionPenalty: Float = 1, frequencyPenalty: Float = 0, presencePenalty: Float = 0,
@@ -158,21 +163,21 @@ public struct SamplingSettings: Hashable, Sendable {
         self.seed = seed
     }
 
-    /// Whether logits change before they are ranked.
+    /// Whether any penalty or bias modifies the logits before they are ranked.
     var changesLogits: Bool {
         repetitionPenalty != 1 || frequencyPenalty != 0 || presencePenalty != 0 || !biases.isEmpty
     }
 }
 
-/// Why a generation cannot begin.
+/// An error that prevents generation from starting.
 public enum GenerationError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// A sampling or length setting is outside of its range.
+    /// A sampling or length setting is out of range.
     case invalidSetting(String)
-    /// There is nothing to continue.
+    /// The prompt has no tokens.
     case emptyPrompt
     /// The prompt leaves no room in the context.
     case promptTooLong(tokenCount: Int, contextLength: Int)
-    /// The prompt has an id that the vocabulary has not.
+    /// The prompt contains a token ID that is not in the vocabulary.
     case unknownToken(Int)
 
     public var description: String {

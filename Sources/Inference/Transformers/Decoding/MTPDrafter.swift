@@ -1,21 +1,21 @@
 public import Tensors
 
-/// Proposes what a model's own MTP layer foretells.
+/// A drafter that uses the model's own multi-token prediction (MTP) layer.
 ///
-/// It sees the text from the last position of the prompt on: rows before it don't come back from a
-/// mesh. Drafts hold a little less often for it.
+/// The layer only sees the sequence from the last prompt position on, because a mesh does not
+/// return earlier hidden states. This lowers the acceptance rate slightly.
 public final class MTPDrafter<Members: ParallelFor>: Drafter {
     private let pool: Members
     private let promptCount: Int
     private let lookup = PromptLookup()
     private var sampler: Sampler
     private var run: MTPRun
-    /// The text's position that is the run's first.
+    /// The sequence position that corresponds to the run's position 0.
     private var firstPosition = 0
-    /// The model's rows for the positions behind those of the run.
+    /// The model's hidden states for the positions that the run has not consumed yet.
     private var rows: [Float] = []
 
-    /// - Parameter sampling: that of the answer: it draws with the same random numbers.
+    /// - Parameter sampling: the response's settings, so that drafts use the same random numbers.
     public init(
         _ layer: MTPLayer, sampling: SamplingSettings, promptCount: Int, kernels: Kernels,
         pool: Members
@@ -27,7 +27,7 @@ public final class MTPDrafter<Members: ParallelFor>: Drafter {
     }
 
     private var width: Int { run.layer.shape.hiddenSize }
-    /// Behind the last position of the run.
+    /// The sequence position just past the end of the run.
     private var runEnd: Int { firstPosition + run.positionCount }
 
     public func read(_ newRows: [Float], start: Int) {
@@ -42,7 +42,7 @@ public final class MTPDrafter<Members: ParallelFor>: Drafter {
         } else {
             restart(at: start, rows: newRows)
         }
-        // Where nothing was drafted for a while, the oldest are not worth their memory.
+        // After a stretch without drafting, the oldest hidden states are not worth keeping.
         let surplusCount = rows.count / width - MTPRun.rowCountMaximum
         if surplusCount > 0 {
             restart(at: runEnd + surplusCount, rows: Array(rows[(surplusCount * width)...]))
@@ -57,7 +57,7 @@ public final class MTPDrafter<Members: ParallelFor>: Drafter {
 
     public func draft(after ids: [Int], count: Int) -> [Int] {
         let found = lookup.draft(after: ids, count: count)
-        // The last id's own row is still to come.
+        // The last token's hidden state has not been computed yet.
         let rowCount = ids.count - 1 - runEnd
         guard count > 0, rowCount > 0, rowCount * width <= rows.count else { return found }
         if run.positionCount + rowCount + count > run.positionCountMaximum {
@@ -66,7 +66,8 @@ public final class MTPDrafter<Members: ParallelFor>: Drafter {
         run.append(Array(rows[..<(rowCount * width)]), with: ids.suffix(rowCount), pool: pool)
         rows = []
         var guess = [nextID(behind: ids)]
-        // What stood behind the same words before is often longer than what the layer foretells.
+        // Prefer a prompt lookup match that agrees, since it is often longer than what the layer
+        // can predict.
         if found.first == guess[0] { return found }
         let knownCount = run.positionCount
         while guess.count < count {

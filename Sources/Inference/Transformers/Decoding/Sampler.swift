@@ -1,24 +1,25 @@
 import Checkpoints
 public import Grammars
 
-/// Chooses tokens: Protocol.md, step by step.
+/// Samples tokens from logits, exactly as Protocol.md specifies.
 ///
-/// Tokens rank by logit, the higher first, and by id, the lower first, where logits are equal. A
-/// logit that is not a number counts as minus infinity. Buffers are kept between draws.
+/// Tokens are ranked by descending logit, with ties going to the lower ID. A NaN logit counts as
+/// negative infinity. Buffers are reused between draws.
 public struct Sampler: Sendable {
     public let settings: SamplingSettings
     var logits: [Float] = []
-    /// How often tokens came; all -1 between draws.
+    /// Per-token occurrence counts for the penalties. Every element is -1 between draws.
     var counts: [Int32] = []
     private var weights: [Double] = []
     private var ranking = TokenRanking()
 
     public init(_ settings: SamplingSettings) { self.settings = settings }
 
-    /// The id for `position`, counted over prompt and answer from 0. `ids` are prompt and answer
-    /// so far, the answer from `promptCount` on; only penalties look at them. O(vocabulary).
+    /// Samples the token at `position`, counted from the start of the prompt. `ids` holds the
+    /// prompt followed by the response so far, which starts at `promptCount`; only the penalties
+    /// use it. O(vocabulary).
     ///
-    /// Ids outside of `allowed` have a logit of minus infinity from the beginning.
+    /// Tokens outside `allowed` are masked to negative infinity before anything else is applied.
     public mutating func draw(
         _ newLogits: Span<Float>, position: Int, ids: [Int] = [], promptCount: Int = 0,
         allowed: TokenSet? = nil
@@ -29,7 +30,7 @@ public struct Sampler: Sendable {
             restrict(to: allowed)
             if settings.changesLogits { change(ids, promptCount: promptCount) }
             let best = Sampler.best(logits.span)
-            // The model may give no chance to anything that is allowed.
+            // The model may assign zero probability to every allowed token.
             guard logits[best] > -.infinity else { return allowed.first ?? best }
             if settings.temperature == 0 || !logits[best].isFinite { return best }
             return draw(best: best, position: position)
@@ -55,7 +56,8 @@ public struct Sampler: Sendable {
         return walk(total: total, selectedCount: selectedCount, uniform: uniform)
     }
 
-    /// The id of the highest logit, the lowest such id: what temperature 0 takes.
+    /// Returns the argmax of the logits, with ties going to the lowest ID. This is the greedy
+    /// choice.
     public static func best(_ logits: Span<Float>) -> Int {
         var (best, highest) = (0, -Float.infinity)
         for id in logits.indices where logits[id] > highest {
@@ -85,8 +87,8 @@ public struct Sampler: Sendable {
         }
     }
 
-    /// Weighs the selected tokens, e^((logit - highest) / temperature), and returns their sum,
-    /// taken in the order of ids.
+    /// Computes each selected token's weight, e^((logit - highest) / temperature), and returns the
+    /// sum of the weights, accumulated in ID order.
     private mutating func weigh(best: Int, selectedCount: Int) -> Double {
         let highest = Double(logits[best])
         let temperature = Double(settings.temperature)
@@ -104,14 +106,14 @@ public struct Sampler: Sendable {
         return total
     }
 
-    /// Walks the selected tokens by rank: first to find where the nucleus ends, if there is one,
-    /// then to the token at `uniform` of its sum.
+    /// Walks the selected tokens in rank order, first to find the top-p and min-p cutoff, if any,
+    /// and then to find the token at fraction `uniform` of the remaining weight.
     private mutating func walk(total: Double, selectedCount: Int, uniform: Double) -> Int {
         guard settings.topP < 1 || settings.minP > 0 else {
             return firstBeyond(uniform * total, of: selectedCount)
         }
         let wanted = settings.topP < 1 ? Double(settings.topP) * total : .infinity
-        // The first weight is 1: the others' are shares of it.
+        // The top token's weight is 1, so min-p applies to the weights directly.
         let least = Double(settings.minP)
         var (sum, takenCount, droppedCount) = (0.0, 0, 0)
         while takenCount < selectedCount {
@@ -152,10 +154,11 @@ public struct Sampler: Sendable {
 }
 
 extension Sampler {
-    /// Logits with biases and penalties (Protocol.md, "Choice"), each step rounded to Float32.
+    /// Applies the logit biases and penalties, rounding each operation to Float32 (see Protocol.md
+    /// on sampling).
     ///
-    /// `ids` are prompt and answer so far, the answer from `promptCount` on. Ids outside of the
-    /// vocabulary are passed over.
+    /// `ids` holds the prompt followed by the response so far, which starts at `promptCount`. IDs
+    /// outside the vocabulary are ignored.
     mutating func change(_ ids: [Int], promptCount: Int) {
         for bias in settings.biases where bias.id < logits.count {
             logits[bias.id] = logits[bias.id] + bias.value
@@ -165,7 +168,8 @@ extension Sampler {
             || settings.presencePenalty != 0
         guard penalizes else { return }
         if counts.count != logits.count { counts = Array(repeating: -1, count: logits.count) }
-        // -1 is a token that never came, 0 one of the prompt alone, n one of n times in the answer.
+        // -1 means unseen, 0 means seen only in the prompt, and n means n occurrences in the
+        // response.
         for (place, id) in ids.enumerated() where counts.indices.contains(id) {
             counts[id] = max(counts[id], 0) + (place < promptCount ? 0 : 1)
         }
@@ -187,16 +191,16 @@ extension Sampler {
     }
 }
 
-/// Random numbers as a function of (seed, position): a counter-based generator.
+/// A counter-based random number generator, keyed by seed and position.
 ///
-/// A position that is computed again, on any node, draws the same number. The
-/// mixing function is SplitMix64's (Steele, Lea, Flood 2014; Protocol.md).
+/// Recomputing a position on any node draws the same number. The mixing function is SplitMix64's
+/// (Steele, Lea, Flood 2014; Protocol.md).
 public enum PositionRandom {
     private static let increment: UInt64 = 0x9E37_79B9_7F4A_7C15
 
-    /// Sixty-four bits for one position of one seed.
+    /// Returns the 64 random bits for a seed and position.
     public static func word(seed: UInt64, position: Int) -> UInt64 {
-        // The seed is mixed first: neighbouring seeds must not give shifted copies of one sequence.
+        // Mix the seed first, so that adjacent seeds do not yield shifted copies of one sequence.
         let key = mix(seed &+ increment)
         return mix(key &+ (UInt64(position) &+ 1) &* increment)
     }
@@ -214,19 +218,21 @@ public enum PositionRandom {
     }
 }
 
-/// How likely tokens were, by the model's own logits: before temperature, biases and penalties.
+/// The logprobs at one position, computed from the raw logits before temperature, biases and
+/// penalties.
 public struct LogProbabilities: Hashable, Sendable {
+    /// A token and its logprob.
     public struct Entry: Hashable, Sendable {
         public var id: Int
-        /// Natural logarithm, at most 0; minus infinity where the logit is.
+        /// The natural logarithm of the probability, at most 0. Negative infinity if the logit is.
         public var value: Double
     }
 
     public var chosen: Entry
-    /// The most likely ones, by rank.
+    /// The top tokens, most likely first.
     public var best: [Entry]
 
-    /// Of `id`, and of the `count` most likely tokens. O(vocabulary x count).
+    /// Computes the logprobs of `id` and of the `count` most likely tokens. O(vocabulary x count).
     public init(_ logits: Span<Float>, of id: Int, bestCount count: Int) {
         precondition(logits.indices.contains(id))
         let first = Sampler.best(logits)
@@ -240,7 +246,7 @@ public struct LogProbabilities: Hashable, Sendable {
             logarithm = ExactMath.logarithm(total)
         }
         func entry(_ id: Int, _ logit: Float) -> Entry {
-            // Nothing is likely, or one is infinitely more so.
+            // Either every token has zero probability, or a logit is positive infinity.
             guard highest.isFinite else {
                 return Entry(id: id, value: Double(logit) == highest ? 0 : -.infinity)
             }
@@ -254,7 +260,7 @@ public struct LogProbabilities: Hashable, Sendable {
         }
     }
 
-    /// The ids of the highest logits, by rank: the higher first, of equal ones the lower id.
+    /// Returns the top `count` token IDs by descending logit, with ties going to the lower ID.
     private static func best(_ logits: Span<Float>, _ count: Int) -> [Int] {
         var best: [(id: Int, logit: Float)] = []
         guard count > 0 else { return [] }
@@ -269,16 +275,16 @@ public struct LogProbabilities: Hashable, Sendable {
     }
 }
 
-/// Token ids by logit, the highest first, and by id where logits are equal.
+/// A lazily sorted ranking of token IDs by descending logit, with ties going to the lower ID.
 ///
-/// Most draws look at a few tokens of a large vocabulary, some at half of it. So ids are only
-/// spread over buckets at first, by the leading bits of their logits, and a bucket is sorted when
-/// somebody gets there: O(vocabulary) in any case.
+/// Most draws visit only a few tokens of a large vocabulary, but some visit half of it. IDs are
+/// therefore first bucketed by the leading bits of their logits, and each bucket is sorted only
+/// when it is reached. Either case is O(vocabulary).
 struct TokenRanking: Sendable {
     private static let digitBitCount = 11
     private static let digitCount = 1 << digitBitCount
     private static let leadingShift = 32 - digitBitCount
-    /// Buckets up to this size are sorted by comparing.
+    /// Buckets up to this size use insertion sort.
     private static let smallBucketCount = 32
 
     private var ids: [Int32] = []
@@ -288,7 +294,8 @@ struct TokenRanking: Sendable {
     private var sortedBucketCount = 0
     private var sortedCount = 0
 
-    /// Ranks tokens anew, the first `wantedCount` at least. No logit may be NaN. O(vocabulary).
+    /// Starts a new ranking that covers at least the top `wantedCount` tokens. No logit may be NaN.
+    /// O(vocabulary).
     mutating func rank(_ logits: [Float], wantedCount: Int = .max) {
         if ids.count != logits.count {
             ids = Array(repeating: 0, count: logits.count)
@@ -301,7 +308,8 @@ struct TokenRanking: Sendable {
             return Self.distribute(
                 logits.indices.lazy.map(Int32.init), into: &ids, ends: &bucketEnds, by: digit)
         }
-        // Each of so many stretches has a token at or above the lowest of their highest ones.
+        // Split the vocabulary into `wantedCount` spans. At least that many tokens reach the
+        // smallest span maximum, so anything below it can be skipped.
         var floor = Float.infinity
         for start in stride(from: 0, to: stretch * wantedCount, by: stretch) {
             var highest = -Float.infinity
@@ -316,7 +324,7 @@ struct TokenRanking: Sendable {
         Self.distribute(spare[..<count], into: &ids, ends: &bucketEnds, by: digit)
     }
 
-    /// The id at a rank, counted from 0. `logits` are those that were ranked.
+    /// Returns the token at a zero-based rank. `logits` must be the ones passed to `rank`.
     mutating func id(at rank: Int, _ logits: [Float]) -> Int {
         while rank >= sortedCount {
             let end = bucketEnds[sortedBucketCount]
@@ -327,7 +335,7 @@ struct TokenRanking: Sendable {
         return Int(ids[rank])
     }
 
-    /// Sorts a bucket, whose ids are in ascending order, by the other bits of their logits.
+    /// Sorts a bucket by the remaining bits of the logits. Its IDs start out in ascending order.
     private mutating func sort(_ range: Range<Int>, _ logits: [Float]) {
         if range.count <= Self.smallBucketCount {
             for place in range.dropFirst() {
@@ -350,7 +358,7 @@ struct TokenRanking: Sendable {
         }
     }
 
-    /// Puts ids into `sorted` by a digit; those of equal digits keep their order.
+    /// Performs a stable counting sort of `source` into `sorted` by one digit.
     @inline(__always)
     private static func distribute(
         _ source: some Collection<Int32>, into sorted: inout [Int32], ends: inout [Int],
@@ -367,7 +375,7 @@ struct TokenRanking: Sendable {
         }
     }
 
-    /// A number that is the smaller the higher the logit is. Both zeros have one.
+    /// A sort key that decreases as the logit increases. Positive and negative zero share a key.
     @inline(__always)
     private static func key(_ logit: Float) -> UInt32 {
         let bits = (logit + 0).bitPattern

@@ -1,10 +1,10 @@
 public import Checkpoints
 
-/// How a model's makers advise to choose its tokens, for requests that don't say it themselves.
-/// What they say nothing of is nil.
+/// The sampling parameters that a model's authors recommend, used when a request does not set its
+/// own. A parameter without a recommendation is nil.
 ///
-/// It is no part of the model, which is the same one with other advice: neither its digest nor its
-/// answers to given settings depend on it.
+/// The defaults are not part of the model's identity: they affect neither its digest nor its output
+/// for given settings.
 public struct SamplingDefaults: Hashable, Sendable {
     public let temperature: Float?
     public let topK: Int?
@@ -12,8 +12,8 @@ public struct SamplingDefaults: Hashable, Sendable {
     public let minP: Float?
     public let repetitionPenalty: Float?
 
-    /// Values that no request may have are left out: a mistake in a model's files is no reason to
-    /// refuse every request.
+    /// Drops out-of-range values, so that a mistake in a model's files does not make every request
+    /// fail.
     public init(
         temperature: Float? = nil, topK: Int? = nil, topP: Float? = nil, minP: Float? = nil,
         repetitionPenalty: Float? = nil
@@ -40,8 +40,7 @@ public struct SamplingDefaults: Hashable, Sendable {
         }
     }
 
-    /// What a model's files say (`general.sampling.…`); nothing where they say something else than
-    /// numbers.
+    /// Reads the `general.sampling.…` metadata, ignoring values that are not numbers.
     public init(_ checkpoint: Checkpoint) {
         func number(_ key: String) -> Float? {
             let value = try? checkpoint.metadata.double("general.sampling." + key)
@@ -56,9 +55,9 @@ public struct SamplingDefaults: Hashable, Sendable {
 
     public var isEmpty: Bool { values.isEmpty }
 
-    /// What is advised, by the names that requests and `generation_config.json` have for it.
+    /// The recommended values, under the names that requests and `generation_config.json` use.
     public var values: [(name: String, value: Double)] {
-        // By its digits: 0.95 stays 0.95.
+        // Convert through the decimal representation, so that 0.95 stays 0.95.
         func digits(_ value: Float?) -> Double? { value.flatMap { Double($0.description) } }
         let all: [(String, Double?)] = [
             ("temperature", digits(temperature)), ("top_k", topK.map { Double($0) }),

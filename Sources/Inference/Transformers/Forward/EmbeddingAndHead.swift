@@ -2,8 +2,8 @@ public import Primitives
 public import Tensors
 public import Tokenizers
 
-/// The ends of a model, embedding and output head: ids in, logits out. The node that asks runs them
-/// itself; other nodes have layers only.
+/// A model's token embedding and output head, which turn tokens into activations and activations
+/// into logits. The client runs both itself; other nodes run only layers.
 public struct EmbeddingAndHead: Sendable {
     public let shape: ModelShape
     /// The encoded tokenizer (`TokenizerModel`).
@@ -12,15 +12,15 @@ public struct EmbeddingAndHead: Sendable {
     let finalNorm: NormWeights
     /// vocabularySize
     private let headBias: FloatVector?
-    /// Without weights, where rows are normed before the first layer.
+    /// A weightless norm applied before the first layer, in models that have one.
     private let embeddingNorm: NormWeights?
     private let layerInputs: LayerInputTable?
     /// (vocabularySize, hiddenSize)
     private let embedding: PanelMatrix
-    /// (vocabularySize, hiddenSize); the embedding where they are tied.
+    /// (vocabularySize, hiddenSize). The same matrix as `embedding` if the weights are tied.
     private let head: PanelMatrix
 
-    /// Views of the ends' piece. Throws unless it has the size and the header that `shape` gives.
+    /// Creates views into piece 0. Throws unless the piece's size and header match `shape`.
     public init(_ bytes: WeightBytes, shape: ModelShape) throws(ModelError) {
         guard !shape.isEncoder else {
             throw .unsupported("it is an encoder and writes no text: see bored embed")
@@ -46,7 +46,7 @@ public struct EmbeddingAndHead: Sendable {
             outputCount: head.outputCount, inputCount: head.inputCount, format: head.format)
     }
 
-    /// Rows for `ids`, each below the vocabulary's size, as the first layer takes them.
+    /// Writes the first layer's input for `ids`. Every ID must be in the vocabulary.
     public func embed(_ ids: ArraySlice<Int>, into hidden: inout FloatBuffer, kernels: Kernels) {
         let stride = shape.rowSize
         for (row, id) in ids.enumerated() {
@@ -66,20 +66,22 @@ public struct EmbeddingAndHead: Sendable {
         }
     }
 
-    /// What `embed` multiplies by the embedding scale to begin a token's row; nil if the model does
-    /// more to it than that.
+    /// Returns a token's embedding as stored, before `embed` applies the embedding scale, or nil if
+    /// the model also normalizes its embeddings.
     public func storedEmbedding(of id: Int) -> StoredEmbedding? {
         embeddingNorm == nil ? embedding.storedRow(id) : nil
     }
 
-    /// The logits of rows after the last layer, (rows, rowSize): final norm, then head.
+    /// Computes logits from the last layer's hidden states, (rows, rowSize), by applying the final
+    /// norm and the output head.
     public func computeLogits(
         of rows: Span<Float>, scratch: inout HeadScratch, kernels: Kernels, pool: some ParallelFor
     ) {
         computeLogits(of: rows, behind: finalNorm, scratch: &scratch, kernels: kernels, pool: pool)
     }
 
-    /// The same with another norm before the head. Leaves the normed rows in `scratch`.
+    /// Computes logits with `norm` in place of the final norm. Leaves the normalized hidden states
+    /// in `scratch`.
     func computeLogits(
         of rows: Span<Float>, behind norm: NormWeights, scratch: inout HeadScratch,
         kernels: Kernels, pool: some ParallelFor
@@ -114,7 +116,7 @@ public struct EmbeddingAndHead: Sendable {
     }
 }
 
-/// Buffers of the ends, allocated once.
+/// Preallocated buffers for computing logits.
 public struct HeadScratch: ~Copyable {
     public let rowCountMaximum: Int
     var rows: FloatBuffer
@@ -123,7 +125,8 @@ public struct HeadScratch: ~Copyable {
     /// (rows, vocabularySize), written by `EmbeddingAndHead.computeLogits`.
     public internal(set) var logits: FloatBuffer
 
-    /// - Parameter rowCountMaximum: the most rows whose logits are computed together.
+    /// - Parameter rowCountMaximum: the maximum number of positions whose logits are computed at
+    ///   once.
     public init(shape: ModelShape, rowCountMaximum: Int = 1) {
         self.rowCountMaximum = rowCountMaximum
         rows = FloatBuffer(count: rowCountMaximum * shape.hiddenSize)
@@ -136,10 +139,11 @@ public struct HeadScratch: ~Copyable {
 }
 
 extension Generation {
-    /// Takes the rows that came back from the last layer; `lastRows` are those that yield tokens.
-    /// Each id chosen is passed to `tell`, as in `accept(_:logits:microseconds:tell:)`.
+    /// Completes a step from the last layer's output. `lastRows` holds the hidden states whose
+    /// logits are needed. Passes each sampled token to `tell`, like
+    /// `accept(_:logits:microseconds:tell:)`.
     ///
-    /// - Parameter microseconds: how long the step took until now.
+    /// - Parameter microseconds: the duration of the step so far.
     public mutating func accept(
         _ rows: Rows, lastRows: Span<Float>, microseconds: UInt64, ends: EmbeddingAndHead,
         scratch: inout HeadScratch, kernels: Kernels, pool: some ParallelFor, tell: (Int) -> Bool
@@ -157,8 +161,8 @@ extension Generation {
 // MARK: tokenizer
 
 extension TokenizerModel {
-    /// The tokenizer inside a model's ends: of a model that writes text, or of an encoder. Throws
-    /// where the piece is not of this shape, or its bytes are no tokenizer.
+    /// Reads the tokenizer from piece 0 of a generative model or an encoder. Throws if the piece
+    /// does not match the shape or the tokenizer is malformed.
     public init(endsPiece bytes: WeightBytes, shape: ModelShape) throws(ModelError) {
         let section = try PieceView(bytes, index: 0, shape: shape).section(.tokenizer)
         let range = section.offset..<section.offset + section.byteCount
@@ -171,7 +175,7 @@ extension TokenizerModel {
 }
 
 extension EmbeddingAndHead {
-    /// The tokenizer that these ends carry. Throws where its bytes are none.
+    /// Builds the model's tokenizer. Throws if its encoding is malformed.
     public func makeTokenizer() throws(ModelError) -> Tokenizer {
         do throws(TokenizerError) {
             return try Tokenizer(try TokenizerModel(decoding: tokenizerBytes))

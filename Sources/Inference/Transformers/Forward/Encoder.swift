@@ -1,23 +1,22 @@
 import Primitives
 public import Tensors
 
-/// A whole model that turns a text's ids into a vector of length 1: an encoder, whose rows are
-/// pooled (Reimers and Gurevych 2019), or a model that writes text and whose last row stands for
-/// all.
+/// A complete embedding model, which maps a token sequence to a unit-length vector. It is either an
+/// encoder with pooling (Reimers and Gurevych 2019) or a decoder with last-token pooling.
 public struct Encoder: Sendable {
     public let shape: ModelShape
     private let forward: Forward
     private let layers: [LayerWeights]
     private let ends: TextEnds
 
-    /// What makes rows of ids.
+    /// The weights outside the layers, for either kind of model.
     private enum TextEnds {
         case encoder(EncoderTables)
         case decoder(EmbeddingAndHead)
     }
 
-    /// From pieces: the ends, then each layer. Throws where the shape gives no vectors, and where
-    /// one of them is not of this shape.
+    /// Loads the model from piece 0 and one piece per layer. Throws if the model does not produce
+    /// embeddings or a piece does not match the shape.
     public init(shape: ModelShape, pieces: [WeightBytes], kernels: Kernels) throws(ModelError) {
         guard shape.pooling != nil else {
             throw .unsupported(
@@ -42,7 +41,7 @@ public struct Encoder: Sendable {
             shape: shape, kernels: kernels, positionCountMaximum: Limits.encodedTokenCount)
     }
 
-    /// From a checkpoint, through the same pieces as any other way.
+    /// Loads the model from a checkpoint by building the same pieces as an import.
     public init(_ builder: PieceBuilder, kernels: Kernels) throws(ModelError) {
         var pieces: [WeightBytes] = []
         for index in 0..<builder.pieceCount {
@@ -51,11 +50,11 @@ public struct Encoder: Sendable {
         try self.init(shape: builder.shape, pieces: pieces, kernels: kernels)
     }
 
-    /// Longer texts have no vector.
+    /// The maximum input length in tokens.
     public var tokenCountMaximum: Int { forward.positionCountMaximum }
 
-    /// The vector of a text: hiddenSize numbers. Traps unless there is at least one id, each of the
-    /// vocabulary, and no more than `tokenCountMaximum`.
+    /// Returns the embedding of `ids`, with hiddenSize elements. Traps if `ids` is empty, is longer
+    /// than `tokenCountMaximum`, or has an ID outside the vocabulary.
     public func embed(_ ids: [Int], pool: some ParallelFor = SerialFor()) -> [Float] {
         precondition(!ids.isEmpty && ids.count <= tokenCountMaximum)
         let vector =
@@ -68,7 +67,7 @@ public struct Encoder: Sendable {
         return length > 0 ? vector.map { $0 / length } : vector
     }
 
-    /// The mean of all rows, or the first one, sent through what stands behind the pooling.
+    /// Applies mean or CLS pooling, followed by any dense layers.
     private func pooledRow(
         _ ids: [Int], _ tables: EncoderTables, _ pool: some ParallelFor
     ) -> [Float] {
@@ -106,7 +105,7 @@ public struct Encoder: Sendable {
         return output.array(0..<matrix.outputCount)
     }
 
-    /// The last position's row, normed: it has seen all others.
+    /// Returns the normalized hidden state of the last token, which has attended to all the others.
     private func lastRow(_ ids: [Int], _ ends: EmbeddingAndHead, _ pool: some ParallelFor)
         -> [Float]
     {
@@ -129,7 +128,7 @@ public struct Encoder: Sendable {
     }
 }
 
-/// The ends of an encoder. What only some have is nil or empty elsewhere.
+/// An encoder's weights outside its layers. Those that a model lacks are nil or empty.
 private struct EncoderTables: Sendable {
     /// hiddenSize
     private let norm: NormWeights?
@@ -137,9 +136,9 @@ private struct EncoderTables: Sendable {
     /// (vocabularySize, hiddenSize) and (contextLength, hiddenSize)
     private let embedding: PanelMatrix
     private let position: PanelMatrix?
-    /// hiddenSize, of the last layer's rows
+    /// hiddenSize. Applied to the last layer's output.
     let finalNorm: NormWeights?
-    /// What the pooled row is multiplied by, one after the other.
+    /// The dense layers applied after pooling, in order.
     let dense: [PanelMatrix]
 
     init(_ piece: WeightBytes, shape: ModelShape) throws(ModelError) {
@@ -154,7 +153,8 @@ private struct EncoderTables: Sendable {
             ? [view.matrix(.firstDense), view.matrix(.secondDense)] : []
     }
 
-    /// token + segment + position, normed, as far as they are there.
+    /// Sums the token, segment and position embeddings and normalizes the result, skipping whatever
+    /// the model lacks.
     func rows(of ids: [Int], shape: ModelShape, kernels: Kernels) -> FloatBuffer {
         let width = shape.hiddenSize
         var sum = FloatBuffer(count: ids.count * width)

@@ -1,24 +1,25 @@
 import Tensors
 
-/// Which experts each row of a step uses, and with which share (Shazeer et al. 2017). Allocated
-/// once.
+/// The routing of a step's tokens in a mixture-of-experts layer: which experts each token uses, and
+/// with what weights (Shazeer et al. 2017). The buffers are allocated once.
 struct ExpertRouting {
     private let experts: ModelShape.Experts
     private var expertCount: Int { experts.count }
     private var usedCount: Int { experts.usedCount }
-    /// (row, choice): experts in ascending order, and the share of each.
+    /// (token, choice): the selected experts in ascending order, and their routing weights.
     private var chosen: [Int]
     private var chosenShares: [Float]
-    /// By expert: what one row chooses by.
+    /// The current token's selection score for each expert.
     private var scores: [Float]
-    /// By group of experts: what one row chooses it by, and whether it is open to the row.
+    /// The current token's score for each expert group, and whether the group is selected.
     private var groupScores: [Float]
     private var isOpen: [Bool]
     private var rowCount = 0
-    /// The same choices by expert: the rows that use it, in ascending order, and their shares.
+    /// The same choices grouped by expert: its tokens in ascending order, and their routing
+    /// weights.
     private(set) var rows: [Int]
     private(set) var shares: [Float]
-    /// By expert: where its own begin among them, and at last where all end.
+    /// Each expert's start index in `rows` and `shares`, followed by the total count.
     private var starts: [Int]
 
     init(_ experts: ModelShape.Experts, rowCountMaximum: Int) {
@@ -34,13 +35,14 @@ struct ExpertRouting {
         starts = Array(repeating: 0, count: experts.count + 1)
     }
 
-    /// The experts with the highest scores, of equal ones the first. A share is the softmax of all
-    /// experts' numbers, or the sigmoid of its own; a score is the router's number itself, or,
-    /// where experts have a bias or lie in groups, the share with its bias.
+    /// Selects each token's top-scoring experts, with ties going to the lower index. A routing
+    /// weight is the softmax over all router logits, or the sigmoid of the expert's own logit. The
+    /// selection score is the logit itself, or the weight plus any bias if the model uses sigmoid
+    /// gating, a selection bias or expert groups.
     ///
     /// - Parameters:
-    ///   - logits: (rowCount, expertCount), which are overwritten.
-    ///   - scales: what each expert's share is multiplied by in the end.
+    ///   - logits: the router logits, (rowCount, expertCount). They are overwritten.
+    ///   - scales: a final factor for each expert's routing weight.
     mutating func choose(
         from logits: inout FloatBuffer, rowCount: Int, selectionBias: FloatVector?,
         scales: FloatVector?, kernels: Kernels
@@ -74,7 +76,7 @@ struct ExpertRouting {
         arrange()
     }
 
-    /// Leaves open the groups whose two best experts have the highest scores together.
+    /// Masks all but the best expert groups, scoring each group by the sum of its top two experts.
     private mutating func closeGroups() {
         guard experts.usedGroupCount < experts.groupCount else { return }
         let size = expertCount / experts.groupCount
@@ -102,12 +104,12 @@ struct ExpertRouting {
         }
     }
 
-    /// The experts of the highest scores, in ascending order. A score that is not a number counts
-    /// as the lowest.
+    /// Selects a token's top-scoring experts and stores them in ascending order. A NaN score ranks
+    /// lowest.
     private mutating func pick(_ row: Int) {
         let first = row * usedCount
         var count = 0
-        // First by their scores: each one goes behind those that are as high.
+        // Insertion sort by score, placing each expert after those with an equal score.
         for expert in 0..<expertCount {
             if scores[expert].isNaN { scores[expert] = -.infinity }
             let score = scores[expert]
@@ -120,7 +122,7 @@ struct ExpertRouting {
             }
             chosen[place] = expert
         }
-        // Then by number: sorting a slice would allocate.
+        // Then sort by index, by hand because sorting a slice would allocate.
         for next in first + 1..<first + usedCount {
             let expert = chosen[next]
             var place = next
@@ -152,7 +154,7 @@ struct ExpertRouting {
 
     // MARK: by expert
 
-    /// Brings the choices of all rows into the order of experts.
+    /// Groups all tokens' choices by expert.
     private mutating func arrange() {
         for expert in starts.indices { starts[expert] = 0 }
         let choiceCount = rowCount * usedCount
@@ -163,26 +165,27 @@ struct ExpertRouting {
             (rows[place], shares[place]) = (choice / usedCount, chosenShares[choice])
             starts[chosen[choice]] += 1
         }
-        // Each start has moved to the next one's place.
+        // The loop above advanced each start to the next expert's start, so shift them back.
         for expert in (0..<expertCount).reversed() { starts[expert + 1] = starts[expert] }
         starts[0] = 0
     }
 
-    /// Neighbouring experts that are computed together, and where the rows that use them lie among
+    /// A run of consecutive experts that are computed together, and the range of their tokens in
     /// `rows` and `shares`.
     struct Part {
         let experts: Range<Int>
         let places: Range<Int>
     }
 
-    /// Experts from `first` on that have at most `count` rows together, or one with more.
+    /// Returns the run of experts from `first` that has at most `count` tokens in total. The run
+    /// always includes `first`, even if that expert alone has more.
     func part(from first: Int, rowCount count: Int) -> Part {
         var end = first + 1
         while end < expertCount, starts[end + 1] - starts[first] <= count { end += 1 }
         return Part(experts: first..<end, places: starts[first]..<starts[end])
     }
 
-    /// An expert's rows, counted from the first of its part on.
+    /// Returns the range of an expert's tokens, relative to the start of its part.
     func rows(of expert: Int, in part: Part) -> Range<Int> {
         let first = part.places.lowerBound
         return starts[expert] - first..<starts[expert + 1] - first

@@ -1,9 +1,10 @@
 import Primitives
 import Tensors
 
-/// Attention with a cache of keys and values by head.
+/// Standard attention with a per-head KV cache.
 extension Forward {
-    /// Where the parts of a wide row lie: queries, keys, values, and the result's gate.
+    /// The layout of one token's row in the `wide` buffer: queries, keys, values and the output
+    /// gate.
     struct WideRow {
         let heads: ModelShape.Heads
         let isGated: Bool
@@ -19,7 +20,7 @@ extension Forward {
         }
     }
 
-    /// inner = attention(rotate(q), rotate(k), v) of the normed rows.
+    /// inner = attention(RoPE(q), RoPE(k), v), computed from the normalized input.
     func attend(
         _ weights: AttentionWeights, _ layer: Int, _ batch: Batch,
         _ scratch: inout ForwardScratch, _ pool: some ParallelFor
@@ -41,7 +42,7 @@ extension Forward {
         }
     }
 
-    /// wide = queries, keys, values and gates of the normed rows.
+    /// wide = the query, key, value and gate projections of the normalized input.
     private func project(
         _ weights: AttentionWeights, _ row: WideRow, _ rowCount: Int, isBorrowing: Bool,
         _ scratch: inout ForwardScratch, _ pool: some ParallelFor
@@ -49,7 +50,7 @@ extension Forward {
         let hasValues = weights.input.reduce(0) { $0 + $1.outputCount } == row.width
         var offset = 0
         for matrix in weights.input {
-            // Without values of its own, a layer has a gap there.
+            // A layer without a value projection leaves a gap here.
             if !hasValues, offset == row.value { offset = row.gate }
             kernels.multiply(
                 matrix, by: scratch.normed, rowCount: rowCount, into: &scratch.wide,
@@ -67,7 +68,7 @@ extension Forward {
         normHeads(weights, row, rowCount, isBorrowing: isBorrowing, &scratch, pool)
     }
 
-    /// Queries and keys, head by head or as whole rows, and values, where the model norms them.
+    /// Applies the model's QK norm, per head or across all heads, and its value norm, if any.
     private func normHeads(
         _ weights: AttentionWeights, _ row: WideRow, _ rowCount: Int, isBorrowing: Bool,
         _ scratch: inout ForwardScratch, _ pool: some ParallelFor
@@ -94,11 +95,11 @@ extension Forward {
         let modelLayer = cache.layers.lower + layer
         let lender = shape.lender(ofLayer: modelLayer)
         let cacheLayer = shape.cacheLayer(ofLayer: modelLayer, in: cache.layers)
-        // BERT's positions are in its embedding.
+        // BERT uses learned position embeddings instead of RoPE.
         if shape.isRotated,
             let table = rotations.table(layer: modelLayer, isLong: isLong(cache))
         {
-            // Keys lie behind queries, so one call turns the heads of both.
+            // Keys follow queries in memory, so one call applies RoPE to both.
             kernels.rotate(
                 &scratch.wide, layout: plain, rowCount: rowCount,
                 headCount: heads.queryCount + (lender == nil ? heads.cachedCount : 0),
@@ -107,7 +108,8 @@ extension Forward {
         lend(row, modelLayer, part, &scratch)
         if let lender, cacheLayer == modelLayer { borrow(row, from: lender, part, &scratch) }
         grow(&scratch.wide, plain, part, width: heads.querySize)
-        // In two terms, heads twice as wide are written behind the plain rows, and read there.
+        // In two-term mode, double-width heads are written after the plain rows and read from
+        // there.
         let isPaired = shape.termCount == 2
         let behind = scratch.rowCountMaximum
         func place(_ offset: Int, in stride: Int, _ firstRow: Int) -> RowLayout {
@@ -119,7 +121,7 @@ extension Forward {
             kernels.writePairs(
                 &scratch.wide, layout: plain, pairs: query, rowCount: rowCount,
                 headCount: heads.queryCount, headSize: heads.size, isCached: false)
-            // Values lie behind keys.
+            // Values follow keys in memory.
             kernels.writePairs(
                 &scratch.wide,
                 layout: RowLayout(offset: plain.offset + row.key, stride: plain.stride),
@@ -149,8 +151,8 @@ extension Forward {
         }
     }
 
-    /// Where heads lie that begin at number `offset` of rows of `stride` numbers: in two terms
-    /// behind `rowCount` such rows, all twice as wide.
+    /// Returns the layout of the heads that start at `offset` in rows of `stride` elements. In
+    /// two-term mode they are twice as wide and are stored after `rowCount` plain rows.
     func place(
         _ offset: Int, in stride: Int, _ firstRow: Int, behind rowCount: Int
     ) -> RowLayout {
@@ -161,7 +163,7 @@ extension Forward {
             .advanced(by: firstRow)
     }
 
-    /// Queries of later positions are larger in some models.
+    /// Scales the queries by a position-dependent factor, in models that use one.
     func grow(
         _ rows: inout FloatBuffer, _ layout: RowLayout, _ part: Batch.Part, width: Int
     ) {
@@ -174,8 +176,8 @@ extension Forward {
         }
     }
 
-    /// Whether a request may go beyond the original context: then the long divisors are used for
-    /// all of its positions.
+    /// Whether a request may exceed the original context length, in which case all of its positions
+    /// use the long RoPE factors.
     public func isLong(_ cache: RequestKVCache) -> Bool {
         let original = shape.rotation.originalContextLength
         return original > 0 && cache.capacity > original

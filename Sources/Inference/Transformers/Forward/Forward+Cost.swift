@@ -1,17 +1,20 @@
 import Tensors
 
-/// What the weights of a layer cost, for measurements.
+/// The compute and memory traffic of a layer's weights, for benchmarks.
 public struct LayerCost: Sendable {
-    /// Multiply-adds of a row until its keys and values, or its state, are there.
+    /// The multiply-adds per token needed to produce its keys and values, or to update the
+    /// recurrent state.
     public let mixingWork: Int
-    /// Multiply-adds of a row behind that.
+    /// The multiply-adds per token in the rest of the layer.
     public let outputWork: Int
-    /// How many experts there are, how many a row uses, and the bytes of one; 0 without experts.
+    /// The number of experts, the number active per token, and the size of one. All are 0 in a
+    /// dense layer.
     public let expertCount: Int
     public let usedExpertCount: Int
     public let expertByteCount: Int
 
-    /// Bytes of experts that a step of `rowCount` rows leaves unread, if all are as likely.
+    /// The expected number of expert bytes that a step of `rowCount` tokens does not read, assuming
+    /// uniform routing.
     public func unreadByteCount(rowCount: Int) -> Double {
         guard expertCount > 0 else { return 0 }
         let unused = 1 - Double(usedExpertCount) / Double(expertCount)

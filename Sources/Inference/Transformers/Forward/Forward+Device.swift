@@ -1,13 +1,15 @@
 import Primitives
 import Tensors
 
-/// The usual blocks once more, as operations for a device: rows then stay there from block to
-/// block. All others run on the processor, which hands their products over one by one.
+/// The common attention and feed-forward blocks expressed as GPU operations, so that activations
+/// stay on the device between blocks. All other blocks run on the CPU, which offloads their matmuls
+/// one at a time.
 extension Forward {
     private var hiddenRows: DeviceRows { DeviceRows(.hidden, width: shape.hiddenSize) }
     private var normedRows: DeviceRows { DeviceRows(.normed, width: shape.hiddenSize) }
 
-    /// The first block from `first` on that is still to be run.
+    /// Runs as many blocks as possible on the device, starting at `first`. Returns the index of the
+    /// first block that has not run.
     func runOnDevice(
         _ layers: [LayerWeights], from first: Int, _ hidden: inout FloatBuffer, _ batch: [Segment],
         _ rowCount: Int, _ pool: some ParallelFor
@@ -16,7 +18,7 @@ extension Forward {
             !shape.isEncoder, !shape.isParallel
         else { return first }
         var block = first
-        // Activations are rounded on the CPU, so the rows have to come back after each layer.
+        // Activations are rounded on the CPU, so they have to be read back after each layer.
         let isRounded = batch.contains { $0.cache.activations != .f32 }
         let end = isRounded ? first / 2 * 2 + 2 : 2 * layers.count
         let count = kernels.runOnDevice(
@@ -117,7 +119,8 @@ extension Forward {
         return operations
     }
 
-    /// hidden += matrix * inner + bias, scaled and normed first where the model wants it.
+    /// hidden += matrix * inner + bias, with the model's residual scale and post-norm applied
+    /// before the addition.
     private func end(
         _ inner: DeviceRows, _ matrix: PanelMatrix, bias: FloatVector?, _ postNorm: NormWeights?
     ) -> [DeviceOperation] {

@@ -1,8 +1,8 @@
 import Tensors
 
-/// The feed-forward part of a layer: one network, or experts of which each row uses a few.
+/// The feed-forward block of a layer: either a dense network or a mixture of experts.
 extension Forward {
-    /// branch = feed-forward of the normed rows: of the layer's own network, or of its experts.
+    /// branch = the dense or mixture-of-experts feed-forward output for the normalized input.
     func feedForward(
         _ weights: LayerWeights, _ hidden: borrowing FloatBuffer, _ rowCount: Int,
         _ scratch: inout ForwardScratch, _ pool: some ParallelFor
@@ -32,7 +32,7 @@ extension Forward {
         kernels.add(scratch.normed, count: count, into: &scratch.branch, pool: pool)
     }
 
-    /// Chooses each row's experts and their shares.
+    /// Runs the router to select each token's experts and their weights.
     private func route(
         _ experts: ExpertWeights, _ hidden: borrowing FloatBuffer, _ rowCount: Int,
         _ scratch: inout ForwardScratch, _ pool: some ParallelFor
@@ -57,7 +57,7 @@ extension Forward {
             scales: experts.ownNorms?.scales, kernels: kernels)
     }
 
-    /// The network beside the experts counts as much as a product of the row says.
+    /// Scales the shared expert's output by its sigmoid gate.
     private func weighShared(
         _ experts: ExpertWeights, _ rowCount: Int, _ scratch: inout ForwardScratch,
         _ pool: some ParallelFor
@@ -76,7 +76,7 @@ extension Forward {
         }
     }
 
-    /// branch = down(activation(gate) * up) of the normed rows.
+    /// branch = down(activation(gate) * up), computed from the normalized input.
     private func feedForward(
         _ weights: FeedForwardWeights, _ rowCount: Int, _ scratch: inout ForwardScratch,
         _ pool: some ParallelFor
@@ -105,8 +105,8 @@ extension Forward {
             into: &scratch.inner, pool: pool)
     }
 
-    /// branch = the sum over each row's experts of share * expert(row), in the order of experts, of
-    /// the rows in `kept`.
+    /// branch = the weighted sum of each token's expert outputs, accumulated in expert order. The
+    /// input is in `kept`.
     private func mix(
         _ experts: [FeedForwardWeights], _ rowCount: Int, _ scratch: inout ForwardScratch,
         _ pool: some ParallelFor
@@ -122,8 +122,8 @@ extension Forward {
         swap(&scratch.branch, &scratch.mixed)
     }
 
-    /// mixed += share * expert(row) for some experts and the rows that use them. In all buffers
-    /// between, these lie one behind the other.
+    /// mixed += weight * expert(token) for the experts in `part` and the tokens routed to them. The
+    /// intermediate buffers hold the tokens contiguously, grouped by expert.
     private func add(
         _ experts: [FeedForwardWeights], _ part: ExpertRouting.Part, isOneRow: Bool,
         _ scratch: inout ForwardScratch, _ pool: some ParallelFor
@@ -131,7 +131,7 @@ extension Forward {
         let (places, hidden) = (part.places, RowLayout(stride: shape.hiddenSize))
         let (isGated, width) = (shape.feedForward.isGated, experts[part.experts.lowerBound].width)
         let stride = isGated ? 2 * width : width
-        // A single row is the same one for all of its experts, and is rounded once.
+        // A single token is the input to all of its experts, so it is quantized only once.
         kernels.gather(
             scratch.kept, rows: scratch.routing.rows, isOneRow ? places.prefix(1) : places,
             width: shape.hiddenSize, into: &scratch.normed, pool: pool)
@@ -162,7 +162,7 @@ extension Forward {
             to: scratch.routing.rows, of: &scratch.mixed, pool: pool)
     }
 
-    /// branch = down(inner) for the rows of some experts.
+    /// branch = down(inner) for the experts in `part`.
     private func bringDown(
         _ experts: [FeedForwardWeights], _ part: ExpertRouting.Part,
         _ scratch: inout ForwardScratch, _ pool: some ParallelFor
@@ -188,9 +188,10 @@ extension Forward {
         }
     }
 
-    // MARK: products
+    // MARK: matmuls
 
-    /// Wide rows of `stride` numbers = matrices x normed row, one behind the other.
+    /// Multiplies the normalized input by each matrix and concatenates the results in `wide`, in
+    /// rows of `stride` elements.
     func multiply(
         _ matrices: [PanelMatrix], _ rowCount: Int, stride: Int, _ scratch: inout ForwardScratch,
         _ pool: some ParallelFor
@@ -205,7 +206,7 @@ extension Forward {
         }
     }
 
-    /// Biases of neighbouring outputs, in their order.
+    /// Adds each bias to its slice of the concatenated outputs in `wide`.
     func addBiases(
         _ biases: [FloatVector], _ rowCount: Int, stride: Int, firstRow: Int = 0,
         to wide: inout FloatBuffer, _ pool: some ParallelFor

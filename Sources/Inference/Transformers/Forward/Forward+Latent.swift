@@ -1,9 +1,10 @@
 import Primitives
 import Tensors
 
-/// Latent attention (DeepSeek-AI 2024): a position's keys and values of all heads are one narrow
-/// row in the cache. Queries are brought into that narrow space, and results out of it again: the
-/// same for prompts and for single tokens, since it fixes the bits.
+/// Multi-head latent attention (MLA, DeepSeek-AI 2024). The KV cache holds one compressed latent
+/// vector per position for all heads. Queries are projected into the latent space and the results
+/// are projected back out. Prefill and decode both use this absorbed form, so that they produce the
+/// same bits.
 extension Forward {
     func attendLatently(
         _ weights: LatentWeights, _ layer: Int, _ batch: Batch,
@@ -16,7 +17,7 @@ extension Forward {
             attend(weights, layer, sizes, part, &scratch, pool)
         }
         let outputCount = batch.parts.reduce(0) { $0 + $1.outputCount }
-        // heads = results in the narrow space; inner = those of each head's own width.
+        // Project each head's result from the latent space (`heads`) to its value size (`inner`).
         scratch.products.removeAll()
         for (head, matrix) in weights.valueUp.enumerated() {
             scratch.products.append(
@@ -30,13 +31,13 @@ extension Forward {
             pool: pool)
     }
 
-    /// Widths of rows on the way.
+    /// The widths of the intermediate activations in latent attention.
     struct LatentSizes {
         let headCount: Int
         let queryRank: Int
         let rank: Int
         let rotated: Int
-        /// Numbers of a query's head that are not rotated.
+        /// The number of dimensions in a query head that RoPE does not rotate.
         let plain: Int
 
         init(_ shape: ModelShape, _ latent: ModelShape.Attention.Latent) {
@@ -46,21 +47,21 @@ extension Forward {
             plain = shape.attention.headSize - shape.rotatedSize
         }
 
-        /// A key in the cache, and a query's head that reads it.
+        /// The size of a cached key, and of a query head in the latent space.
         var keySize: Int { rank + rotated }
         var queryWidth: Int { headCount * (plain + rotated) }
         var narrowWidth: Int { queryRank + keySize }
-        /// Narrow queries of all heads, then the key.
+        /// The width of all latent query heads followed by the key.
         var wideWidth: Int { (headCount + 1) * keySize }
         var resultWidth: Int { headCount * rank }
     }
 
-    /// wide = each head's query in the narrow space, then the key; nothing is rotated yet.
+    /// wide = each head's query in the latent space, followed by the key, all before RoPE.
     private func project(
         _ weights: LatentWeights, _ sizes: LatentSizes, _ rowCount: Int,
         _ scratch: inout ForwardScratch, _ pool: some ParallelFor
     ) {
-        // inner = the queries' narrow row and the key.
+        // inner = the compressed query followed by the key.
         var offset = 0
         for matrix in weights.input {
             kernels.multiply(
@@ -78,7 +79,7 @@ extension Forward {
         if let queryNorm = weights.queryNorm { norm(queryNorm, at: 0) }
         norm(weights.keyNorm, at: sizes.queryRank)
         let isNarrow = sizes.queryRank > 0
-        // heads = queries of the usual width.
+        // heads = the full-size queries.
         if isNarrow {
             kernels.multiply(
                 weights.query, by: scratch.inner,
@@ -119,7 +120,8 @@ extension Forward {
         let (cache, rowCount, headCount) = (part.cache, part.rowCount, sizes.headCount)
         let plain = RowLayout(stride: sizes.wideWidth).advanced(by: part.firstRow)
         if let table = rotations.table(layer: cache.layers.lower + layer, isLong: false) {
-            // The last numbers of each head: the place of each is moved by those before them.
+            // RoPE applies to the last dimensions of each head, so offset the layout past the
+            // latent part.
             kernels.rotate(
                 &scratch.wide,
                 layout: RowLayout(offset: plain.offset + sizes.rank, stride: plain.stride),
@@ -141,7 +143,8 @@ extension Forward {
             kernels.writePairs(
                 &scratch.wide, layout: row, pairs: keys, rowCount: rowCount, headCount: 1,
                 headSize: sizes.keySize, isCached: true)
-            // Values are the first numbers of keys; in two terms their halves lie apart.
+            // A value is the leading part of its key. In two-term mode that part is not contiguous,
+            // so it is written separately.
             values = RowLayout(
                 offset: 3 * behind * sizes.wideWidth, stride: 2 * sizes.rank
             ).advanced(by: part.firstRow)

@@ -2,9 +2,9 @@ import Checkpoints
 import Primitives
 import Tensors
 
-/// Layers that keep a state of one size in place of keys and values.
+/// Recurrent layers, which keep a fixed-size state instead of a KV cache.
 extension Forward {
-    /// inner = what a gated delta net reads from its states, normed and gated.
+    /// inner = the Gated DeltaNet output, normalized and gated.
     func readStates(
         _ weights: DeltaNetWeights, _ layer: Int, _ batch: Batch,
         _ scratch: inout ForwardScratch, _ pool: some ParallelFor
@@ -21,7 +21,7 @@ extension Forward {
             offset += matrix.outputCount
         }
         makeRates(weights, net, batch.rowCount, &scratch, pool)
-        // heads = the results of all rows.
+        // heads = the outputs for all tokens.
         for part in batch.parts {
             note(layer, part, RowLayout(stride: stride), scratch)
             let rows = RowLayout(stride: stride).advanced(by: part.firstRow)
@@ -53,7 +53,7 @@ extension Forward {
         }
     }
 
-    /// rates = for each head how much of its state stays, and how much of the row it takes up.
+    /// rates = each head's state decay (alpha) and update strength (beta).
     private func makeRates(
         _ weights: DeltaNetWeights, _ net: ModelShape.Recurrence.DeltaNet, _ rowCount: Int,
         _ scratch: inout ForwardScratch, _ pool: some ParallelFor
@@ -65,7 +65,8 @@ extension Forward {
             width: 2 * count, pool: pool
         ) { rates in
             for head in 0..<count {
-                // e^(decay * ln(1 + e^x)) in Float64: the state fades over thousands of rows.
+                // e^(decay * ln(1 + e^x)) in Float64, because the decay compounds over thousands of
+                // tokens.
                 let x = Double(rates[head] + decayBias[head])
                 let growth = max(x, 0) + ExactMath.logarithm(1 + ExactMath.exponential(-abs(x)))
                 rates[head] = Float(ExactMath.exponential(min(0, Double(decay[head]) * growth)))
@@ -76,7 +77,8 @@ extension Forward {
         }
     }
 
-    /// Some rows of one request, through the convolution and then through the states of all heads.
+    /// Runs one request's tokens through the causal convolution and then through every head's
+    /// recurrence.
     private func read(
         _ weights: DeltaNetWeights, _ net: ModelShape.Recurrence.DeltaNet, _ layer: Int,
         _ rows: RowLayout, _ firstRow: Int, _ rowCount: Int, from before: borrowing FloatBuffer,
@@ -109,7 +111,7 @@ extension Forward {
             outputLayout: RowLayout(stride: net.valueSize).advanced(by: firstRow), pool: pool)
     }
 
-    /// inner = gate * convolution(gate * row) of the normed rows (LFM 2).
+    /// inner = gate * convolution(gate * x), computed from the normalized input (LFM 2).
     func convolve(
         _ weights: ConvolutionWeights, _ layer: Int, _ batch: Batch,
         _ scratch: inout ForwardScratch, _ pool: some ParallelFor
@@ -144,9 +146,9 @@ extension Forward {
         }
     }
 
-    // MARK: rows that are taken back
+    // MARK: rollback
 
-    /// Notes what the rows of a short step bring to a layer's state.
+    /// Records a short step's inputs to a layer in the replay log.
     private func note(
         _ layer: Int, _ part: Batch.Part, _ rows: RowLayout, _ scratch: borrowing ForwardScratch
     ) {
@@ -167,7 +169,7 @@ extension Forward {
         }
     }
 
-    /// Makes a request's states those behind its last position, where guessed rows were taken back.
+    /// Rebuilds a request's recurrent state from the replay log after draft tokens were rejected.
     func restore(
         _ cache: RequestKVCache, _ layers: [LayerWeights], _ scratch: inout ForwardScratch,
         _ pool: some ParallelFor

@@ -1,21 +1,23 @@
 import Primitives
 public import Tensors
 
-/// The forward pass through layers: what is computed, in this order, fixes the bits of `exact-1`.
+/// The forward pass through a range of layers. Its operations and their order define the bits of
+/// the `exact-1` scheme.
 ///
-/// A row's bits depend on its own position and on the rows before it, and on nothing else: not on
-/// how rows are grouped into steps, how layers are split over stages, or how a pool shares parts.
+/// A token's output bits depend only on its position and on the sequence up to it. They do not
+/// depend on how tokens are batched into steps, how layers are split across stages, or how a thread
+/// pool divides the work.
 public struct Forward: Sendable {
     public let shape: ModelShape
     public let kernels: Kernels
-    /// Requests may reach this many positions.
+    /// The maximum sequence length of a request.
     public let positionCountMaximum: Int
     let rotations: Rotations
     let rules: AttentionRules
-    /// What norms without weights of their own are multiplied by.
+    /// Constant weights for norms that have no learned ones.
     let constants: NormConstants
 
-    /// `positionCountMaximum` is cut to the model's context.
+    /// `positionCountMaximum` is capped at the model's context length.
     public init(shape: ModelShape, kernels: Kernels, positionCountMaximum: Int = .max) {
         self.shape = shape
         self.kernels = kernels
@@ -25,14 +27,14 @@ public struct Forward: Sendable {
         constants = NormConstants(shape)
     }
 
-    /// Sends `rowCount` neighbouring positions, the first of which is `startPosition`, through
-    /// `layers`, in place: a batch of one request.
+    /// Runs one request's `rowCount` consecutive positions, starting at `startPosition`, through
+    /// `layers` in place.
     ///
     /// - Parameters:
     ///   - layers: the weights of `cache.layers`, in order.
-    ///   - hidden: (rowCount, rowSize): the residual stream, and what else a row carries.
-    ///   - outputRowCount: of these rows the last ones, whose outputs are wanted: they become
-    ///     `hidden`'s first. All of them where it is nil.
+    ///   - hidden: (rowCount, rowSize): the residual stream plus any extra per-token data.
+    ///   - outputRowCount: the number of trailing tokens whose outputs are needed, or nil for all.
+    ///     These outputs are moved to the start of `hidden`.
     ///   - cache: holds exactly the positions before `startPosition`.
     public func run(
         _ layers: [LayerWeights], hidden: inout FloatBuffer, startPosition: Int, rowCount: Int,
@@ -44,15 +46,15 @@ public struct Forward: Sendable {
         run(layers, hidden: &hidden, batch: [segment], scratch: &scratch, pool: pool)
     }
 
-    /// Sends positions of several requests through `layers` together, in place. Allocates nothing
-    /// but pages, and more scratch memory where a cache is larger than all before. False if the
-    /// work was cancelled: the rows are meaningless then, and the KV caches as they were.
+    /// Runs a batch of requests through `layers` in place. Allocates only KV cache pages, plus
+    /// scratch memory when a cache is larger than any seen before. Returns false if the work was
+    /// canceled, in which case `hidden` is undefined and the KV caches are unchanged.
     ///
     /// - Parameters:
-    ///   - layers: the weights of every cache's layers, in order.
-    ///   - hidden: (rows of all segments one after the other, rowSize), as above;
-    ///     afterwards its first rows are the outputs that the segments want, in the same order.
-    ///   - batch: one segment for each request. Each continues behind what its cache holds.
+    ///   - layers: the weights of the layers that every cache covers, in order.
+    ///   - hidden: (total tokens, rowSize), with the segments concatenated. On return, it starts
+    ///     with the requested outputs, in the same order.
+    ///   - batch: one segment per request, each continuing from the end of its cache.
     @discardableResult
     public func run(
         _ layers: [LayerWeights], hidden: inout FloatBuffer, batch: [Segment],
@@ -81,7 +83,8 @@ public struct Forward: Sendable {
         return true
     }
 
-    /// Rows that carry more than the residual stream are kept whole, and that alone runs.
+    /// Saves rows that carry extra per-token data to scratch memory, leaving only the residual
+    /// stream in `hidden`.
     private func takeApart(
         _ hidden: inout FloatBuffer, _ rowCount: Int, _ scratch: inout ForwardScratch
     ) {
@@ -91,7 +94,7 @@ public struct Forward: Sendable {
             to: RowLayout(stride: shape.hiddenSize), rowCount: rowCount, width: shape.hiddenSize)
     }
 
-    /// The outputs that are wanted, as whole rows.
+    /// Recombines the requested outputs with their extra per-token data.
     private func putTogether(
         _ hidden: inout FloatBuffer, _ batch: [Segment], _ rowCount: Int,
         _ scratch: inout ForwardScratch
@@ -108,9 +111,9 @@ public struct Forward: Sendable {
         }
     }
 
-    /// Each layer is two blocks, attention or what stands in its place, then feed-forward; each is
-    /// added to the residual stream. A device runs as many in a row as it can. In the last layer,
-    /// rows without an output are dropped once the request's KV cache has them.
+    /// Runs the two blocks of each layer, the token mixer and the feed-forward network, adding each
+    /// result to the residual stream. A device runs as many consecutive blocks as it can. In the
+    /// last layer, tokens that need no output are dropped once they are in the KV cache.
     private func runBlocks(
         of layers: [LayerWeights], _ hidden: inout FloatBuffer, _ batch: [Segment],
         _ allCount: Int, _ scratch: inout ForwardScratch, _ pool: some ParallelFor
@@ -136,7 +139,7 @@ public struct Forward: Sendable {
         }
     }
 
-    /// A layer has ended: rounds each request's rows to its activation format.
+    /// Rounds each request's activations to its activation format at the end of a layer.
     private func round(_ hidden: inout FloatBuffer, _ batch: [Segment], isNarrow: Bool) {
         var first = 0
         for segment in batch {
@@ -189,8 +192,8 @@ public struct Forward: Sendable {
         if weights.scale != 1 { kernels.scale(&hidden, by: weights.scale, count: count) }
     }
 
-    /// inner = what each row takes from the positions before it; if `isNarrow`, only of the rows
-    /// that need an output, without gaps.
+    /// inner = the token mixer's output. If `isNarrow`, it holds only the tokens that need an
+    /// output, packed together.
     private func mix(
         _ weights: LayerWeights, _ layer: Int, _ batch: [Segment], _ rowCount: Int,
         isNarrow: Bool, _ scratch: inout ForwardScratch, _ pool: some ParallelFor
@@ -219,7 +222,7 @@ public struct Forward: Sendable {
         }
     }
 
-    /// Moves the rows whose outputs are wanted to the front; their number.
+    /// Moves the tokens that need an output to the front and returns their count.
     private func keepOutputRows(
         of batch: [Segment], _ hidden: inout FloatBuffer, _ scratch: inout ForwardScratch
     ) -> Int {
@@ -227,7 +230,7 @@ public struct Forward: Sendable {
         for segment in batch {
             from += segment.skippedCount
             hidden.moveRows(from..<from + segment.outputRowCount, to: to, width: shape.hiddenSize)
-            // Parallel blocks read the same normed rows once more.
+            // In a parallel layer, the feed-forward block reuses the normalized input.
             scratch.normed.moveRows(
                 from..<from + segment.outputRowCount, to: to, width: shape.hiddenSize)
             from += segment.outputRowCount
@@ -236,7 +239,7 @@ public struct Forward: Sendable {
         return to
     }
 
-    /// hidden += branch, which is normed and scaled first where the model wants it.
+    /// hidden += branch, after applying the model's residual scale and post-norm to `branch`.
     private func add(
         _ scratch: inout ForwardScratch, _ postNorm: NormWeights?, _ rowCount: Int,
         to hidden: inout FloatBuffer, _ pool: some ParallelFor
@@ -254,7 +257,7 @@ public struct Forward: Sendable {
         kernels.add(scratch.normed, count: count, into: &hidden, pool: pool)
     }
 
-    /// Rows of the residual stream, normed: a bias makes it a LayerNorm.
+    /// Normalizes the residual stream with RMSNorm, or with LayerNorm if the weights have a bias.
     func norm(
         _ rows: borrowing FloatBuffer, _ weights: NormWeights, _ rowCount: Int,
         into normed: inout FloatBuffer, _ pool: some ParallelFor
@@ -266,7 +269,7 @@ public struct Forward: Sendable {
 }
 
 extension Kernels {
-    /// RMS norm, or LayerNorm where there is a bias.
+    /// Applies RMSNorm, or LayerNorm if the weights have a bias.
     func norm(
         _ x: borrowing FloatBuffer, _ weights: NormWeights, epsilon: Float, rowCount: Int,
         width: Int, into y: inout FloatBuffer, pool: some ParallelFor
@@ -288,10 +291,10 @@ extension Kernels {
 public struct Segment {
     public var cache: RequestKVCache
     public var rowCount: Int
-    /// How many of the last rows need an output. Earlier rows only fill the KV cache.
+    /// The number of trailing tokens that need an output. Earlier tokens only fill the KV cache.
     public var outputRowCount: Int
 
-    /// Every output is wanted where `outputRowCount` is nil.
+    /// If `outputRowCount` is nil, every token gets an output.
     public init(cache: RequestKVCache, rowCount: Int, outputRowCount: Int? = nil) {
         self.cache = cache
         self.rowCount = rowCount
@@ -299,23 +302,23 @@ public struct Segment {
         precondition((0...rowCount).contains(self.outputRowCount))
     }
 
-    /// Rows without an output.
+    /// The number of tokens that need no output.
     var skippedCount: Int { rowCount - outputRowCount }
 }
 
-/// The segments of a batch on their way through one layer.
+/// A batch of segments as one layer processes it.
 struct Batch {
     let segments: [Segment]
     let rowCount: Int
-    /// Only rows that need an output are given one.
+    /// Whether the layer computes outputs only for the tokens that need one.
     let isNarrow: Bool
 
-    /// One request's rows: where they begin among all, and where their outputs do.
+    /// One request's slice of the batch, with its offsets into the input and the output.
     struct Part {
         let cache: RequestKVCache
         let rowCount: Int
         let firstRow: Int
-        /// Rows at its beginning that get no output.
+        /// The number of leading tokens that get no output.
         let skippedCount: Int
         let firstOutput: Int
 
@@ -324,7 +327,7 @@ struct Batch {
 
     var parts: Parts { Parts(batch: self) }
 
-    /// One after the other: an array of them would be made anew in each layer.
+    /// An iterator over the parts of a batch, which avoids allocating an array in every layer.
     struct Parts: Sequence, IteratorProtocol {
         let batch: Batch
         private var (index, firstRow, firstOutput) = (0, 0, 0)

@@ -1,38 +1,40 @@
 import Primitives
 import Tensors
 
-/// Intermediate rows of a forward pass, allocated once and used by every request.
+/// The buffers for a forward pass's intermediate activations, allocated once and shared by all
+/// requests.
 public struct ForwardScratch: ~Copyable {
     public let rowCountMaximum: Int
     /// (rows, hiddenSize)
     var normed: FloatBuffer
-    /// What a layer's first products give: queries, keys and values, or gate and up. In two terms,
-    /// behind the first of these the same once more, twice as wide.
+    /// The output of a block's input projections: queries, keys and values, or gate and up. In
+    /// two-term mode, a double-width copy follows the queries, keys and values.
     var wide: FloatBuffer
-    /// What its last product reads.
+    /// The input of a block's output projection.
     var inner: FloatBuffer
-    /// Of latent attention and of recurrent layers: what all heads give, otherwise empty.
+    /// The per-head results of latent attention and recurrent layers. Empty in other models.
     var heads: FloatBuffer
-    /// Of models whose rows carry more than the residual stream: (rows, rowSize), otherwise empty.
+    /// (rows, rowSize) in models whose rows carry more than the residual stream. Empty in other
+    /// models.
     var rows: FloatBuffer
-    /// Of a delta net: two numbers for each head of a row.
+    /// Gated DeltaNet's decay and update strength, for each token and head.
     var rates: FloatBuffer
     var attention = FloatBuffer(count: 0)
     var product: ProductScratch
-    /// Products of a row's experts, or of its heads.
+    /// The batched matmuls for experts or attention heads.
     var products: ProductList
     /// (rows, hiddenSize): what attention or feed-forward adds to the residual stream.
     var branch: FloatBuffer
-    /// Of experts, otherwise empty: (rows, expertCount), then twice (rows, hiddenSize), which take
-    /// turns with `normed` and `branch`.
+    /// Mixture-of-experts buffers, empty in dense models. `routed` is (rows, expertCount). `kept`
+    /// and `mixed` are (rows, hiddenSize) and are swapped with `normed` and `branch`.
     var routed: FloatBuffer
     var kept: FloatBuffer
     var mixed: FloatBuffer
-    /// Of the network beside them: (rows, hiddenSize), as above, and the share of each row.
+    /// The shared expert's output, (rows, hiddenSize), and its gate for each token.
     var shared: FloatBuffer
     var shares: FloatBuffer
     var routing: ExpertRouting
-    /// Rows that experts compute together: a row counts once for each of its experts.
+    /// The maximum number of token-expert pairs that are computed together.
     let expertRowCount: Int
 
     public init(shape: ModelShape, rowCountMaximum: Int) {
@@ -41,7 +43,7 @@ public struct ForwardScratch: ~Copyable {
         let widths = Widths(shape)
         let experts = shape.feedForward.experts
         let hasExperts = experts.count > 0
-        // A few rows are computed with all of their experts at once.
+        // A small batch is computed with all of its experts at once.
         expertRowCount =
             hasExperts
             ? max(rowCountMaximum, min(rowCountMaximum * experts.usedCount, Limits.expertRowCount))
@@ -65,7 +67,7 @@ public struct ForwardScratch: ~Copyable {
             rowCount: rowCount, inputCount: max(shape.hiddenSize, widths.inputs),
             twoTermOutputCount: shape.termCount == 1
                 ? nil : max(shape.hiddenSize, widths.wide, widths.heads, experts.count))
-        // Gate and up of each expert may be two.
+        // Each expert may need separate gate and up matmuls.
         products = ProductList(capacity: max(2 * experts.count, shape.attention.headCount))
     }
 
@@ -76,15 +78,16 @@ public struct ForwardScratch: ~Copyable {
     }
 }
 
-/// Numbers of a row in each buffer, as the widest layer needs them.
+/// The per-token width of each scratch buffer, sized for the widest layer.
 private struct Widths {
     var wide = 0
     var inner = 0
     var heads = 0
     var rates = 0
-    /// Inputs of the widest product of `inner` or `heads`.
+    /// The largest input size of any matmul that reads `inner` or `heads`.
     var inputs = 0
-    /// Behind the last row of `wide`: heads are looked at from their middle on.
+    /// Padding after the last row of `wide`, because latent attention addresses heads from an
+    /// offset inside them.
     var slack = 0
 
     init(_ shape: ModelShape) {
@@ -94,7 +97,7 @@ private struct Widths {
         ]
         let innerSize = (sizes + feedForward.sizes + [shape.layerInputSize]).max() ?? 0
         (wide, inner, inputs) = (2 * innerSize, innerSize, innerSize)
-        // In two terms, rows lie there plain and in pairs.
+        // Two-term mode stores each row both plain and at double width.
         let copies = shape.termCount == 1 ? 1 : 3
         for layer in 0..<shape.layerCount {
             switch shape.mixer(ofLayer: layer) {
@@ -126,7 +129,7 @@ private struct Widths {
         inner = max(inner, sizes.narrowWidth, resultSize)
         heads = max(heads, sizes.queryWidth, copies * sizes.resultWidth)
         inputs = max(inputs, resultSize, sizes.narrowWidth, sizes.queryWidth)
-        // Heads are rounded side by side.
+        // The inputs of all heads are quantized side by side.
         for size in [sizes.plain, sizes.rank] {
             inputs = max(
                 inputs, ProductScratch.inputCount(ofRows: sizes.headCount, inputCount: size))

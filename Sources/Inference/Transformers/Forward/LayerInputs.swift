@@ -1,8 +1,9 @@
 import Primitives
 import Tensors
 
-/// Numbers that each layer gets of a token besides the residual stream (Gemma 4 E): half from a
-/// table, half from the token's embedding. They travel with the row.
+/// Per-layer embeddings (Gemma 4 E): an extra input for each layer that combines a table lookup
+/// with a projection of the token embedding. They travel between stages with the token's
+/// activations.
 struct LayerInputTable: Sendable {
     /// (vocabularySize, layerCount * layerInputSize)
     private let table: PanelMatrix
@@ -17,7 +18,7 @@ struct LayerInputTable: Sendable {
         norm = view.vector(.layerInputNorm)
     }
 
-    /// Fills the places of all layers in rows that hold embeddings.
+    /// Writes the per-layer inputs into rows that already hold the token embeddings.
     func write(
         _ ids: ArraySlice<Int>, into rows: inout FloatBuffer, shape: ModelShape, kernels: Kernels
     ) {
@@ -52,7 +53,7 @@ struct LayerInputTable: Sendable {
 }
 
 extension Forward {
-    /// hidden += norm(output(gelu(gate(hidden)) * the layer's own numbers)).
+    /// hidden += norm(output(gelu(gate(hidden)) * per-layer input)).
     func addLayerInput(
         _ weights: LayerInputWeights, _ layer: Int, _ rowCount: Int, to hidden: inout FloatBuffer,
         _ scratch: inout ForwardScratch,
@@ -75,9 +76,9 @@ extension Forward {
         kernels.add(scratch.normed, count: rowCount * shape.hiddenSize, into: &hidden, pool: pool)
     }
 
-    // MARK: keys and values of other layers
+    // MARK: KV sharing between layers
 
-    /// Writes a lending layer's keys and values into the rows, for stages behind this one.
+    /// Copies a layer's shared keys and values into the rows, for use by later stages.
     func lend(
         _ row: WideRow, _ modelLayer: Int, _ part: Batch.Part, _ scratch: inout ForwardScratch
     ) {
@@ -91,7 +92,7 @@ extension Forward {
             width: 2 * row.heads.cachedSize)
     }
 
-    /// Takes them out of the rows, where they came from another stage.
+    /// Reads shared keys and values that an earlier stage stored in the rows.
     func borrow(
         _ row: WideRow, from lender: Int, _ part: Batch.Part, _ scratch: inout ForwardScratch
     ) {

@@ -1,15 +1,17 @@
 public import Primitives
 public import Tensors
 
-/// A whole model in one process: for answers without a mesh, and to compare with those over one.
+/// A complete model loaded in one process, used to generate without a mesh and as a reference for
+/// distributed output.
 public struct LocalModel: Sendable {
     public let shape: ModelShape
     public let ends: EmbeddingAndHead
     public let layers: [LayerWeights]
-    /// Bytes of weights that one token's step reads: all layers and the head.
+    /// The bytes of weights read per decoded token: all layers plus the output head.
     public let readByteCount: Int
 
-    /// From pieces: the ends, then each layer. Throws where one of them is not of this shape.
+    /// Loads the model from piece 0 and one piece per layer. Throws if a piece does not match the
+    /// shape.
     public init(shape: ModelShape, pieces: [WeightBytes]) throws(ModelError) {
         guard pieces.count == shape.layerCount + 1 else {
             throw .invalidShape("\(shape.layerCount) layers in \(pieces.count) pieces")
@@ -18,7 +20,7 @@ public struct LocalModel: Sendable {
             try EmbeddingAndHead(pieces[0], shape: shape), layerPieces: Array(pieces.dropFirst()))
     }
 
-    /// From ends that are there already, and the pieces of all layers.
+    /// Loads the layers from their pieces, reusing an existing embedding and output head.
     public init(_ ends: EmbeddingAndHead, layerPieces: [WeightBytes]) throws(ModelError) {
         shape = ends.shape
         self.ends = ends
@@ -33,10 +35,10 @@ public struct LocalModel: Sendable {
         readByteCount = layerPieces.reduce(0) { $0 + $1.byteCount } + ends.headByteCount
     }
 
-    /// Whether most of its products take weights of bytes or less.
+    /// Whether most matmuls use weights of 8 bits or fewer.
     public var isQuantized: Bool { layers.first.map { $0.output.format != .float16 } ?? false }
 
-    /// From a checkpoint, through the same pieces as any other way.
+    /// Loads the model from a checkpoint by building the same pieces as an import.
     public init(_ builder: PieceBuilder) throws(ModelError) {
         var pieces: [WeightBytes] = []
         for index in 0...builder.shape.layerCount {
@@ -46,7 +48,7 @@ public struct LocalModel: Sendable {
     }
 }
 
-/// One request on a local model: rows through all layers, in one process.
+/// One request running on a `LocalModel`, with its KV cache and scratch buffers.
 public struct LocalRun: ~Copyable {
     public let model: LocalModel
     public let forward: Forward
@@ -56,7 +58,7 @@ public struct LocalRun: ~Copyable {
     private var scratch: ForwardScratch
     private var endsScratch: HeadScratch
 
-    /// Room for `positionCount` positions, `rowCountMaximum` of them in one step.
+    /// Creates a run for up to `positionCount` positions and `rowCountMaximum` tokens per step.
     public init(
         _ model: LocalModel, kernels: Kernels, positionCount: Int, rowCountMaximum: Int,
         activations: ActivationFormat = .f32
@@ -77,10 +79,10 @@ public struct LocalRun: ~Copyable {
 
     public var positionCount: Int { cache.positionCount }
 
-    /// Embeds `ids` and sends their rows through all layers, behind the positions so far.
+    /// Embeds `ids` and runs them through all layers, continuing the sequence.
     ///
-    /// - Parameter outputRowCount: of these rows the last ones, whose outputs `append` leaves; all
-    ///   of them where it is nil.
+    /// - Parameter outputRowCount: the number of trailing tokens whose outputs are kept, or nil for
+    ///   all.
     public mutating func append(
         _ ids: ArraySlice<Int>, outputRowCount: Int? = nil, pool: some ParallelFor = SerialFor()
     ) {
@@ -91,12 +93,12 @@ public struct LocalRun: ~Copyable {
             pool: pool)
     }
 
-    /// The rows that `append` left, (rowCount, rowSize).
+    /// Returns the hidden states from the last `append`, (rowCount, rowSize).
     public func hiddenRows(_ rowCount: Int) -> [Float] {
         hidden.array(0..<rowCount * model.shape.rowSize)
     }
 
-    /// The logits of row `row` of those that `append` left.
+    /// Returns the logits for output `row` of the last `append`.
     public mutating func logits(row: Int, pool: some ParallelFor = SerialFor()) -> [Float] {
         let numbers = span(ofRow: row)
         hidden.withSpan { rows in
@@ -107,8 +109,8 @@ public struct LocalRun: ~Copyable {
         return endsScratch.logits.array(0..<model.shape.vocabularySize)
     }
 
-    /// Forgets every position from `newCount` on, or all where the layers' states can't go back so
-    /// far. Returns how many are left.
+    /// Drops every position from `newCount` on, or all positions if the recurrent state cannot roll
+    /// back that far. Returns the number of positions left.
     @discardableResult public mutating func truncate(to newCount: Int) -> Int {
         if newCount < cache.positionCount {
             cache.truncate(to: cache.canTruncate(to: newCount) ? newCount : 0)
@@ -116,15 +118,15 @@ public struct LocalRun: ~Copyable {
         return cache.positionCount
     }
 
-    /// Runs `generation` until it ends or `tell`, which gets each id as it is chosen, returns
-    /// false. A text that outgrows the KV cache is computed again in a larger one.
+    /// Runs `generation` until it finishes or `tell`, which receives each sampled token, returns
+    /// false. A sequence that outgrows the KV cache is recomputed in a larger one.
     ///
-    /// - Parameter drafting: for speculative decoding; nil without.
+    /// - Parameter drafting: the drafter for speculative decoding, or nil to disable it.
     public mutating func run(
         _ generation: inout Generation, drafting: Drafting? = nil,
         pool: some ParallelFor = SerialFor(), tell: (Int) -> Bool = { _ in true }
     ) {
-        // The time of drafting counts too.
+        // A step's duration includes the time spent drafting.
         var start = drafting?.microseconds() ?? 0
         while true {
             if generation.cachePositionCount > forward.positionCountMaximum {

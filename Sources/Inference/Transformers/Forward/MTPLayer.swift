@@ -2,25 +2,26 @@ import Checkpoints
 import Primitives
 public import Tensors
 
-/// The layer that some models have behind their last one, for multi-token prediction (MTP,
-/// DeepSeek-AI 2024). From the row that the model gave for a position, and the token that followed,
-/// it foretells the row of the next position, and so the token after that one.
+/// The extra layer that some models have for multi-token prediction (MTP, DeepSeek-AI 2024). Given
+/// a position's hidden state and the token that follows it, the layer predicts the next position's
+/// hidden state, and therefore the token after that.
 ///
-/// It drafts tokens and has no part in the answer: a model without it gives the same text.
+/// The layer only drafts tokens. The model's output is the same without it.
 public struct MTPLayer: Sendable {
     let ends: EmbeddingAndHead
-    /// Of a model with this layer alone.
+    /// The shape of a model that consists of this layer alone.
     let shape: ModelShape
     let layer: LayerWeights
-    /// Of the token that followed, and of the row.
+    /// The norms for the next token's embedding and for the hidden state.
     let embeddingNorm: NormWeights
     let rowNorm: NormWeights
-    /// (hiddenSize, 2 * hiddenSize): both of them side by side become the layer's input.
+    /// (hiddenSize, 2 * hiddenSize). Projects the concatenated embedding and hidden state to the
+    /// layer's input.
     let input: PanelMatrix
-    /// In place of the model's own, before its head.
+    /// Replaces the model's final norm before the output head.
     let finalNorm: NormWeights
 
-    /// Views of its piece. Throws unless that has the size and the header that the shape gives.
+    /// Creates views into the MTP piece. Throws unless the piece's size and header match the shape.
     public init(_ bytes: WeightBytes, ends: EmbeddingAndHead) throws(ModelError) {
         shape = try ends.shape.mtpShape()
         let view = try PieceView(bytes, index: 2, shape: shape)
@@ -33,9 +34,9 @@ public struct MTPLayer: Sendable {
     }
 }
 
-/// One text on an MTP layer.
+/// One sequence running on an MTP layer, with its KV cache and scratch buffers.
 struct MTPRun: ~Copyable {
-    /// Rows that go through the layer together, at most.
+    /// The maximum number of tokens per step.
     static var rowCountMaximum: Int { 2 * Limits.shortStepRowCount }
 
     let layer: MTPLayer
@@ -43,7 +44,7 @@ struct MTPRun: ~Copyable {
     private let cache: RequestKVCache
     private var rows: FloatBuffer
     private var normed: FloatBuffer
-    /// Embeddings and rows side by side.
+    /// The concatenated embeddings and hidden states.
     private var pairs: FloatBuffer
     private var hidden: FloatBuffer
     private var product: ProductScratch
@@ -73,8 +74,8 @@ struct MTPRun: ~Copyable {
 
     func truncate(to count: Int) { if count < positionCount { cache.truncate(to: count) } }
 
-    /// Takes rows that the model gave for neighbouring positions, each with the id that followed
-    /// it. `withLogits` has those of the next id then.
+    /// Consumes the model's hidden states for consecutive positions, each with the token that
+    /// followed it. Afterward, `withLogits` provides the logits for the next token.
     mutating func append(_ newRows: [Float], with ids: ArraySlice<Int>, pool: some ParallelFor) {
         hidden.write(newRows)
         forward.kernels.norm(
@@ -83,7 +84,7 @@ struct MTPRun: ~Copyable {
         run(ids, pool)
     }
 
-    /// The same with the row that the layer foretold last.
+    /// Consumes one token together with the hidden state that the layer last predicted.
     mutating func append(id: Int, pool: some ParallelFor) {
         rows.copy(ends.normed, count: layer.shape.hiddenSize)
         run([id], pool)

@@ -1,9 +1,10 @@
 import Tensors
 
-/// Weights for norms that have learnt none, and what a delta net's heads are read with.
+/// Precomputed constants: weights for norms that have no learned ones, and Gated DeltaNet's head
+/// mapping.
 struct NormConstants: Sendable {
-    /// Queries and keys of a delta net get length 1, queries then 1 / sqrt(headSize) of it: a root
-    /// mean square norm with these weights.
+    /// Gated DeltaNet L2-normalizes its queries and keys, then scales the queries by 1 /
+    /// sqrt(headSize). An RMSNorm with these weights does both.
     let queries: NormWeights?
     let keys: NormWeights?
     let lengthEpsilon: Float
@@ -29,7 +30,7 @@ struct NormConstants: Sendable {
         self.ones = ones
     }
 
-    /// Leaves numbers as the norm makes them.
+    /// Returns all-ones weights, for a norm without a learned scale.
     func ones(_ count: Int) -> NormWeights? { ones[count] }
 
     func deltaHeads(_ net: ModelShape.Recurrence.DeltaNet) -> Kernels.DeltaHeads {

@@ -2,8 +2,9 @@ import Checkpoints
 import Primitives
 import Tensors
 
-/// The rotary tables of a model: one for most, more where layers with a window turn by another base
-/// or requests beyond the original context by other divisors.
+/// A model's RoPE tables. Most models need only one. Additional tables cover sliding-window layers
+/// with their own base, and requests beyond the original context length, which use the long
+/// factors.
 struct Rotations: Sendable {
     private let plain: RotaryTable
     private let local: RotaryTable?
@@ -13,7 +14,7 @@ struct Rotations: Sendable {
 
     init(_ shape: ModelShape, positionCount: Int) {
         let rotation = shape.rotation
-        // Heads in layers with a window may be narrower, and are rotated as a whole then.
+        // Sliding-window layers may have smaller heads, in which case RoPE covers the whole head.
         let localSize = shape.attention.windowedHeads?.size ?? shape.rotatedSize
         func table(_ frequencies: [Double], scale: Float) -> RotaryTable {
             RotaryTable(
@@ -41,8 +42,8 @@ struct Rotations: Sendable {
         return plain.indices.map { plain[$0] / Double(divisors[$0]) }
     }
 
-    /// The table for a layer; nil where nothing turns. `isLong`: the request may go beyond the
-    /// original context.
+    /// Returns a layer's table, or nil if the layer has no RoPE. `isLong` means that the request
+    /// may exceed the original context length.
     func table(layer: Int, isLong: Bool) -> RotaryTable? {
         if !unrotatedLayers.isEmpty, unrotatedLayers[layer] { return nil }
         if let local, windowedLayers[layer] { return local }
@@ -51,7 +52,7 @@ struct Rotations: Sendable {
     }
 }
 
-/// Which positions see each other, for each layer.
+/// The attention mask, scale and soft cap of each layer.
 struct AttentionRules: Sendable {
     private let plain: AttentionRule
     private let windowed: AttentionRule
@@ -75,7 +76,7 @@ struct AttentionRules: Sendable {
 }
 
 extension ModelShape.Attention.Growth {
-    /// What the query at a position is multiplied by.
+    /// Returns the factor applied to the query at `position`.
     func factor(at position: Int) -> Float {
         let step = position / period
         guard step > 0 else { return 1 }

@@ -1,28 +1,29 @@
 public import Tensors
 
-/// The weights of one layer: views over one piece. Rows of a matrix are outputs.
+/// The weights of one layer, as views into its piece. Matrices have one row per output.
 public struct LayerWeights: Sendable {
-    /// hiddenSize; behind the sum in BERT. None where only what is added is normed, and in the
-    /// first layer of some encoders.
+    /// hiddenSize. BERT applies it after the residual addition. Nil in models that have only
+    /// post-norms, and in the first layer of some encoders.
     let attentionNorm: NormWeights?
-    /// hiddenSize; none where attention and feed-forward read the same row, or see above.
+    /// hiddenSize. Nil in models that have only post-norms, or that run attention and feed-forward
+    /// in parallel.
     let feedForwardNorm: NormWeights?
-    /// hiddenSize, of what is added.
+    /// hiddenSize. Applied to each block's output before the residual addition.
     let postAttentionNorm: NormWeights?
     let postFeedForwardNorm: NormWeights?
     let mixer: MixerWeights
-    /// (hiddenSize, numbers that the mixer gives)
+    /// (hiddenSize, the mixer's output size)
     let output: PanelMatrix
     let outputBias: FloatVector?
-    /// One for each expert; a single one where there are none.
+    /// One network per expert, or a single network in a dense layer.
     let feedForwards: [FeedForwardWeights]
     let experts: ExpertWeights?
-    /// What the whole result is multiplied by.
+    /// The factor applied to the layer's entire output.
     let scale: Float
     let layerInput: LayerInputWeights?
 
-    /// Views of the piece of layer `layer`. Throws unless it has the size and a header that `shape`
-    /// gives.
+    /// Creates views into the piece for `layer`. Throws unless the piece's size and header match
+    /// `shape`.
     public init(_ bytes: WeightBytes, layer: Int, shape: ModelShape) throws(ModelError) {
         guard (0..<shape.layerCount).contains(layer) else {
             throw .invalidShape("\(shape.layerCount) layers, of which \(layer) is none")
@@ -30,7 +31,7 @@ public struct LayerWeights: Sendable {
         self.init(try PieceView(bytes, index: 1 + layer, shape: shape), layer: layer, shape: shape)
     }
 
-    /// Views of a piece in which these sections are.
+    /// Creates views into any piece that contains a layer's sections.
     init(_ view: PieceView, layer: Int, shape: ModelShape) {
         attentionNorm = view.norm(.attentionNorm, .attentionNormBias)
         feedForwardNorm = view.norm(.feedForwardNorm, .feedForwardNormBias)
@@ -49,7 +50,7 @@ public struct LayerWeights: Sendable {
     }
 }
 
-/// How a layer's own numbers of a token come into the residual stream.
+/// The weights that add a token's per-layer embedding to the residual stream.
 struct LayerInputWeights: Sendable {
     /// (layerInputSize, hiddenSize)
     let gate: PanelMatrix
@@ -65,14 +66,15 @@ struct LayerInputWeights: Sendable {
     }
 }
 
-/// A norm of rows: with a bias it is a LayerNorm.
+/// The weights of an RMSNorm, or of a LayerNorm if there is a bias.
 struct NormWeights: Sendable {
     let weight: FloatVector
     let bias: FloatVector?
 }
 
-// MARK: how positions see each other
+// MARK: token mixers
 
+/// The weights of a layer's token mixer: attention or a recurrent alternative.
 enum MixerWeights: Sendable {
     case attention(AttentionWeights)
     case latentAttention(LatentWeights)
@@ -93,16 +95,17 @@ enum MixerWeights: Sendable {
     }
 }
 
+/// The weights of standard attention, except for the output projection.
 struct AttentionWeights: Sendable {
-    /// A head's numbers, or a whole row's.
+    /// The QK norms, which span either one head or all heads.
     let queryNorm: NormWeights?
     let keyNorm: NormWeights?
-    /// Query, key, value and gate, as far as they are there, each with hiddenSize inputs: one
-    /// product or several; the bits are the same either way.
+    /// The query, key, value and gate projections that the layer has, each with hiddenSize inputs.
+    /// They may be fused into one matrix, which does not change the bits.
     let input: [PanelMatrix]
-    /// A query's, a key's and a value's numbers, or none.
+    /// The query, key and value biases, or empty if there are none.
     let biases: [FloatVector]
-    /// One for each query head.
+    /// One attention sink logit per query head.
     let sinks: FloatVector?
 
     init(_ view: PieceView, layer: Int, shape: ModelShape) {
@@ -115,16 +118,18 @@ struct AttentionWeights: Sendable {
     }
 }
 
+/// The weights of multi-head latent attention, except for the output projection.
 struct LatentWeights: Sendable {
-    /// Of the narrow row that queries come from; none where that is the row itself.
+    /// The norm of the compressed query, or nil if queries are not compressed.
     let queryNorm: NormWeights?
-    /// Of the narrow row that keys and values come from.
+    /// The norm of the compressed KV latent.
     let keyNorm: NormWeights
-    /// From the row: the queries' narrow row, if there is one, and the keys' with rotated numbers.
+    /// The down-projections: to the compressed query, if any, and to the KV latent with its RoPE
+    /// dimensions.
     let input: [PanelMatrix]
-    /// (headCount * headSize, narrow row or hiddenSize)
+    /// (headCount * headSize, queryRank or hiddenSize)
     let query: PanelMatrix
-    /// By head: (rank, numbers that are not rotated), and (valueSize, rank).
+    /// Per-head projections: (rank, non-RoPE dimensions) for keys and (valueSize, rank) for values.
     let keyUp: [PanelMatrix]
     let valueUp: [PanelMatrix]
 
@@ -139,12 +144,13 @@ struct LatentWeights: Sendable {
     }
 }
 
+/// The weights of a Gated DeltaNet mixer, except for the output projection.
 struct DeltaNetWeights: Sendable {
-    /// Queries, keys, values and the result's gate.
+    /// The query, key, value and output gate projections.
     let input: [PanelMatrix]
-    /// How fast each head's state fades, and how much of a row it takes up.
+    /// The projections for each head's state decay and update strength.
     let rates: [PanelMatrix]
-    /// For each of the rows that it sees, the oldest first, a number for each one that it reads.
+    /// The depthwise convolution kernel, (taps, channels), with the oldest tap first.
     let convolution: FloatVector
     let decay: FloatVector
     let decayBias: FloatVector
@@ -160,24 +166,26 @@ struct DeltaNetWeights: Sendable {
     }
 }
 
+/// The weights of a gated short convolution (LFM 2), except for the output projection.
 struct ConvolutionWeights: Sendable {
-    /// (3 hiddenSize, hiddenSize): a gate before, a gate behind, and the row.
+    /// (3 * hiddenSize, hiddenSize): the input gate, the output gate and the convolution's input.
     let input: PanelMatrix
     let convolution: FloatVector
 }
 
 // MARK: feed-forward
 
-/// One feed-forward network: of a layer, or of one of its experts.
+/// The weights of one feed-forward network: a dense layer's, or a single expert's.
 struct FeedForwardWeights: Sendable {
-    /// Gate and up, each (width, hiddenSize): one product or two; up alone without gate.
+    /// The gate and up projections, each (width, hiddenSize), possibly fused. An ungated network
+    /// has only the up projection.
     let input: [PanelMatrix]
     let inputBiases: [FloatVector]
     /// (hiddenSize, width)
     let down: PanelMatrix
     let downBias: FloatVector?
 
-    /// Numbers between its matrices.
+    /// The intermediate size.
     var width: Int { down.inputCount }
 
     init(_ view: PieceView, expert: Int, isGated: Bool) {
@@ -187,7 +195,7 @@ struct FeedForwardWeights: Sendable {
         downBias = view.optionalVector(.downBias, expert: expert)
     }
 
-    /// The network that every row uses beside its experts.
+    /// Creates the shared expert, which every token uses in addition to its routed experts.
     init(shared view: PieceView) {
         input = view.products([.sharedGate, .sharedUp])
         inputBiases = []
@@ -196,19 +204,19 @@ struct FeedForwardWeights: Sendable {
     }
 }
 
-/// What chooses among a layer's experts, and what stands beside them.
+/// The router and the shared expert of a mixture-of-experts layer.
 struct ExpertWeights: Sendable {
     /// (expertCount, hiddenSize)
     let router: PanelMatrix
     let routerBias: FloatVector?
     let selectionBias: FloatVector?
     let shared: FeedForwardWeights?
-    /// (1, hiddenSize): its sigmoid is the share of that network.
+    /// (1, hiddenSize). The sigmoid of its output gates the shared expert.
     let sharedRouter: PanelMatrix?
     let ownNorms: OwnNorms?
 
-    /// Norms of what the router reads, of what the experts read and give, and of what the network
-    /// beside them gives; and a factor for each expert.
+    /// Gemma 4's extra weights: norms for the router's input, the routed experts' input and output,
+    /// and the shared expert's output, plus a scale for each expert.
     struct OwnNorms: Sendable {
         let router: NormWeights
         let expert: NormWeights
@@ -239,12 +247,13 @@ struct ExpertWeights: Sendable {
 
 // MARK: reading a piece
 
-/// A piece whose size and header agree with its shape: sections can be read without further checks.
+/// A piece whose size and header have been validated against its shape, so that its sections can be
+/// read without further checks.
 struct PieceView {
     let bytes: WeightBytes
     let layout: PieceLayout
 
-    /// Checks piece `index` of a model.
+    /// Validates piece `index` of a model.
     init(_ bytes: WeightBytes, index: Int, shape: ModelShape) throws(ModelError) {
         guard bytes.byteCount >= PieceLayout.headerByteCount else {
             throw .wrongPieceSize(
@@ -265,14 +274,14 @@ struct PieceView {
         return vector
     }
 
-    /// A norm that only some shapes have, with the bias that it may have.
+    /// Returns an optional norm, along with its bias if it has one.
     func norm(_ role: PieceLayout.Role, _ bias: PieceLayout.Role? = nil) -> NormWeights? {
         optionalVector(role).map {
             NormWeights(weight: $0, bias: bias.flatMap { optionalVector($0) })
         }
     }
 
-    /// A vector that only some shapes have.
+    /// Returns a vector, or nil if this piece does not have it.
     func optionalVector(_ role: PieceLayout.Role, expert: Int = 0) -> FloatVector? {
         layout.section(role, expert: expert).map {
             FloatVector(bytes: bytes, byteOffset: $0.offset, count: $0.columnCount)
@@ -283,8 +292,8 @@ struct PieceView {
         matrix([role], expert: expert)
     }
 
-    /// Matrices that read the same input, merged into one where their memory allows it: all have
-    /// the same format, and all but the last end with a whole panel.
+    /// Returns matrices that share an input, fused into one if their layout allows it. Fusing
+    /// requires a common format, and that all but the last matrix end on a panel boundary.
     func products(_ roles: [PieceLayout.Role], expert: Int = 0) -> [PanelMatrix] {
         let sections = roles.map { section($0, expert) }
         let isOne = sections.dropLast().allSatisfy {

@@ -3,21 +3,22 @@ public import Primitives
 import Tensors
 public import Tokenizers
 
-/// What a model is: every number that fixes its forward pass, and nothing that it learnt.
+/// A model's validated hyperparameters: everything that defines its forward pass except the
+/// weights.
 ///
-/// This is the one description of a model. `ShapeReader` makes it from a checkpoint, the manifest
-/// carries it as bytes (`ShapeCoding.swift`), and piece layouts and the forward pass read it. They
-/// ask for properties and never for the name of an architecture. Where nothing else is said, a part
-/// is Llama's: RMS norm, rotary attention with grouped queries, RMS norm, gated feed-forward with
-/// SiLU. What each property means stands at `UncheckedShape`.
+/// This is the only description of a model. `ShapeReader` derives it from a checkpoint, the
+/// manifest carries its encoding (`ShapeCoding.swift`), and the piece layouts and the forward pass
+/// are driven by it. They test properties and never the architecture's name. The defaults are
+/// Llama's: RMSNorm, grouped-query attention with RoPE, RMSNorm, and a SiLU-gated feed-forward
+/// network. `UncheckedShape` documents each property.
 ///
-/// A shape that exists is valid: counts are positive and inside `Limits`, and every size that
-/// follows from them fits an `Int`.
+/// Every instance is valid: counts are positive and within `Limits`, and every derived size fits in
+/// an `Int`.
 public struct ModelShape: Hashable, Sendable {
     let parts: UncheckedShape
     let rows: Rows
 
-    /// Throws where no model may have this shape.
+    /// Throws if the shape is invalid.
     public init(_ parts: UncheckedShape) throws(ModelError) {
         self.parts = parts
         rows = Self.rows(
@@ -48,16 +49,17 @@ public struct ModelShape: Hashable, Sendable {
 
     public var layers: LayerRange { LayerRange(0, layerCount) }
     public var isEncoder: Bool { parts.isEncoder }
-    /// Norms stand behind the sums of attention and feed-forward (BERT).
+    /// Whether the norms come after the residual additions, as in BERT.
     var normsSums: Bool { isEncoder && !encoder.normsFirst }
-    /// Heads of queries and keys turn by their position.
+    /// Whether the model applies RoPE to queries and keys.
     var isRotated: Bool { !isEncoder || encoder.isRotated }
-    /// In how many terms a rounded number is kept.
+    /// The number of terms used to represent a rounded value (see `UncheckedShape.usesTwoTerms`).
     public var termCount: Int { usesTwoTerms ? 2 : 1 }
-    /// Numbers of each head that are rotated: the first ones, or the last ones of latent attention.
+    /// The number of RoPE dimensions per head. They come first, except in latent attention, where
+    /// they come last.
     public var rotatedSize: Int { rotation.size ?? attention.headSize }
 
-    /// How a layer lets positions see each other.
+    /// The kind of token mixer that a layer uses: attention or a recurrent alternative.
     public enum Mixer: Hashable, Sendable {
         case attention
         case latentAttention(Attention.Latent)
@@ -73,30 +75,30 @@ public struct ModelShape: Hashable, Sendable {
     }
 }
 
-/// Why something is not a usable model. The message of a shell names the model beside it.
+/// An error that makes a model unusable. The caller adds the model's name when reporting it.
 public enum ModelError: Error, Hashable, Sendable {
-    /// A shape has a value or a combination of values that no model may have.
+    /// A hyperparameter, or a combination of them, is invalid.
     case invalidShape(String)
-    /// An encoded shape is cut short, too long or not canonical.
+    /// An encoded shape is truncated, too long or not canonical.
     case malformedShape(WireError)
-    /// The model, or what is wanted of it, is not supported: why, in words.
+    /// The model or the requested operation is not supported, with a human-readable reason.
     case unsupported(String)
     /// The checkpoint cannot be read or converted: the error says where and why.
     case checkpoint(CheckpointError)
-    /// A piece has another size than the shape says.
+    /// A piece's size does not match the shape.
     case wrongPieceSize(expected: Int, actual: Int)
-    /// A piece does not begin with the header that the shape prescribes.
+    /// A piece's header does not match the shape.
     case wrongPieceHeader
-    /// The tokenizer inside a model's ends cannot be read.
+    /// The tokenizer in piece 0 cannot be read.
     case tokenizer(TokenizerError)
 }
 
 // MARK: rows
 
-/// What crosses the wire for a position: its row of the residual stream, and in some models what
-/// later layers need besides (Protocol.md, "Forward pass").
+/// The layout of a row, which is the data sent between stages for one token: its residual stream,
+/// plus any extra data that later layers need (see Protocol.md on the forward pass).
 extension ModelShape {
-    /// What `rowSize` and `lendingLayers` are: worked out once for a shape.
+    /// The values of `rowSize` and `lendingLayers`, computed once per shape.
     struct Rows: Hashable, Sendable {
         let size: Int
         let lendingLayers: [Int]
@@ -107,7 +109,7 @@ extension ModelShape {
     ) -> Rows {
         var lending: [Int] = []
         let ownCount = layerCount - attention.borrowingLayerCount
-        // Sizes that no shape may have are refused later.
+        // Validation rejects invalid sizes later.
         if attention.borrowingLayerCount > 0, ownCount > 0,
             attention.windowedLayers.isEmpty || attention.windowedLayers.count == layerCount
         {
@@ -123,17 +125,18 @@ extension ModelShape {
         return Rows(size: size, lendingLayers: lending)
     }
 
-    /// Numbers of a position on its way between two layers.
+    /// The number of values passed between layers for each token.
     public var rowSize: Int { rows.size }
 
-    /// Where the numbers of a layer's own input begin in a row.
+    /// The offset of a layer's per-layer embedding within a row.
     func layerInputOffset(ofLayer layer: Int) -> Int { hiddenSize + layer * layerInputSize }
 
-    /// Layers whose keys and values later ones see: the last one with a window, if there is one,
-    /// and the last one without.
+    /// The layers that share their keys and values with later layers. Among the layers that compute
+    /// their own, these are the last sliding-window layer, if any, and the last full-attention
+    /// layer.
     var lendingLayers: [Int] { rows.lendingLayers }
 
-    /// Where the keys of a lending layer stand in a row; its values stand behind them.
+    /// The offset of a layer's shared keys within a row. Its values follow the keys.
     func lentOffset(ofLayer layer: Int) -> Int {
         var offset = hiddenSize + layerCount * layerInputSize
         for lender in lendingLayers {
@@ -143,7 +146,7 @@ extension ModelShape {
         preconditionFailure("only lending layers have a place")
     }
 
-    /// The layer whose keys and values a layer sees; nil where these are its own.
+    /// Returns the layer whose keys and values `layer` reuses, or nil if it computes its own.
     func lender(ofLayer layer: Int) -> Int? {
         guard layer >= layerCount - attention.borrowingLayerCount else { return nil }
         return lendingLayers.first {
@@ -151,8 +154,8 @@ extension ModelShape {
         }
     }
 
-    /// The layer of a stage in whose cache the keys and values lie that `layer` sees. Where the
-    /// lender is on another stage, its first borrower here keeps them.
+    /// Returns the layer of this stage whose KV cache `layer` reads. If the source layer is on
+    /// another stage, the first local layer that reuses its keys and values caches them.
     func cacheLayer(ofLayer layer: Int, in layers: LayerRange) -> Int {
         guard let lender = lender(ofLayer: layer), !layers.range.contains(lender) else {
             return lender(ofLayer: layer) ?? layer
@@ -163,7 +166,7 @@ extension ModelShape {
 
 // MARK: validation
 
-/// Which shapes exist: counts are positive and inside `Limits`, parts go together.
+/// Checks that counts are positive and within `Limits`, and that the options are compatible.
 extension ModelShape {
     func validate() throws(ModelError) {
         try require(layerCount, in: 1...Limits.layerCount, "layer count")
@@ -367,7 +370,8 @@ extension ModelShape {
             "shared expert")
     }
 
-    /// The largest piece is 2^10 experts of 3 x 2^18 x 2^16 x 2 bytes, below 2^47: no overflow.
+    /// Cannot overflow: the largest piece has 2^10 experts of 3 x 2^18 x 2^16 x 2 bytes, which is
+    /// below 2^47.
     private func validatePieces() throws(ModelError) {
         for piece in [0] + distinctLayers.map({ 1 + $0 }) {
             let byteCount = PieceLayout.piece(piece, of: self).byteCount
@@ -375,8 +379,9 @@ extension ModelShape {
         }
     }
 
-    /// The first layer of each kind, by what decides the size of its piece.
+    /// The first layer of each kind, where layers of one kind have pieces of the same size.
     private var distinctLayers: [Int] {
+        /// The properties that determine the size of a layer's piece.
         struct Kind: Hashable {
             var mixer: Mixer
             var heads: Heads
@@ -420,8 +425,8 @@ extension ModelShape {
 // MARK: multi-token prediction
 
 extension ModelShape {
-    /// Of the model's MTP layer alone, which is as those layers that see every position and have
-    /// experts, if any do. Throws where no model of this shape has one.
+    /// Returns the shape of the MTP layer alone: one full-attention layer, with experts if the
+    /// model has any. Throws if a model of this shape cannot have an MTP layer.
     public func mtpShape() throws(ModelError) -> ModelShape {
         guard codingVersion > 1, rowSize == hiddenSize, !isEncoder else {
             throw .unsupported("it has no MTP layer")

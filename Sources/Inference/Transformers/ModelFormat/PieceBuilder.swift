@@ -3,23 +3,23 @@ import Primitives
 import Tensors
 import Tokenizers
 
-/// Turns a checkpoint into pieces, one at a time and a panel at a time.
+/// Converts a checkpoint into pieces, streaming each piece one panel at a time.
 ///
-/// Matrices stay in the quantised formats that products are known for, or go into one that holds
-/// their numbers exactly; all others become Float16, rounded to nearest, ties to even. The same
-/// source gives the same bytes on every machine (Protocol.md).
+/// A quantized matrix keeps its format if there is a matmul kernel for it, or is converted to a
+/// format that represents its values exactly. All other matrices become Float16, rounded to nearest
+/// with ties to even. The same checkpoint yields the same bytes on every machine (Protocol.md).
 public struct PieceBuilder: Sendable {
     public let shape: ModelShape
     private let checkpoint: Checkpoint
     private let sources: TensorSources
-    /// Of the MTP layer, where the checkpoint has a whole one.
+    /// The sources of the MTP layer, if the checkpoint has a complete one.
     private let mtpSources: TensorSources?
     private let tokenizerBytes: [UInt8]
     private let layouts: [PieceLayout]
 
-    /// `tokenizerBytes` are kept in the ends as they are. Throws where the checkpoint's
-    /// architecture or a variant of it is not supported, and where a tensor is absent, has other
-    /// dimensions, a type that can't be read, or no use that is known.
+    /// Stores `tokenizerBytes` verbatim in piece 0. Throws if the architecture or its variant is
+    /// unsupported, or if a tensor is missing, has the wrong dimensions, has an unsupported type or
+    /// is not recognized.
     public init(_ checkpoint: Checkpoint, tokenizerBytes: [UInt8]) throws(ModelError) {
         guard tokenizerBytes.count <= Limits.tokenizerByteCount else {
             throw .unsupported(
@@ -40,7 +40,7 @@ public struct PieceBuilder: Sendable {
         self.tokenizerBytes = tokenizerBytes
     }
 
-    /// With the checkpoint's own tokenizer in the ends.
+    /// Creates a builder that stores the checkpoint's own tokenizer in piece 0.
     public init(_ checkpoint: Checkpoint) throws(ModelError) {
         let tokenizer: TokenizerModel
         do throws(CheckpointError) {
@@ -51,12 +51,13 @@ public struct PieceBuilder: Sendable {
         try self.init(checkpoint, tokenizerBytes: tokenizer.encode())
     }
 
-    /// The ends, each layer, and the MTP layer if there is one.
+    /// The number of pieces: one for the embedding and output head, one per layer, and one for the
+    /// MTP layer, if any.
     public var pieceCount: Int { layouts.count }
 
     public func layout(of index: Int) -> PieceLayout { layouts[index] }
 
-    /// All bytes of piece `index`; throws as the function below does.
+    /// Builds piece `index` in memory. Throws like the streaming overload below.
     public func build(_ index: Int) throws(ModelError) -> [UInt8] {
         var piece: [UInt8] = []
         piece.reserveCapacity(layout(of: index).byteCount)
@@ -64,8 +65,8 @@ public struct PieceBuilder: Sendable {
         return piece
     }
 
-    /// Gives the bytes of piece `index` to `take`, in order. Throws where a tensor holds a number
-    /// that Float16 cannot: the error names it.
+    /// Streams the bytes of piece `index` to `take`. Throws an error that names the tensor if a
+    /// value does not fit in Float16.
     public func build(_ index: Int, _ take: ([UInt8]) -> Void) throws(ModelError) {
         let (sources, piece) =
             index > shape.layerCount ? (mtpSources ?? sources, 1) : (sources, index)
@@ -100,7 +101,7 @@ public struct PieceBuilder: Sendable {
             checkpoint.floats(source.name)[source.start...].prefix(section.columnCount))
         if source.factor != 1 { numbers = numbers.map { $0 * source.factor } }
         if section.role == .convolution, let count = shape.recurrence?.rowCount {
-            // By row seen, then by number; files have it the other way round.
+            // Transpose the checkpoint's (channels, taps) to (taps, channels).
             let width = numbers.count / count
             numbers = numbers.indices.map { numbers[$0 % width * count + $0 / width] }
         }
@@ -114,8 +115,8 @@ public struct PieceBuilder: Sendable {
 }
 
 extension PieceLayout {
-    /// Gives all bytes of a piece to `take`, in order. Each section's numbers are asked for in
-    /// order: a matrix in groups of up to 32 rows, in the bytes of its format.
+    /// Streams a piece's bytes to `take`. The callbacks supply each section's contents in order,
+    /// and matrices in groups of up to 32 rows, encoded in the section's format.
     func write<Failure: Error>(
         bytes: () -> [UInt8], vector: (Section) throws(Failure) -> [Float],
         rows: (Section, Range<Int>) throws(Failure) -> [UInt8], to take: ([UInt8]) -> Void
@@ -151,9 +152,9 @@ extension PieceLayout {
 }
 
 extension TensorSources {
-    /// The layout of every piece, its matrices in the formats that their tensors keep. Throws where
-    /// a tensor is absent, has other dimensions or a type that can't be read, and where one belongs
-    /// to a layer and has no use that is known.
+    /// Returns the layout of every piece, with each matrix in its tensor's storage format. Throws
+    /// if a tensor is missing, has the wrong dimensions or has an unsupported type, or if a layer
+    /// has an unrecognized tensor.
     func layouts(tokenizerByteCount: Int) throws(CheckpointError) -> [PieceLayout] {
         var used: Set<String> = []
         var layouts: [PieceLayout] = []
@@ -168,7 +169,8 @@ extension TensorSources {
         return layouts
     }
 
-    /// How the tensors of a piece's matrices are stored; notes all of its tensors in `used`.
+    /// Returns the storage formats of a piece's matrices, and adds the names of all its tensors to
+    /// `used`.
     func formats(
         of plain: PieceLayout, piece: Int, _ used: inout Set<String>
     ) throws(CheckpointError) -> WeightFormats {
@@ -193,8 +195,8 @@ extension TensorSources {
         return formats
     }
 
-    /// What is added where nothing is: DistilBERT has no kinds of segments, and norms of ModernBERT
-    /// have no bias.
+    /// Whether a section is filled with zeros because its tensor is absent. DistilBERT has no token
+    /// type embeddings, and ModernBERT's norms have no bias.
     func isZero(_ source: TensorSource, _ section: PieceLayout.Section) -> Bool {
         let biases: [PieceLayout.Role] = [
             .attentionNormBias, .feedForwardNormBias, .embeddingNormBias, .finalNormBias,
@@ -204,21 +206,21 @@ extension TensorSources {
         return mayBeAbsent && !has(source.name)
     }
 
-    /// The shape that a tensor must have, where several would do.
+    /// Returns the shape to require of a tensor, allowing for the accepted variants.
     private func allowed(_ source: TensorSource, _ section: PieceLayout.Section) -> [Int] {
         guard let tensor = checkpoint.tensor(source.name) else { return source.shape }
         switch section.role {
-        // A table of segments has a row for each kind of segment, of which the first is used.
+        // The token type table has one row per type, and only the first is used.
         case .segment where tensor.shape.count == 2 && tensor.columnCount == section.columnCount:
             return tensor.shape
-        // A matrix of one row may be a vector.
+        // A single-row matrix may be stored as a vector.
         case .sharedRouter where tensor.shape == [section.columnCount]: return tensor.shape
         default: return source.shape
         }
     }
 
-    /// Every tensor of a layer must have a place in a piece: what is left out would be missed.
-    /// What a file has behind the last layer only drafts tokens.
+    /// Requires that every tensor of a layer is used, since dropping one would change the output.
+    /// Tensors past the last layer are exempt, because they only draft tokens.
     private func requireUse(of used: Set<String>) throws(CheckpointError) {
         for tensor in checkpoint.tensors where !used.contains(tensor.name) {
             let name = tensor.name
@@ -243,7 +245,7 @@ extension TensorSources {
 }
 
 extension WeightFormat {
-    /// The format for a matrix that is kept in this type (`ElementType.storage`).
+    /// Creates the weight format that corresponds to a storage type (`ElementType.storage`).
     init(_ storage: ElementType) {
         switch storage {
         case .q8_0: self = .q8

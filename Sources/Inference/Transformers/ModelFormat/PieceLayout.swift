@@ -1,22 +1,25 @@
 import Primitives
 public import Tensors
 
-/// Where everything lies in one piece of a model (Protocol.md).
+/// The byte layout of one piece of a model (Protocol.md).
 ///
-/// Piece 0 is the ends, piece 1 + i is layer i, and one behind them the MTP layer. A piece is a
-/// header of 64 bytes, then its sections in one order, each at a multiple of 64 bytes with zeros
-/// between: a piece is read into aligned memory and computed with as it is.
+/// Piece 0 holds the embedding and output head, piece 1 + i holds layer i, and the MTP layer, if
+/// any, comes last. A piece is a 64-byte header followed by its sections in a fixed order, each
+/// aligned to 64 bytes with zero padding. Kernels can therefore use a piece directly once it is in
+/// aligned memory.
 public struct PieceLayout: Hashable, Sendable {
+    /// The part of the model that a piece holds. `ends` is the embedding and output head.
     public enum Kind: UInt8, Sendable {
         case ends = 0
         case layer = 1
         case mtp = 2
     }
 
-    /// One section. `columnCount` is the inner dimension, which a product sums over.
+    /// The location and format of one vector, matrix or blob in a piece. `columnCount` is a
+    /// matmul's inner dimension.
     public struct Section: Hashable, Sendable {
         public var role: Role
-        /// Which expert's it is; 0 where there are none.
+        /// The expert index, or 0 if the section does not belong to an expert.
         public var expert: Int
         public var format: Format
         public var rowCount: Int
@@ -25,15 +28,16 @@ public struct PieceLayout: Hashable, Sendable {
         public var byteCount: Int
     }
 
+    /// The encoding of a section's contents.
     public enum Format: Hashable, Sendable {
-        /// Float32, `columnCount` numbers.
+        /// A vector of `columnCount` Float32 values.
         case vector
-        /// A matrix in panels of 32 rows; rows beyond the last are zero.
+        /// A matrix in panels of 32 rows, with the last panel padded with zeros.
         case panels(WeightFormat)
-        /// Bytes as they are.
+        /// Raw bytes.
         case bytes
 
-        /// How the numbers of a matrix are stored; nil for what is none.
+        /// The matrix's weight format, or nil if the section is not a matrix.
         public var weightFormat: WeightFormat? {
             if case .panels(let format) = self { format } else { nil }
         }
@@ -46,13 +50,13 @@ public struct PieceLayout: Hashable, Sendable {
     public private(set) var byteCount = PieceLayout.headerByteCount
 
     public static let headerByteCount = 64
-    /// Sections begin at multiples of this.
+    /// The alignment of every section, in bytes.
     public static let alignment = 64
-    /// Outputs of one panel.
+    /// The number of matrix rows (outputs) per panel.
     public static let panelRowCount = 32
 
-    /// Piece `index` of a model: 0 for the ends, which carry `tokenizerByteCount` bytes. The MTP
-    /// layer is piece 2 of its own shape.
+    /// Returns the layout of piece `index`. Piece 0 includes a tokenizer of `tokenizerByteCount`
+    /// bytes. The MTP layer is piece 2 of its own shape.
     public static func piece(
         _ index: Int, of shape: ModelShape, tokenizerByteCount: Int = 0,
         formats: WeightFormats = .float16
@@ -64,7 +68,8 @@ public struct PieceLayout: Hashable, Sendable {
         }
     }
 
-    /// A layer: vectors, then matrices. Traps where a format cannot hold a matrix's rows.
+    /// Returns a layer's layout: vectors first, then matrices. Traps if a format cannot represent a
+    /// matrix's row length.
     public static func layer(
         _ index: Int, of shape: ModelShape, formats: WeightFormats = .float16
     ) -> PieceLayout {
@@ -73,9 +78,10 @@ public struct PieceLayout: Hashable, Sendable {
         return layout
     }
 
-    /// The MTP layer: what makes its input and reads its output, then a layer.
+    /// Returns the MTP layer's layout: its extra norms and input projection, followed by an
+    /// ordinary layer.
     ///
-    /// - Parameter shape: `mtpShape` of the model.
+    /// - Parameter shape: the model's `mtpShape`.
     public static func mtp(
         _ shape: ModelShape, formats: WeightFormats = .float16
     ) -> PieceLayout {
@@ -166,10 +172,10 @@ public struct PieceLayout: Hashable, Sendable {
     }
 }
 
-// MARK: what sections hold
+// MARK: section roles
 
 extension PieceLayout {
-    /// What a section holds; the raw value is for messages only.
+    /// Identifies the tensor that a section holds. The raw value appears only in messages.
     public enum Role: String, Hashable, Sendable {
         case attentionNorm, attentionNormBias, feedForwardNorm, feedForwardNormBias
         case postAttentionNorm, postFeedForwardNorm
@@ -179,7 +185,7 @@ extension PieceLayout {
         case finalNorm, finalNormBias, headBias, embedding, head
         case embeddingNorm, embeddingNormBias, segment, position
         case tokenizer
-        // Of models from 2025 on.
+        // Used by models from 2025 on.
         case sinks, layerScale, attentionGate
         case layerInputNorm, layerInputGate, layerInputOutput, layerEmbedding
         case queryDown, keyUp, valueUp
@@ -187,21 +193,21 @@ extension PieceLayout {
         case routerBias, selectionBias, routerNorm, expertNorm, expertPostNorm, expertScales
         case sharedRouter, sharedGate, sharedUp, sharedDown, sharedPostNorm
         case mtpEmbeddingNorm, mtpRowNorm, mtpFinalNorm, mtpInput
-        // Behind the pooling of encoders.
+        // The dense layers after an encoder's pooling.
         case firstDense, secondDense
     }
 }
 
-/// How each kind of matrix of one piece is stored; experts share theirs.
+/// The storage format of each matrix in a piece. All experts use the same formats.
 public struct WeightFormats: Hashable, Sendable {
-    /// The matrices in the order of a header's bytes.
+    /// The matrix roles, in the order of their format bytes in the header.
     static let roles: [PieceLayout.Role] = [
         .query, .key, .value, .output, .router, .gate, .up, .down, .embedding, .head, .position,
         .attentionGate, .queryDown, .keyUp, .valueUp, .decayInput, .rate, .sharedRouter,
         .sharedGate, .sharedUp, .sharedDown, .layerInputGate, .layerInputOutput,
         .layerEmbedding, .mtpInput, .firstDense, .secondDense,
     ]
-    /// What stays Float16 whatever the others are: small, and sensitive.
+    /// Small, precision-sensitive matrices that stay in Float16 when the rest are quantized.
     private static let precise: Set<PieceLayout.Role> = [
         .router, .position, .decayInput, .rate, .sharedRouter, .keyUp, .valueUp,
     ]
@@ -212,14 +218,14 @@ public struct WeightFormats: Hashable, Sendable {
 
     public init() {}
 
-    /// Every matrix in one format, but for small ones such as a router, which stay Float16.
+    /// Uses `format` for every matrix except small ones such as the router, which stay in Float16.
     public init(all format: WeightFormat) {
         for role in WeightFormats.roles where !WeightFormats.precise.contains(role) {
             self[role] = format
         }
     }
 
-    /// The format of a matrix. Traps for what is none.
+    /// The format of a matrix. Traps if `role` is not a matrix.
     public subscript(role: PieceLayout.Role) -> WeightFormat {
         get { formats[WeightFormats.index(of: role)] }
         set { formats[WeightFormats.index(of: role)] = newValue }
@@ -235,12 +241,12 @@ public struct WeightFormats: Hashable, Sendable {
 
 // MARK: header
 
-/// The 64 bytes with which a piece begins. The whole header follows from the layout; a reader takes
-/// from it only how matrices are stored and, in the ends, how long the tokenizer is.
+/// A piece's 64-byte header, which is fully determined by the layout. A reader takes only the
+/// matrix formats from it, plus the tokenizer's length in piece 0.
 extension PieceLayout {
     static let magic = Array("bored-pc".utf8)
     static let formatVersion: UInt16 = 1
-    /// Where the formats of matrices begin, one byte each; 0 where a piece has no such matrix.
+    /// The offset of the matrix formats. Each is one byte, or 0 if the piece lacks that matrix.
     static let formatsOffset = 32
 
     public var header: [UInt8] {
@@ -259,8 +265,8 @@ extension PieceLayout {
         return writer.bytes
     }
 
-    /// The layout of piece `index` whose first 64 bytes are `header`. Throws unless they are those
-    /// that a layout of this shape begins with.
+    /// Reconstructs the layout of piece `index` from its header. Throws if the header does not
+    /// match the shape.
     public static func piece(_ index: Int, of shape: ModelShape, header: [UInt8])
         throws(ModelError) -> PieceLayout
     {
@@ -286,8 +292,8 @@ extension PieceLayout {
 
 // MARK: layers
 
-/// The sections of a layer, in their order (Protocol.md, "A piece"). What only some shapes have
-/// stands where it is; the others' order never changes by it.
+/// The order of a layer's sections (see Protocol.md on pieces). Optional sections have fixed
+/// positions and never change the order of the others.
 extension PieceLayout {
     mutating func addLayer(_ index: Int, _ shape: ModelShape) {
         addNorms(index, shape)
@@ -374,7 +380,7 @@ extension PieceLayout {
         }
     }
 
-    /// What reads the same row are neighbours, so that they can be one product.
+    /// Matrices that share an input are adjacent, so that they can be fused into one matmul.
     private mutating func addMixerMatrices(_ layer: Int, _ shape: ModelShape) {
         let (attention, hidden) = (shape.attention, shape.hiddenSize)
         switch shape.mixer(ofLayer: layer) {
@@ -401,7 +407,7 @@ extension PieceLayout {
             addPanels(.rate, rows: net.valueHeadCount, columns: hidden)
             addPanels(.output, rows: hidden, columns: net.valueSize)
         case .convolution:
-            // Two gates and what they let through, one behind the other.
+            // The two gates and the convolution's input, concatenated.
             addPanels(.query, rows: 3 * hidden, columns: hidden)
             addPanels(.output, rows: hidden, columns: hidden)
         }
@@ -448,7 +454,7 @@ extension PieceLayout {
         addPanels(.sharedDown, rows: hidden, columns: experts.sharedSize)
     }
 
-    /// What brings a layer's own numbers of a token into the residual stream.
+    /// Adds the sections for per-layer embeddings.
     private mutating func addLayerInput(_ shape: ModelShape) {
         guard shape.layerInputSize > 0 else { return }
         addVector(.layerInputNorm, shape.hiddenSize)

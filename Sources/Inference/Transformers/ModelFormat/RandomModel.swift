@@ -1,13 +1,13 @@
 import Primitives
 import Tensors
 
-/// Models of any shape with random weights, the same for the same seed: for measurements and tests.
+/// Generates models of any shape with seeded random weights, for benchmarks and tests.
 public enum RandomModel {
-    /// All bytes of piece `index`. Rows are even in ±sqrt(3 / columns), so that rows of about unit
-    /// size stay of about unit size; norms are even in 0.5 ... 1.5.
+    /// Generates piece `index`. Matrix weights are uniform in ±sqrt(3 / columns), which keeps
+    /// activations near unit scale. Norm weights are uniform in 0.5 ... 1.5.
     ///
-    /// Quantised matrices are rounded in the simplest way: they have the size and the speed of a
-    /// real model's, not its quality.
+    /// Quantization is naive, so the matrices match a real model's in size and speed but not in
+    /// quality.
     public static func piece(
         _ index: Int, shape: ModelShape, seed: UInt64, formats: WeightFormats = .float16
     ) -> [UInt8] {
@@ -17,7 +17,7 @@ public enum RandomModel {
         PieceLayout.piece(index, of: shape, formats: formats).write(
             bytes: { [] },
             vector: { section in
-                // A state fades: its speed is below 0.
+                // The decay rate must be negative.
                 let sign: Float = section.role == .decay ? -1 : 1
                 return (0..<section.columnCount).map { _ in sign * (1 + 0.5 * signed(&random)) }
             },
@@ -50,7 +50,7 @@ public enum RandomModel {
     }
 }
 
-/// Blocks of weights with about the numbers given, for `RandomModel`.
+/// Encodes quantized blocks that roughly match given values, for `RandomModel`.
 enum RandomBlocks {
     static func bytes(of numbers: [Float], _ format: WeightFormat, _ kernels: Kernels) -> [UInt8] {
         guard format != .float16 else {
@@ -77,7 +77,7 @@ enum RandomBlocks {
         }
     }
 
-    /// Any bits make a block of the K formats: only its scale has to fit.
+    /// Any bit pattern is a valid K-quant block, so only the scale has to be chosen.
     private static func noise(_ numbers: ArraySlice<Float>, _ top: Float, _ format: WeightFormat)
         -> [UInt8]
     {
@@ -88,11 +88,11 @@ enum RandomBlocks {
         switch format {
         case .q6K: bytes.replaceSubrange(208..<210, with: half(top / 2_300))
         case .mxfp4:
-            // Two blocks; the largest whole number is 12, and counts half.
+            // Two MXFP4 blocks. The largest integer value is 12, in units of one half.
             let exponent = UInt8(clamping: Int((top / 12).exponent) + 128)
             for start in [0, 17] { bytes[start] = exponent }
         default:
-            // The whole numbers reach 15 or 31, scales and minima 63.
+            // Quants go up to 15 or 31, and scales and mins up to 63.
             let most: Float = format == .q4K ? 15 : 31
             bytes.replaceSubrange(0..<2, with: half(top / (most * 31)))
             bytes.replaceSubrange(2..<4, with: half(top / 62))

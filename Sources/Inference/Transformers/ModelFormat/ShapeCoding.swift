@@ -1,13 +1,13 @@
 import Primitives
 import Tensors
 
-/// The canonical bytes of a shape, which manifests carry (Protocol.md, "Shape"): equal shapes have
-/// equal bytes, and bytes that are not canonical are refused. Absent values are written as 0.
+/// The canonical encoding of a shape, as carried in manifests (see Protocol.md on shapes). Equal
+/// shapes have equal bytes, and non-canonical input is rejected. Absent values are encoded as 0.
 extension ModelShape {
-    /// The second version goes on behind the first, with the parts of models from 2025 on. Shapes
-    /// without any have the first, so that earlier nodes read them; others these nodes pass by.
-    /// Architectures that came later have the second in any case: no node that knows the first
-    /// alone knows them.
+    /// Version 2 extends version 1 with the features of models from 2025 on. A shape without those
+    /// features uses version 1, so that older nodes can read it; they ignore version 2 models.
+    /// Newer architectures always use version 2, since no node that is limited to version 1
+    /// supports them.
     fileprivate static let codingVersions: ClosedRange<UInt8> = 1...2
 
     public var codingVersion: UInt8 {
@@ -52,7 +52,7 @@ extension ModelShape {
         return writer.bytes
     }
 
-    /// The shape that `bytes` encode, all of them.
+    /// Decodes a shape, which must occupy all of `bytes`.
     public init(decoding bytes: [UInt8]) throws(ModelError) {
         guard bytes.count <= Limits.shapeByteCount else { throw .malformedShape(.overLimit) }
         let fields: ShapeFields
@@ -66,7 +66,7 @@ extension ModelShape {
     }
 }
 
-/// The bits of an encoded shape that say which parts a block has.
+/// The feature flags in an encoded shape.
 struct ShapeOptions: OptionSet {
     let rawValue: UInt32
 
@@ -93,7 +93,7 @@ struct ShapeOptions: OptionSet {
     /// Every option that this version knows.
     static let known = ShapeOptions(rawValue: (1 << 19) - 1)
 
-    /// Whether a shape can have these options together. (Others are looked at when it is made.)
+    /// Whether the flags are known and mutually compatible. `ModelShape` validates the rest.
     var areConsistent: Bool {
         isSubset(of: .known) && !isSuperset(of: [.geluTanh, .geluErf])
             && (contains(.encoder) ? !contains(.lastRow) : !contains(.firstRow))
@@ -119,7 +119,7 @@ extension ShapeOptions {
         case .silu: break
         case .geluTanh: insert(.geluTanh)
         case .geluErf: insert(.geluErf)
-        // Parts of the second version.
+        // Not among the version 1 flags.
         case .clampedSilu, .sigmoid: break
         }
         if feedForward.experts.areNormalised { insert(.normalisedExperts) }
@@ -131,8 +131,8 @@ extension ShapeOptions {
     }
 }
 
-/// The fields of an encoded shape, read in wire order, each bounded. Whether they make a valid
-/// shape is checked afterwards.
+/// Parses the fields of an encoded shape in wire order, with a bound on each. The shape as a whole
+/// is validated afterward.
 struct ShapeFields {
     var shape: UncheckedShape
     var options: ShapeOptions
@@ -214,7 +214,7 @@ extension ByteWriter {
         for number in numbers { write(number.bitPattern) }
     }
 
-    /// One bit for each layer, the first in the lowest of the first byte.
+    /// Writes one bit per layer, starting at the least significant bit of the first byte.
     mutating func write(layers: [Bool]) {
         for first in stride(from: 0, to: layers.count, by: 8) {
             let bits = layers.indices.dropFirst(first).prefix(8).filter { layers[$0] }
@@ -228,7 +228,7 @@ extension ByteReader {
         Float(bitPattern: try readUInt32())
     }
 
-    /// Nil for a zero without a sign; one with a sign is no valid value of any field.
+    /// Returns nil for positive zero. Negative zero is not valid in any field.
     mutating func readOptionalFloat() throws(WireError) -> Float? {
         let bits = try readUInt32()
         return bits == 0 ? nil : Float(bitPattern: bits)
@@ -259,10 +259,10 @@ extension Int {
     var nonzero: Int? { self == 0 ? nil : self }
 }
 
-// MARK: the second version
+// MARK: version 2
 
-/// The parts of an encoded shape's second version, one bit each (Protocol.md, "Shape"). What a part
-/// has to say follows behind the bits, in their order.
+/// The feature flags that version 2 adds to an encoded shape (see Protocol.md on shapes). The
+/// features' parameters follow the flags, in flag order.
 struct SecondVersionParts: OptionSet {
     let rawValue: UInt32
 
@@ -294,11 +294,11 @@ struct SecondVersionParts: OptionSet {
     static let residualScale = SecondVersionParts(rawValue: 1 << 25)
     static let layerScale = SecondVersionParts(rawValue: 1 << 26)
     static let logitScale = SecondVersionParts(rawValue: 1 << 27)
-    /// A divisor with which a pair stands still: no value of its own.
+    /// A RoPE divisor is large enough to disable rotation for its pair. This flag has no parameter.
     static let stillPairs = SecondVersionParts(rawValue: 1 << 28)
     static let borrowingLayers = SecondVersionParts(rawValue: 1 << 29)
     static let layerInputs = SecondVersionParts(rawValue: 1 << 30)
-    /// In what an encoder differs from BERT: a byte of bits and a size.
+    /// The encoder differs from BERT. The parameters are a byte of flags and a size.
     static let encoderParts = SecondVersionParts(rawValue: 1 << 31)
 }
 
@@ -358,7 +358,7 @@ extension SecondVersionParts {
 }
 
 extension ByteWriter {
-    /// The bits, then what each part has to say.
+    /// Writes the flags, followed by each feature's parameters.
     mutating func write(_ parts: SecondVersionParts, of shape: ModelShape) {
         write(parts.rawValue)
         if let epsilon = shape.norms.postEpsilon { write(epsilon.bitPattern) }
@@ -409,9 +409,8 @@ extension ByteWriter {
 }
 
 extension ShapeFields {
-    /// What `ByteWriter.write(_:of:)` wrote. A value that says nothing (a scale of 1), and no part
-    /// at all of an architecture that the first version knows, are refused later: the shape would
-    /// have other bytes.
+    /// Reads the output of `ByteWriter.write(_:of:)`. Redundant values, such as a scale of 1 or
+    /// empty flags for a version 1 architecture, are rejected later as non-canonical.
     mutating func readParts(_ reader: inout ByteReader) throws(WireError) {
         parts = SecondVersionParts(rawValue: try reader.readUInt32())
         shape.norms.hasOnlyPostNorms = parts.contains(.onlyPostNorms)

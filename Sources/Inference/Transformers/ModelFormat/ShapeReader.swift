@@ -3,9 +3,9 @@ import Primitives
 import Tensors
 
 extension ModelShape {
-    /// The shape of a checkpoint's model: sizes from its metadata; biases, norms and experts from
-    /// the tensors that it has. Throws where the architecture or a variant of it is not supported,
-    /// and where a value is absent or impossible.
+    /// Derives the shape from a checkpoint: sizes from its metadata, and biases, norms and experts
+    /// from the tensors present. Throws if the architecture or its variant is unsupported, or if a
+    /// value is missing or invalid.
     public init(_ checkpoint: Checkpoint) throws(ModelError) {
         let reader: ShapeReader
         do throws(CheckpointError) {
@@ -17,24 +17,24 @@ extension ModelShape {
     }
 }
 
-/// Reads a shape out of a checkpoint, each value within bounds. What metadata leaves out follows
-/// from the architecture's traits.
+/// Reads a shape from a checkpoint, checking the bounds of each value. The architecture's traits
+/// supply whatever the metadata omits.
 struct ShapeReader {
-    /// Models up to this hidden size are imported in two terms: their steps take less time than
-    /// their messages (docs/decisions/0015).
+    /// Models up to this hidden size are imported in two-term mode, because their steps take less
+    /// time than their network messages (docs/decisions/0015).
     static let twoTermHiddenSize = 512
 
     let metadata: MetadataReader
     let checkpoint: Checkpoint
     let traits: ArchitectureTraits
     var shape: UncheckedShape
-    /// What the model was trained for; it may see less.
+    /// The context length that the model was trained for. The supported length may be shorter.
     private(set) var contextLength = 0
-    /// Files count MTP layers among the others.
+    /// The number of MTP layers, which checkpoints include in their block count.
     private(set) var mtpLayerCount = 0
 
     init(_ checkpoint: Checkpoint) throws(CheckpointError) {
-        // The files of a tokenizer alone are a checkpoint too.
+        // A directory with only tokenizer files also loads as a checkpoint.
         if checkpoint.format == .safetensors, checkpoint.tensors.isEmpty {
             throw checkpoint.missingWeights
         }
@@ -71,16 +71,16 @@ struct ShapeReader {
         shape.layerCount =
             try metadata.size("block_count", most: Limits.layerCount) - mtpLayerCount
         contextLength = try metadata.size("context_length", most: 1 << 31)
-        // People add YaRN to a model's files and leave the context as it was. One that is shorter
-        // than the original is meant so.
+        // Users often enable YaRN in a model's config without raising the context length. A context
+        // shorter than the original, however, is deliberate.
         let original = try readOriginalContext()
         if try metadata.string("rope.scaling.type") == "yarn", original <= contextLength {
             let factor = try metadata.number("rope.scaling.factor", in: 0...1e6, absent: 1)
             let stretched = Double(original) * factor
             contextLength = max(contextLength, Int(min(stretched, Double(Limits.contextLength))))
         }
-        // Some models choose the positions that a layer sees. Up to their number it sees all, and
-        // longer texts would need what chooses.
+        // Sparse attention models use an indexer to select the top-k positions. Up to k positions
+        // this equals full attention. The indexer is not implemented, so cap the context at k.
         let seenCount = try metadata.size(
             "attention.indexer.top_k", absent: contextLength, most: 1 << 31)
         shape.contextLength = min(contextLength, seenCount)
@@ -88,7 +88,7 @@ struct ShapeReader {
     }
 
     private mutating func readScales() throws(CheckpointError) {
-        // In Float32, as other implementations have it.
+        // Computed in Float32 to match other implementations.
         if traits.scalesEmbedding {
             shape.embeddingScale = Float(shape.hiddenSize).squareRoot()
         } else {
@@ -105,17 +105,18 @@ struct ShapeReader {
 
     func has(_ tensor: String) -> Bool { checkpoint.tensor(tensor) != nil }
 
-    /// Biases and norms that tensors tell of: what is there is applied.
+    /// Whether layer 0 has a tensor. Optional biases and norms are applied if they are present.
     func firstLayerHas(_ tensor: String) -> Bool { has("blk.0." + tensor) }
 
-    /// Throws where the numbers mean something only after a step that is not known here.
+    /// Throws if the weights need a transform that is not implemented.
     private func requirePlainWeights() throws(CheckpointError) {
         if checkpoint.metadata.keys.contains(where: { $0.hasPrefix("prism.hadamard.") }) {
             throw metadata.unsupported("transform of the weights", "prism.hadamard", ["none"])
         }
     }
 
-    /// Whether positions see later ones: then a model gives vectors, and writes no text.
+    /// Whether attention is bidirectional, in which case the model produces embeddings instead of
+    /// text.
     private func isEncoder() throws(CheckpointError) -> Bool {
         if traits.isEncoder { return true }
         return try metadata.bool("attention.causal") == false
@@ -132,7 +133,7 @@ struct ShapeReader {
         }
     }
 
-    /// Rows of the embedding matrix, which must have `hiddenSize` columns.
+    /// Returns the row count of the embedding matrix, which must have `hiddenSize` columns.
     private func readVocabularySize() throws(CheckpointError) -> Int {
         guard let embedding = checkpoint.tensor("token_embd.weight") else {
             throw .tensor(
@@ -150,7 +151,7 @@ struct ShapeReader {
 
     private mutating func readPooling() throws(CheckpointError) {
         guard try isEncoder() else {
-            // Of models that write text, other vectors than that of the last row are unknown here.
+            // Causal models support only last-token pooling.
             if metadata["pooling_type"] == .integer(3) { shape.pooling = .lastRow }
             return
         }
@@ -183,7 +184,7 @@ struct ShapeReader {
         shape.norms.postEpsilon = traits.postEpsilon
     }
 
-    /// In what an encoder differs from BERT.
+    /// Reads the ways in which an encoder differs from BERT.
     private mutating func readEncoder() throws(CheckpointError) {
         guard shape.isEncoder else { return }
         shape.encoder.isRotated = !traits.learnsPositions
@@ -205,7 +206,7 @@ struct ShapeReader {
         shape.head.scale = Float(traits.dividesLogits ? 1 / scale : scale)
     }
 
-    /// A cap of scores or logits.
+    /// Reads a soft cap for attention scores or logits.
     func readSoftCap(_ key: String, absent: Double) throws(CheckpointError) -> Float? {
         let cap = Float(try metadata.number(key, in: 0...1e6, absent: absent))
         return cap > 0 ? cap : nil
@@ -259,7 +260,8 @@ extension ShapeReader {
         try readGrowth()
     }
 
-    /// Latent attention: what GGUF calls a key's length there is that of the row in the cache.
+    /// For latent attention, GGUF's plain key length is the size of a cache entry, so the head size
+    /// comes from the `_mla` keys.
     private mutating func readLatentAttention(_ headCount: Int) throws(CheckpointError) {
         guard metadata.has("attention.key_length_mla") else {
             throw metadata.unsupported(
@@ -277,8 +279,8 @@ extension ShapeReader {
         try readGrowth()
     }
 
-    /// Key heads by layer: those of layers that see everything, and of those with a window; 0 in
-    /// layers that have no attention.
+    /// Reduces per-layer KV head counts to one count for full-attention layers and one for
+    /// sliding-window layers. Layers without attention have a count of 0.
     private func keyHeadCounts(_ byLayer: [Int]) throws(CheckpointError)
         -> (full: Int, windowed: Int?)
     {
@@ -318,7 +320,8 @@ extension ShapeReader {
             full.map { has("blk.\($0).attn_k.weight") && !has("blk.\($0).attn_v.weight") } ?? false
     }
 
-    /// A list says which layers rotate, or the architecture.
+    /// Finds the layers without RoPE, from a list in the metadata or else from the architecture's
+    /// traits.
     private mutating func readUnrotatedLayers() throws(CheckpointError) {
         let key = "attention.rope_pattern"
         var rotated: [Bool]?
@@ -338,8 +341,8 @@ extension ShapeReader {
         }
     }
 
-    /// Queries of Ministral 3 grow with the position, step by step. A model of a context without a
-    /// step is one without growth.
+    /// Ministral 3 scales queries up in steps as the position grows. Scaling is omitted if the
+    /// context ends before the first step.
     private mutating func readGrowth() throws(CheckpointError) {
         let weight = try metadata.number("attention.temperature_scale", in: -1e3...1e3, absent: 0)
         let usual = try readOriginalContext()
@@ -349,10 +352,10 @@ extension ShapeReader {
         shape.attention.growth = .init(weight: Float(weight), period: period)
     }
 
-    /// The first layer that has attention, of all kinds.
+    /// The index of the first layer with any kind of attention.
     private var firstAttentionLayer: Int { shape.recurrence?.layers.firstIndex(of: false) ?? 0 }
 
-    /// Layers with a state in place of keys and values: a list, or all but each n-th.
+    /// Finds the recurrent layers, which are either listed or are all but every n-th layer.
     mutating func readRecurrence() throws(CheckpointError) {
         if traits.hasShortConvolutions {
             let counts = try metadata.integers("attention.head_count_kv") ?? []
@@ -384,7 +387,7 @@ extension ShapeReader {
         else { throw metadata.wrong("ssm.inner_size", "heads of one size", "another number") }
     }
 
-    /// Nil where it is the usual one, so that equal models have equal shapes.
+    /// Returns nil for the default scale, so that equivalent models have equal shapes.
     private func readAttentionScale() throws(CheckpointError) -> Float? {
         if let scale = traits.attentionScale { return Float(scale) }
         let width =
@@ -402,17 +405,18 @@ extension ShapeReader {
             throw metadata.wrong("attention.sliding_window", "a number of positions", "\(window)")
         }
         guard window > 0 else { return }
-        // An encoder's reaches as far behind a position as before it.
+        // An encoder's window extends equally far on both sides of a position.
         if shape.isEncoder { window = window / 2 * 2 + 1 }
         let layers = try readWindowedLayers()
-        // A window of the whole context changes nothing, unless rotation is another there.
+        // A window that spans the whole context has no effect, unless its layers have their own
+        // RoPE base.
         guard layers.contains(true), window < contextLength || hasLocalBase else { return }
         shape.attention.window = shape.isEncoder ? window : min(window, contextLength)
         shape.attention.windowedLayers = layers
     }
 
-    /// A list of layers, or a period of which one layer has no window: the file's, or else the
-    /// architecture's own.
+    /// Finds the sliding-window layers from a list, or from a period with one full-attention layer
+    /// in it. The period comes from the metadata or else from the architecture's traits.
     private func readWindowedLayers() throws(CheckpointError) -> [Bool] {
         let key = "attention.sliding_window_pattern"
         var period = traits.windowPeriod
@@ -430,15 +434,15 @@ extension ShapeReader {
     }
 }
 
-// MARK: rotation
+// MARK: RoPE
 
 extension ShapeReader {
-    /// Whether layers with a window rotate by a base of their own.
+    /// Whether sliding-window layers have their own RoPE base.
     var hasLocalBase: Bool {
         traits.hasLocalBase || metadata.has("rope.freq_base_swa")
     }
 
-    /// Rotary embeddings, with what stretches them as divisors of each frequency.
+    /// Reads the RoPE parameters, expressing RoPE scaling as a divisor for each frequency.
     mutating func readRotation() throws(CheckpointError) {
         let size = try metadata.size("rope.dimension_count", absent: shape.attention.headSize)
         guard size % 2 == 0, size <= shape.attention.headSize else {
@@ -468,7 +472,8 @@ extension ShapeReader {
             return
         }
         var scale = try metadata.number("rope.scaling.attn_factor", in: 0.01...100, absent: 1)
-        // As llama.cpp: a factor without a type is linear, and 0 is none.
+        // As in llama.cpp, a factor without a type means linear scaling, and a factor of 0 means
+        // none.
         let old = try metadata.number("rope.scale_linear", in: 0...1e6, absent: 0)
         let factor = try metadata.number("rope.scaling.factor", in: 0...1e6, absent: old)
         let type = try metadata.string("rope.scaling.type") ?? "linear"
@@ -488,13 +493,13 @@ extension ShapeReader {
             ? own : zip(own, shape.rotation.divisors).map { $0 * $1 }
     }
 
-    /// The context before it was stretched.
+    /// Reads the context length before RoPE scaling.
     func readOriginalContext() throws(CheckpointError) -> Int {
         try metadata.size(
             "rope.scaling.original_context_length", absent: contextLength, most: 1 << 31)
     }
 
-    /// Sets the divisors, and returns what queries and keys are multiplied by.
+    /// Sets the YaRN divisors and returns the attention factor for queries and keys.
     private mutating func readYarn(base: Double, size: Int) throws(CheckpointError) -> Double {
         let given = try metadata.number("rope.scaling.factor", in: 0...1e6, absent: 1)
         let factor = given == 0 ? 1 : given
@@ -512,7 +517,8 @@ extension ShapeReader {
         let weight = try metadata.number(
             "rope.scaling.yarn_log_multiplier", in: 0...1e3, absent: 0)
         if shape.attention.latent != nil {
-            // Scores grow instead, and the file has a tenth of the number that is meant.
+            // Latent attention scales the scores instead, and GGUF stores a tenth of the actual
+            // multiplier.
             let growth = growth(10 * weight)
             shape.attention.scale = Float(
                 growth * growth / Double(shape.attention.headSize).squareRoot())
@@ -522,7 +528,7 @@ extension ShapeReader {
         return try metadata.number("rope.scaling.yarn_attn_factor", in: 0.01...100, absent: usual)
     }
 
-    /// Divisors of the frequencies, from a tensor.
+    /// Reads the RoPE frequency divisors from a tensor.
     private func readDivisors(_ name: String, _ count: Int) throws(CheckpointError) -> [Float] {
         _ = try checkpoint.tensor(name, shape: [count])
         let divisors = try checkpoint.floats(name)
@@ -534,13 +540,13 @@ extension ShapeReader {
     }
 }
 
-/// Divisors under YaRN (Peng et al. 2023; transformers, `_compute_yarn_parameters`): short
-/// wavelengths stay, long ones are stretched by `factor`.
+/// Computes the YaRN divisors (Peng et al. 2023; `_compute_yarn_parameters` in transformers). Short
+/// wavelengths are unchanged, and long ones are stretched by `factor`.
 private func yarnDivisors(
     base: Double, dimension: Int, factor: Double, originalContextLength: Double,
     fastRotations: Double, slowRotations: Double, truncates: Bool
 ) -> [Float] {
-    /// The pair that turns so many times within the original context.
+    /// Returns the index of the pair that completes `count` rotations within the original context.
     func pair(turning count: Double) -> Double {
         Double(dimension) * ExactMath.logarithm(originalContextLength / (count * 2 * Double.pi))
             / (2 * ExactMath.logarithm(base))
@@ -575,13 +581,14 @@ extension ShapeReader {
         shape.feedForward.activation = try readActivation()
         shape.feedForward.hasBias =
             firstLayerHas("ffn_up.bias") || firstLayerHas("ffn_up_exps.bias")
-        // One tensor may hold gate and up.
+        // The gate and up projections may be fused into one tensor.
         let isFused =
             checkpoint.tensor("blk.0.ffn_up.weight")?.shape.first == 2 * shape.feedForward.size
         shape.feedForward.isGated = experts.count > 0 || firstLayerHas("ffn_gate.weight") || isFused
     }
 
-    /// Named by `config.json`; GGUF leaves it to the architecture.
+    /// Reads the activation function. `config.json` names it, while GGUF implies it by the
+    /// architecture.
     private func readActivation() throws(CheckpointError) -> Activation {
         if let name = try metadata.string("activation") {
             let known: [String: Activation] = [
@@ -602,12 +609,14 @@ extension ShapeReader {
         }
     }
 
-    /// Mixtral's GGUF calls itself llama, and normalises; Qwen's says whether, or does.
+    /// Reads the mixture-of-experts parameters. Routing weights are normalized unless the metadata
+    /// says otherwise, as Qwen's can. Mixtral's GGUF, whose architecture is llama, relies on this
+    /// default.
     private func readExperts() throws(CheckpointError) -> ModelShape.Experts {
         var experts = ModelShape.Experts()
         let count = try metadata.integer("expert_count") ?? 0
-        // Some layers may have one network and no router (`mlp_only_layers` and
-        // `decoder_sparse_step` of Qwen): tensors tell.
+        // Some layers may be dense and have no router (Qwen's `mlp_only_layers` and
+        // `decoder_sparse_step`). Detect them from their tensors.
         let dense = (0..<shape.layerCount).map { layer in
             !has("blk.\(layer).ffn_gate_inp.weight") && has("blk.\(layer).ffn_up.weight")
         }
@@ -628,16 +637,17 @@ extension ShapeReader {
         return experts
     }
 
-    /// How experts are chosen, and what becomes of their shares.
+    /// Reads how experts are selected and weighted.
     private func readRouter(_ experts: inout ModelShape.Experts) throws(CheckpointError) {
         let prefix = "blk.\(experts.denseLayers.firstIndex(of: false) ?? shape.layerCount - 1)."
         experts.hasSelectionBias = has(prefix + "exp_probs_b.bias")
-        // GGUF's numbers. Older files say nothing; with a bias they mean the sigmoid.
+        // GGUF's gating function codes. Older files omit the key, and a selection bias then implies
+        // sigmoid.
         let usual = experts.hasSelectionBias ? 2 : 1
         switch try metadata.integer("expert_gating_func") ?? usual {
         case 0, 1: break
         case 2: experts.areIndependent = true
-        // A softmax of the chosen ones alone: the same as shares that add up to 1.
+        // A softmax over only the selected experts equals normalizing their weights.
         case 3: experts.areNormalised = true
         case let kind:
             throw metadata.wrong("expert_gating_func", "1 to 3 (softmax or sigmoid)", "\(kind)")
@@ -648,7 +658,7 @@ extension ShapeReader {
         experts.usedGroupCount = max(1, try metadata.integer("expert_group_used_count") ?? 1)
     }
 
-    /// A network that every row uses beside its experts.
+    /// Reads the shared expert, which every token uses in addition to its routed experts.
     private func readSharedExpert(_ experts: inout ModelShape.Experts) throws(CheckpointError) {
         let prefix = "blk.\(experts.denseLayers.firstIndex(of: false) ?? shape.layerCount - 1)."
         if traits.expertsHaveNorms {
@@ -664,7 +674,7 @@ extension ShapeReader {
 
 // MARK: metadata
 
-/// A checkpoint's metadata under keys that begin with the architecture's name.
+/// Reads a checkpoint's metadata keys, prefixed with the architecture's name.
 struct MetadataReader {
     let file: String
     private let metadata: Metadata
@@ -690,7 +700,7 @@ struct MetadataReader {
     }
     func bool(_ key: String) throws(CheckpointError) -> Bool? { try metadata.bool(prefix + key) }
 
-    /// A size from 1 to `most`. The limit keeps products of three sizes far from overflow.
+    /// Reads a size from 1 to `most`. The limit keeps the product of three sizes far from overflow.
     func size(_ key: String, absent: Int? = nil, most: Int = 1 << 20) throws(CheckpointError) -> Int
     {
         guard let value = try integer(key) ?? absent else {

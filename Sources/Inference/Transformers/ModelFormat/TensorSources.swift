@@ -1,18 +1,20 @@
 import Checkpoints
 
-/// Where in a checkpoint the numbers of a section are: rows of a tensor, by GGUF's names.
+/// The location of a section's data in a checkpoint: a slice of a tensor, identified by its GGUF
+/// name.
 struct TensorSource {
     var name: String
-    /// What the tensor must be like.
+    /// The shape that the tensor must have.
     var shape: [Int]
-    /// The section's first row among those of all outer dimensions; of a vector, its first number.
+    /// The section's first row, with the outer dimensions flattened. For a vector, its first
+    /// element.
     var start = 0
-    /// Where rows of two kinds alternate in groups: rows of a group, and from one to the next.
+    /// For interleaved tensors, the number of rows per group and the stride between groups.
     var group: (size: Int, stride: Int)?
-    /// What a vector's numbers are multiplied by.
+    /// The factor applied to a vector's elements.
     var factor: Float = 1
 
-    /// The tensor's rows for some of the section's, as far as they are neighbours.
+    /// Maps a range of the section's rows to contiguous ranges of the tensor's rows.
     func runs(of rows: Range<Int>) -> [Range<Int>] {
         guard let group else { return [start + rows.lowerBound..<start + rows.upperBound] }
         var runs: [Range<Int>] = []
@@ -28,14 +30,15 @@ struct TensorSource {
     }
 }
 
-/// Finds sections in a checkpoint: matrices may be fused (query, key and value; gate and up), and
-/// experts stacked in one tensor or apart.
+/// Maps piece sections to checkpoint tensors. Handles fused matrices (QKV, or gate and up) and
+/// experts that are either stacked in one tensor or stored separately.
 struct TensorSources {
     let checkpoint: Checkpoint
     let shape: ModelShape
-    /// The number that files give the first layer.
+    /// The index of the first layer in the checkpoint's tensor names.
     var firstLayer = 0
-    /// Released versions don't know this format, and pass models of the second version by.
+    /// Whether MXFP4 weights keep their format. Older nodes do not support MXFP4, so it is limited
+    /// to version 2 shapes, which they ignore.
     var keepsMXFP4: Bool { shape.codingVersion > 1 }
 
     func source(of section: PieceLayout.Section, piece: Int) -> TensorSource {
@@ -82,7 +85,7 @@ struct TensorSources {
         .upBias: "ffn_up", .downBias: "ffn_down",
     ]
 
-    /// Rows of `attn_qkv` and the like, which hold several matrices one behind the other.
+    /// Locates a section within a tensor that concatenates several matrices, such as `attn_qkv`.
     private func fusedSource(
         of section: PieceLayout.Section, layer: Int, _ prefix: String, _ isVector: Bool
     ) -> TensorSource? {
@@ -108,7 +111,7 @@ struct TensorSources {
             name: name, shape: isVector ? [count] : [count, section.columnCount], start: start)
     }
 
-    /// Up lies behind gate where one tensor holds both.
+    /// In a fused gate and up tensor, the up projection is the second half.
     private func adjusted(_ source: TensorSource, of section: PieceLayout.Section) -> TensorSource {
         guard [.up, .upBias].contains(section.role), shape.feedForward.isGated,
             source.shape.count < 3, let tensor = checkpoint.tensor(source.name),
@@ -124,8 +127,8 @@ struct TensorSources {
 // MARK: models from 2025 on
 
 extension TensorSources {
-    /// What these models call otherwise, or keep in another arrangement; nil where nothing is
-    /// special.
+    /// Locates a section that these models name or arrange differently. Returns nil if the default
+    /// applies.
     private func ownSource(
         of section: PieceLayout.Section, layer: Int, _ prefix: String
     ) -> TensorSource? {
@@ -156,7 +159,7 @@ extension TensorSources {
         }
     }
 
-    /// `attn_q` may hold each head's query, and behind it the gate of its result.
+    /// `attn_q` may interleave each head's query with its output gate.
     private func gatedSource(of section: PieceLayout.Section, _ prefix: String) -> TensorSource? {
         let isGate = section.role == .attentionGate
         guard shape.attention.isGated, isGate || section.role == .query,
@@ -207,7 +210,7 @@ extension TensorSources {
         case .output: return TensorSource(name: prefix + "ssm_out.weight", shape: [rows, columns])
         case .decayInput, .rate: return ratesSource(of: section, net, prefix)
         case .query, .key, .value, .attentionGate:
-            // Some files have all four in one.
+            // Some checkpoints fuse all four into one tensor.
             let all = prefix + "attn_qkv_gate.weight"
             guard has(all) else { return nil }
             let starts: [PieceLayout.Role: Int] = [
@@ -221,8 +224,8 @@ extension TensorSources {
         }
     }
 
-    /// How fast states fade, and how much of a row they take up: apart, the latter before the
-    /// former, or in turn for the value heads of each key head.
+    /// Locates the decay (alpha) and update strength (beta) projections. They are separate,
+    /// concatenated with beta first, or interleaved by key head.
     private func ratesSource(
         of section: PieceLayout.Section, _ net: ModelShape.Recurrence.DeltaNet, _ prefix: String
     ) -> TensorSource {
@@ -273,7 +276,7 @@ extension TensorSources {
         case .attentionNormBias: return normsSums ? "attn_output_norm.bias" : "attn_norm.bias"
         case .feedForwardNorm: return normsSums ? "layer_output_norm.weight" : "ffn_norm.weight"
         case .feedForwardNormBias: return normsSums ? "layer_output_norm.bias" : "ffn_norm.bias"
-        // LFM 2 names the norm behind the last layer as others do one beside the embedding.
+        // LFM 2 stores its final norm under the name that other models use for the embedding norm.
         case .finalNorm where !has("output_norm.weight") && has("token_embd_norm.weight"):
             return "token_embd_norm.weight"
         default: return Self.names[role] ?? role.rawValue
@@ -313,8 +316,8 @@ extension TensorSources {
 // MARK: multi-token prediction
 
 extension MTPLayer {
-    /// Where a checkpoint has the numbers of its first MTP layer, and how they are laid out. Nil
-    /// where it has none, where parts of it are missing, and where it is of another kind.
+    /// Returns the tensor sources and layout of a checkpoint's first MTP layer, or nil if that
+    /// layer is absent, incomplete or of an unsupported kind.
     static func sources(
         in checkpoint: Checkpoint, shape: ModelShape
     ) -> (sources: TensorSources, layout: PieceLayout)? {

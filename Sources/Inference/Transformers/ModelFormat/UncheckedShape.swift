@@ -1,45 +1,45 @@
 public import Tensors
 
-/// What a shape is made of, before it is sure that a model may have all of it together.
+/// A model's hyperparameters before validation. `ModelShape` is the validated form.
 public struct UncheckedShape: Hashable, Sendable {
-    /// For people only.
+    /// Informational only; it does not affect the forward pass.
     public var architecture: Architecture
     public var layerCount: Int
     /// Width of the residual stream.
     public var hiddenSize: Int
     public var vocabularySize: Int
-    /// Positions that the model was trained for; a request never goes beyond.
+    /// The context length that the model was trained for. Requests never exceed it.
     public var contextLength: Int
-    /// What the embedding is multiplied by.
+    /// The factor applied to token embeddings.
     public var embeddingScale: Float = 1
     public var norms: ModelShape.Norms
     public var attention: ModelShape.Attention
     public var rotation: ModelShape.Rotation
     public var feedForward: ModelShape.FeedForward
-    /// Attention and feed-forward read the same normed row, and there is one norm (Phi 2).
+    /// Whether attention and feed-forward run in parallel on the output of a single norm (Phi 2).
     public var isParallel = false
-    /// Layers that keep a state of one size in place of keys and values; nil where there are none.
+    /// The layers that keep a fixed-size state instead of a KV cache, or nil if there are none.
     public var recurrence: ModelShape.Recurrence?
-    /// What attention and feed-forward give is multiplied by before it is added.
+    /// The factor applied to the attention and feed-forward outputs before the residual addition.
     public var residualScale: Float = 1
-    /// Each layer multiplies its whole result by a number that it learnt (Gemma 4).
+    /// Whether each layer multiplies its entire output by a learned scalar (Gemma 4).
     public var scalesLayers = false
-    /// Numbers that each layer gets of every token besides, from a table of its own; 0 for none
-    /// (Gemma 4 E).
+    /// The size of each per-layer embedding, or 0 if the model has none (Gemma 4 E).
     public var layerInputSize = 0
     public var head: ModelShape.OutputHead
-    /// How the rows of a text become one vector; nil for a model that only writes text.
+    /// The pooling method for embeddings, or nil if the model only generates text.
     public var pooling: ModelShape.Pooling?
-    /// In what an encoder differs from BERT.
+    /// The ways in which an encoder differs from BERT.
     public var encoder = ModelShape.EncoderParts()
-    /// Rows for quantised weights, and cached keys and values, are kept in two terms: one rounded,
-    /// and the rest.
+    /// Whether two-term mode is on. It stores the inputs of quantized matmuls, and cached keys and
+    /// values, as a rounded value plus its rounding error.
     public var usesTwoTerms = false
 
-    /// An encoder writes no text: its positions see later ones, and there is no output head.
+    /// Whether the model is an encoder, with bidirectional attention and no output head.
     var isEncoder: Bool { pooling == .mean || pooling == .firstRow }
 
-    /// What is left out has to be set, or no model has the shape.
+    /// The default arguments do not form a valid shape, so set the omitted values before
+    /// validating.
     public init(
         architecture: Architecture, layerCount: Int = 0, hiddenSize: Int = 0,
         vocabularySize: Int = 0, contextLength: Int = 0,
@@ -62,7 +62,7 @@ public struct UncheckedShape: Hashable, Sendable {
     }
 }
 
-/// A family of models. The raw value is its number in an encoded shape.
+/// A model family. The raw value identifies it in an encoded shape.
 public enum Architecture: UInt8, Hashable, Sendable, CaseIterable {
     case llama = 1
     case qwen2 = 2
@@ -89,7 +89,8 @@ public enum Architecture: UInt8, Hashable, Sendable, CaseIterable {
     case modernBERT = 23
     case nomicBERT = 24
 
-    /// Released versions that know no later one read shapes of the first version up to here.
+    /// The last architecture that may be encoded as version 1. Nodes limited to that version
+    /// support no later ones.
     static let lastOfFirstVersion = Architecture.lfm2
 
     /// The name that GGUF files use (`general.architecture`).
@@ -113,64 +114,68 @@ public enum Architecture: UInt8, Hashable, Sendable, CaseIterable {
 }
 
 extension ModelShape {
+    /// The type and placement of a model's normalization layers.
     public struct Norms: Hashable, Sendable {
         public var epsilon: Float
-        /// Norms subtract the mean and have a bias (LayerNorm, Ba et al. 2016).
+        /// Whether the norms are LayerNorm, which subtracts the mean and adds a bias (Ba et al.
+        /// 2016).
         public var isLayerNorm = false
-        /// What attention and feed-forward give is normed before it is added (Gemma).
+        /// Whether the attention and feed-forward outputs are normalized before the residual
+        /// addition (Gemma).
         public var hasPostNorms = false
-        /// Only that is normed, and not what they read (OLMo 2).
+        /// Whether the post-norms are the only norms, with none on the block inputs (OLMo 2).
         public var hasOnlyPostNorms = false
-        /// The epsilon of these norms; nil where it is the same (Muse Glimmer).
+        /// The post-norms' epsilon, or nil if it equals `epsilon` (Muse Glimmer).
         public var postEpsilon: Float?
-        /// The embedding is normed, without weights (Muse Glimmer).
+        /// Whether token embeddings pass through a weightless norm (Muse Glimmer).
         public var normsEmbedding = false
 
         public init(epsilon: Float) { self.epsilon = epsilon }
     }
 
+    /// The parameters of a model's attention layers.
     public struct Attention: Hashable, Sendable {
         public var headCount: Int
-        /// Key and value heads; divides `headCount`.
+        /// The number of KV heads, which divides `headCount`.
         public var keyValueHeadCount: Int
-        /// Numbers of one head; even. May differ from `hiddenSize / headCount`.
+        /// The head dimension, which is even. It may differ from `hiddenSize / headCount`.
         public var headSize: Int
-        /// What scores are multiplied by; nil for 1 / sqrt(headSize).
+        /// The factor applied to attention scores, or nil for 1 / sqrt(headSize).
         public var scale: Float?
-        /// Scores s become c tanh(s / c) (Gemma 2).
+        /// The soft cap c, which maps a score s to c tanh(s / c) (Gemma 2).
         public var softCap: Float?
-        /// Positions that a layer with a window sees, its own among them.
+        /// The sliding window size, including the current position.
         public var window: Int?
-        /// Which layers have the window: one value for each layer, or none without a window.
+        /// Whether each layer uses the sliding window. Empty if there is no window.
         public var windowedLayers: [Bool] = []
-        /// Queries, keys and values have a bias.
+        /// Whether the query, key and value projections have biases.
         public var hasInputBias = false
         public var hasOutputBias = false
-        /// Each head of queries and keys is normed before it is rotated.
+        /// Whether each query and key head is normalized before RoPE (QK norm).
         public var normsHeads = false
-        /// They are normed as whole rows instead (MiniMax M2).
+        /// Whether queries and keys are instead normalized across all heads (MiniMax M2).
         public var normsRows = false
-        /// Each head of values is normed, without weights (Gemma 4).
+        /// Whether each value head passes through a weightless norm (Gemma 4).
         public var normsValues = false
-        /// Layers without a window have no values of their own: these are the keys, as they were
-        /// before their norm and rotation (Gemma 4).
+        /// Whether full-attention layers have no value projection and use the keys, before their
+        /// norm and RoPE, as values (Gemma 4).
         public var takesValuesFromKeys = false
-        /// Each query head has a score that no position has: it takes part in the softmax, and has
-        /// no value (gpt-oss).
+        /// Whether each query head has an attention sink: an extra softmax logit with no value
+        /// (gpt-oss).
         public var hasSinks = false
-        /// The result is multiplied by the sigmoid of a product of the same row (Qwen 3.5).
+        /// Whether the attention output has a sigmoid gate, projected from the layer's input (Qwen
+        /// 3.5).
         public var isGated = false
-        /// Which layers leave queries and keys unrotated: one value for each layer, or none
-        /// (SmolLM 3).
+        /// Whether each layer skips RoPE. Empty if none does (SmolLM 3).
         public var unrotatedLayers: [Bool] = []
-        /// Heads in layers with a window; nil where they are the same (Gemma 4).
+        /// The KV heads of sliding-window layers, or nil if they match the other layers' (Gemma 4).
         public var windowedHeads: KeyValueHeads?
-        /// Queries grow with their position (Ministral 3).
+        /// Position-dependent query scaling (Ministral 3).
         public var growth: Growth?
-        /// Keys and values of all heads come from one narrow row (DeepSeek V2); nil elsewhere.
+        /// The multi-head latent attention parameters, or nil for standard attention (DeepSeek V2).
         public var latent: Latent?
-        /// So many layers at the end have no keys and values of their own: they see those of the
-        /// last layer before them that sees as far (Gemma 4 E).
+        /// The number of final layers that compute no keys and values. Each reuses those of the
+        /// last earlier layer with the same attention type (Gemma 4 E).
         public var borrowingLayerCount = 0
 
         public init(headCount: Int, keyValueHeadCount: Int, headSize: Int) {
@@ -179,12 +184,12 @@ extension ModelShape {
             self.headSize = headSize
         }
 
-        /// Numbers of a query row: all heads side by side.
+        /// The total size of one token's query heads.
         public var querySize: Int { headCount * headSize }
-        /// Numbers of a key row, and of a value row.
+        /// The total size of one token's key heads, which equals that of its value heads.
         public var keyValueSize: Int { keyValueHeadCount * headSize }
 
-        /// Whether a layer sees a window of positions only.
+        /// Whether a layer uses sliding-window attention.
         public func hasWindow(layer: Int) -> Bool {
             !windowedLayers.isEmpty && windowedLayers[layer]
         }
@@ -202,7 +207,7 @@ extension ModelShape {
         }
     }
 
-    /// Key and value heads, and the numbers of each head.
+    /// The number and dimension of a layer's KV heads.
     public struct KeyValueHeads: Hashable, Sendable {
         public var count: Int
         public var size: Int
@@ -213,96 +218,99 @@ extension ModelShape {
         }
     }
 
-    /// The heads of one layer.
+    /// The attention head counts and head dimension of one layer.
     public struct Heads: Hashable, Sendable {
         public let queryCount: Int
-        /// Of keys, and of values.
+        /// The number of KV heads.
         public let cachedCount: Int
         public let size: Int
 
-        /// Numbers of a query row: all heads side by side.
+        /// The total size of one token's query heads.
         public var querySize: Int { queryCount * size }
-        /// Numbers of a key row, and of a value row.
+        /// The total size of one token's key heads, which equals that of its value heads.
         public var cachedSize: Int { cachedCount * size }
     }
 
-    /// Rotary embeddings (Su et al. 2021) and what was done to stretch them.
+    /// The parameters of rotary position embeddings (RoPE, Su et al. 2021), including RoPE scaling.
     public struct Rotation: Hashable, Sendable {
-        /// Pair i turns by base^(-2i / size) each position.
+        /// Pair i rotates by base^(-2i / size) radians per position.
         public var base: Float
         public var style = RotaryStyle.neighbouringPairs
-        /// Leading numbers of each head that are rotated; nil for all.
+        /// The number of leading dimensions rotated in each head, or nil for all.
         public var size: Int?
-        /// What the frequency of each pair is divided by; none where all stay.
+        /// The divisor for each pair's frequency. Empty without RoPE scaling.
         public var divisors: [Float] = []
-        /// Divisors for requests of more than `originalContextLength` positions, as many as
-        /// `divisors`; none where they are the same.
+        /// The divisors for requests longer than `originalContextLength`, with the same count as
+        /// `divisors`. Empty if there is only one set.
         public var longDivisors: [Float] = []
-        /// 0 without long divisors.
+        /// The length beyond which `longDivisors` apply, or 0 if there are none.
         public var originalContextLength = 0
-        /// What cosines and sines are multiplied by.
+        /// The factor applied to the cosines and sines.
         public var scale: Float = 1
-        /// The base in layers with a window, which have no divisors then; nil where it is the same
-        /// as elsewhere.
+        /// The base for sliding-window layers, which then use no divisors. Nil if they match the
+        /// other layers.
         public var localBase: Float?
 
         public init(base: Float) { self.base = base }
     }
 
+    /// The parameters of a model's feed-forward networks, dense or mixture-of-experts.
     public struct FeedForward: Hashable, Sendable {
-        /// Inner numbers of a layer's network, or of each of its experts.
+        /// The intermediate size of a dense layer, or of each expert.
         public var size: Int
         public var activation = Activation.silu
-        /// down(activation(gate) * up), otherwise down(activation(up)).
+        /// Whether the network is down(activation(gate) * up) rather than down(activation(up)).
         public var isGated = true
         public var hasBias = false
-        /// Inner numbers by layer, where they differ; otherwise none.
+        /// The intermediate size of each layer. Empty if all are equal.
         public var sizes: [Int] = []
         public var experts = Experts()
 
         public init(size: Int) { self.size = size }
 
-        /// Inner numbers of a layer's network, or of each of its experts.
+        /// Returns the intermediate size of a dense layer, or of each of a layer's experts.
         public func size(ofLayer layer: Int) -> Int {
             if !sizes.isEmpty { return sizes[layer] }
             return experts.isDense(layer) ? experts.denseSize : size
         }
 
-        /// Experts of a layer; 0 where it is one network.
+        /// Returns the number of experts in a layer, or 0 if it is dense.
         public func expertCount(ofLayer layer: Int) -> Int {
             experts.isDense(layer) ? 0 : experts.count
         }
     }
 
-    /// Networks of which each row uses a few (Shazeer et al. 2017).
+    /// The mixture-of-experts parameters (Shazeer et al. 2017).
     public struct Experts: Hashable, Sendable {
-        /// Experts of each layer; 0 where every layer is one network.
+        /// The number of experts per layer, or 0 in a dense model.
         public var count = 0
-        /// Experts that a row uses.
+        /// The number of active experts per token.
         public var usedCount = 0
-        /// The shares of the experts that are used add up to 1.
+        /// Whether the selected experts' routing weights are normalized to sum to 1.
         public var areNormalised = false
-        /// Which layers have one network instead of experts: one value for each layer, of which
-        /// some are true and some false, or none where there is no such layer.
+        /// Whether each layer is dense. Empty unless the model mixes dense layers with expert
+        /// layers.
         public var denseLayers: [Bool] = []
-        /// Inner numbers of these layers' networks; 0 where there is no such layer.
+        /// The intermediate size of the dense layers, or 0 if there are none.
         public var denseSize = 0
-        /// Shares are sigmoids of the router's numbers, each by itself, not a softmax of all.
+        /// Whether routing weights are independent sigmoids of the router logits instead of a
+        /// softmax.
         public var areIndependent = false
-        /// Experts are chosen by their share and a number that each has learnt (DeepSeek V3).
+        /// Whether a learned bias is added to each expert's weight for selection (DeepSeek V3).
         public var hasSelectionBias = false
-        /// What shares are multiplied by in the end.
+        /// The final factor applied to the routing weights.
         public var scale: Float = 1
-        /// Experts lie in so many groups, of which `usedGroupCount` are open to a row.
+        /// The number of expert groups. Each token selects its experts from `usedGroupCount` of
+        /// them.
         public var groupCount = 1
         public var usedGroupCount = 1
-        /// Inner numbers of a network that every row uses beside its experts; 0 where there is
+        /// The intermediate size of the shared expert, which every token uses, or 0 if there is
         /// none.
         public var sharedSize = 0
-        /// That network's result is multiplied by the sigmoid of a product of the same row.
+        /// Whether the shared expert's output has a sigmoid gate, projected from its input.
         public var isSharedGated = false
-        /// Router, experts and that network have norms of their own, and each expert a factor
-        /// (Gemma 4).
+        /// Whether the router, routed experts and shared expert have their own norms, and each
+        /// expert its own scale (Gemma 4).
         public var haveOwnNorms = false
 
         public init() {}
@@ -312,27 +320,27 @@ extension ModelShape {
         }
     }
 
-    /// From the last layer's rows to logits.
+    /// The parameters of the output head, which maps final hidden states to logits.
     public struct OutputHead: Hashable, Sendable {
-        /// The matrix is the embedding's.
+        /// Whether the head shares its weights with the token embedding.
         public var isTied = false
         public var hasBias = false
-        /// What logits are multiplied by.
+        /// The factor applied to the logits.
         public var scale: Float = 1
-        /// Logits l become c tanh(l / c) (Gemma 2).
+        /// The soft cap c, which maps a logit l to c tanh(l / c) (Gemma 2).
         public var softCap: Float?
 
         public init(isTied: Bool = false) { self.isTied = isTied }
     }
 
-    /// Layers that read what came before from a state of one size (Gated DeltaNet, Yang et al.
-    /// 2024), or from the last few rows alone (LFM 2).
+    /// The parameters of recurrent layers, which carry context in a fixed-size state (Gated
+    /// DeltaNet, Yang et al. 2024) or only in a short convolution (LFM 2).
     public struct Recurrence: Hashable, Sendable {
-        /// Rows that the convolution sees, the newest among them.
+        /// The convolution's kernel size, including the current token.
         public var rowCount: Int
-        /// Which layers are of this kind: one value for each layer.
+        /// Whether each layer is recurrent.
         public var layers: [Bool]
-        /// Nil where a layer is a convolution and no more.
+        /// The Gated DeltaNet parameters, or nil if the layers have only a convolution.
         public var deltaNet: DeltaNet?
 
         public init(rowCount: Int, layers: [Bool], deltaNet: DeltaNet?) {
@@ -342,43 +350,47 @@ extension ModelShape {
         }
     }
 
-    /// Where nothing else is said, an encoder is BERT: positions are learnt, norms stand behind the
-    /// sums, and a token's row has that of the first kind of segment added.
+    /// The ways in which an encoder differs from BERT. The defaults describe BERT: learned position
+    /// embeddings, norms after the residual additions, and the first token type's embedding added
+    /// to every token.
     public struct EncoderParts: Hashable, Sendable {
-        /// Positions turn queries and keys, as in models that write text (nomic-embed-text).
+        /// Whether the encoder uses RoPE instead of learned positions (nomic-embed-text).
         public var isRotated = false
-        /// Norms stand before attention and feed-forward and behind the last layer, and there are
-        /// no segments (ModernBERT).
+        /// Whether the encoder is pre-norm, with a final norm and no token type embeddings
+        /// (ModernBERT).
         public var normsFirst = false
-        /// The embedding is not normed (EmbeddingGemma).
+        /// Whether the embedding norm is omitted (EmbeddingGemma).
         public var hasPlainEmbedding = false
-        /// The first layer's attention reads the embedding without another norm (ModernBERT).
+        /// Whether the first layer has no attention norm (ModernBERT).
         public var skipsFirstNorm = false
-        /// Numbers between two matrices behind the pooling; 0 where there are none
+        /// The intermediate size of the two dense layers after pooling, or 0 if there are none
         /// (EmbeddingGemma).
         public var denseSize = 0
 
         public init() {}
     }
 
+    /// The method that reduces a sequence's hidden states to one embedding.
     public enum Pooling: Hashable, Sendable {
-        /// The mean of all positions' rows, of an encoder.
+        /// The mean of an encoder's hidden states over all positions.
         case mean
-        /// The first position's row, of an encoder.
+        /// An encoder's hidden state at the first position (CLS pooling).
         case firstRow
-        /// The last position's row behind the final norm, of a model that writes text.
+        /// A causal model's hidden state at the last position, after the final norm.
         case lastRow
     }
 }
 
 extension ModelShape.Attention {
-    /// Latent attention (DeepSeek-AI 2024): the cache holds one row of `rank` numbers, from which
-    /// each head's keys and values follow, and the rotated numbers that all heads share.
+    /// The parameters of multi-head latent attention (DeepSeek-AI 2024). For each position, the
+    /// cache holds a latent vector of size `rank`, from which every head's keys and values derive,
+    /// plus the RoPE dimensions that all heads share.
     public struct Latent: Hashable, Sendable {
-        /// Numbers that queries are made from; 0 where they come from the row itself.
+        /// The size of the compressed query, or 0 if queries are projected directly from the hidden
+        /// state.
         public var queryRank: Int
         public var rank: Int
-        /// Numbers of each head's result.
+        /// The value head dimension.
         public var valueSize: Int
 
         public init(queryRank: Int, rank: Int, valueSize: Int) {
@@ -388,7 +400,8 @@ extension ModelShape.Attention {
         }
     }
 
-    /// A query at position p is multiplied by 1 + weight * ln(1 + floor(p / period)).
+    /// Position-dependent query scaling: a query at position p is multiplied by 1 + weight * ln(1 +
+    /// floor(p / period)).
     public struct Growth: Hashable, Sendable {
         public var weight: Float
         public var period: Int
@@ -401,15 +414,16 @@ extension ModelShape.Attention {
 }
 
 extension ModelShape.Recurrence {
-    /// Each value head keeps a matrix of `headSize` x `headSize` numbers, which a row reads with
-    /// its query and corrects at its key.
+    /// The head configuration of a Gated DeltaNet layer. Each value head keeps a `headSize` x
+    /// `headSize` state matrix, which each token updates at its key and reads with its query.
     public struct DeltaNet: Hashable, Sendable {
         public var keyHeadCount: Int
         /// A multiple of `keyHeadCount`.
         public var valueHeadCount: Int
         /// A multiple of 16.
         public var headSize: Int
-        /// Value head i reads key head i modulo their number; otherwise neighbours share one.
+        /// Whether value head i uses key head i modulo `keyHeadCount`. Otherwise, consecutive value
+        /// heads share a key head.
         public var takesKeysInTurn: Bool
 
         public init(
@@ -421,10 +435,10 @@ extension ModelShape.Recurrence {
             self.takesKeysInTurn = takesKeysInTurn
         }
 
-        /// Numbers of a row of keys, and of queries.
+        /// The total size of one token's key heads, which equals that of its query heads.
         public var keySize: Int { keyHeadCount * headSize }
         public var valueSize: Int { valueHeadCount * headSize }
-        /// Numbers that the convolution reads: queries, keys and values.
+        /// The number of convolution channels: queries, keys and values.
         public var mixedSize: Int { 2 * keySize + valueSize }
 
         public func keyHead(ofValueHead head: Int) -> Int {
