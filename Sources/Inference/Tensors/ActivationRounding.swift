@@ -2,13 +2,13 @@ import CKernels
 public import Primitives
 
 extension Kernels {
-    /// Rounds rows of `width` numbers to an activation format, in place.
+    /// Rounds rows of `width` elements to an activation format, in place.
     public func round(
         _ x: inout FloatBuffer, rows: Range<Int>, width: Int, to format: ActivationFormat
     ) {
         precondition(rows.lowerBound >= 0 && width > 0 && rows.upperBound * width <= x.count)
         for row in rows {
-            // Inside the buffer: checked above.
+            // In bounds: checked above.
             switch format {
             case .f32: return
             case .bf16: unsafe bored_round_bf16(width, x.base + row * width)

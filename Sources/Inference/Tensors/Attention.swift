@@ -1,19 +1,20 @@
 import CKernels
 
-/// Which positions a position sees, and how attention scores are scaled.
+/// A layer's attention mask and score scaling.
 public struct AttentionRule: Sendable, Hashable {
-    /// What scores are multiplied by: usually 1 / sqrt(headSize).
+    /// The factor applied to attention scores, usually 1 / sqrt(headSize).
     public var scale: Float
-    /// Each position sees only this many positions up to itself (Mistral, Gemma); nil: all. Where
-    /// it sees later ones, too, it stands in their middle, and the number is odd (ModernBERT).
+    /// The sliding window size, including the current position (Mistral, Gemma), or nil for full
+    /// attention. A bidirectional window is centered on the position, so its size is odd
+    /// (ModernBERT).
     public var window: Int?
-    /// Scores become cap * tanh(score / cap); nil: they stay (Gemma 2).
+    /// The soft cap, which maps a score to cap * tanh(score / cap) (Gemma 2), or nil for none.
     public var cap: Float?
-    /// Positions see later ones of the request, too (BERT).
+    /// Whether attention is bidirectional rather than causal (BERT).
     public var seesAll: Bool
 
-    /// Traps unless window and cap, where there are any, are positive, or where a window has no
-    /// middle to see later positions from.
+    /// Traps if the window or the cap is not positive, or if a bidirectional window has an even
+    /// size.
     public init(scale: Float, window: Int? = nil, cap: Float? = nil, seesAll: Bool = false) {
         precondition((window ?? 1) > 0 && (cap ?? 1) > 0 && !(seesAll && (window ?? 1) % 2 == 0))
         self.scale = scale
@@ -24,15 +25,15 @@ public struct AttentionRule: Sendable, Hashable {
 }
 
 extension Kernels {
-    /// Rows of one cached head that one pass handles together.
+    /// The maximum number of tokens that one kernel pass processes for a KV head.
     private static let attentionRowCount = 8
 
-    /// Floats of scratch that `attend` needs for any layer of such a cache that has
-    /// `queryHeadCount` heads of queries, or fewer.
+    /// The number of scratch floats that `attend` needs for any layer of `cache` with up to
+    /// `queryHeadCount` query heads.
     public static func attentionScratchCount(
         queryHeadCount: Int, cache: borrowing KeyValueCache
     ) -> Int {
-        // A loop, since an array of sizes would be made anew in each step.
+        // Use a loop, because mapping to an array would allocate in every step.
         var (keySize, valueSize) = (0, 0)
         for heads in cache.layout.layers {
             keySize = max(keySize, heads.keySize)
@@ -42,15 +43,15 @@ extension Kernels {
             attentionRowCount, queryHeadCount, keySize, valueSize, cache.capacity)
     }
 
-    /// Attention of `rowCount` neighbouring positions, the last of `positionCount` that one layer
-    /// of the cache has written, over those that `rule` lets them see.
+    /// Computes one layer's attention for the last `rowCount` of the `positionCount` positions
+    /// written to the cache, masked by `rule`.
     ///
-    /// Query rows hold `queryHeadCount` rotated heads of the size of a key; neighbouring heads
-    /// share a cached head. Output rows hold as many of the size of a value. Pages before the
-    /// window of the first row are not read.
+    /// Each query row holds `queryHeadCount` key-sized heads, with RoPE applied. Consecutive query
+    /// heads share a KV head. Each output row holds the same number of value-sized heads. Pages
+    /// before the first token's window are not read.
     ///
-    /// - Parameter sinks: for each query head a score that takes its share of the attention and has
-    ///   no value (attention sinks, Xiao et al. 2023, as gpt-oss has them).
+    /// - Parameter sinks: one extra softmax logit per query head, which has no value (attention
+    ///   sinks, Xiao et al. 2023, as used by gpt-oss).
     public func attend(
         query: borrowing FloatBuffer, queryLayout: RowLayout, rowCount: Int, queryHeadCount: Int,
         cache: borrowing KeyValueCache, layer: Int, positionCount: Int, rule: AttentionRule,
@@ -88,7 +89,7 @@ extension Kernels {
             threadCount: pool.threadCount)
         let rowsPerPass = min(
             Self.attentionRowCount, max(1, Self.workLimit / (headWork * parts.size)))
-        // By whole pages, or no two steps of an answer would have as much work.
+        // Round up to whole pages, so that consecutive decode steps report the same amount of work.
         let pagedCount = layout.pageCount(ofPositions: positionCount) * layout.pagePositionCount
         let work =
             rowCount * queryHeadCount * (heads.keySize + heads.valueSize) * pagedCount
@@ -120,15 +121,16 @@ extension Kernels {
     }
 }
 
-/// What a position sees, and what those behind it see by the same words.
+/// The positions that a token attends to, in a form that the kernel can extend to the following
+/// tokens.
 private struct RowView {
-    /// Positions from the first on up to the last one seen.
+    /// One past the last visible position.
     let end: Int
-    /// Of these only the last ones; 0 for all.
+    /// The number of visible positions before `end`, or 0 for all.
     let window: Int
-    /// Later rows see the same, and not each one more.
+    /// Whether the following tokens see the same range, instead of one more position each.
     let isCommon: Bool
-    /// Rows from this one on that these words hold for.
+    /// The number of tokens, starting with this one, that the view can describe.
     let rowCountMaximum: Int
 
     init(_ rule: AttentionRule, position: Int, of positionCount: Int) {
@@ -142,7 +144,8 @@ private struct RowView {
             rowCountMaximum = .max
             return
         }
-        // The window moves on with each row until it meets the end. From there on it only shrinks.
+        // The window slides with each token until it reaches the end of the sequence, and then
+        // shrinks.
         let reach = width / 2
         let movingCount = positionCount - reach - position
         isCommon = false
@@ -152,11 +155,11 @@ private struct RowView {
     }
 }
 
-/// How threads share the query heads of a layer: by cached heads, and where these are fewer than
-/// the threads, by shares of the heads that use one.
+/// Divides a layer's query heads among threads by KV head. If there are fewer KV heads than
+/// threads, each KV head's query heads are split further.
 private struct AttentionParts {
     let count: Int
-    /// Query heads of a part at most.
+    /// The maximum number of query heads per part.
     let size: Int
     private let perCachedHead: Int
     private let shareCount: Int
@@ -176,13 +179,13 @@ private struct AttentionParts {
     }
 }
 
-// MARK: in two terms
+// MARK: two-term mode
 
-/// Heads in two terms: one rounded, and the rest, rounded as well (Protocol.md, exact-1, "Two
-/// terms"). A cache of heads twice as wide holds both.
+/// Attention in two-term mode, which stores each value as a rounded term plus its rounded remainder
+/// (see `exact-1` in Protocol.md). A cache with double-width heads holds both terms.
 extension Kernels {
-    /// Writes heads as a cache of heads twice as wide takes them, each number's nearest Float16 and
-    /// the rest (`isCached`), or as it is read there, each number twice.
+    /// Expands heads to double width. Keys and values (`isCached`) are split into the nearest
+    /// Float16 and the remainder. Queries are duplicated, so that they multiply both terms.
     public func writePairs(
         _ x: inout FloatBuffer, layout: RowLayout, pairs: RowLayout, rowCount: Int,
         headCount: Int, headSize: Int, isCached: Bool
@@ -191,7 +194,7 @@ extension Kernels {
         pairs.check(rowCount: rowCount, width: 2 * headCount * headSize, within: x.count)
         for row in 0..<rowCount {
             for head in 0..<headCount {
-                // Inside, as checked.
+                // In bounds: checked above.
                 let source = unsafe x.base + layout.offset + row * layout.stride + head * headSize
                 let target =
                     unsafe x.base + pairs.offset + row * pairs.stride + 2 * head * headSize
@@ -205,7 +208,8 @@ extension Kernels {
         }
     }
 
-    /// Adds the halves of each head of `pairs`. All in one buffer.
+    /// Sums the two halves of each double-width head in `pairs`. The source and destination are
+    /// both in `x`.
     public func addPairs(
         _ x: inout FloatBuffer, pairs: RowLayout, into layout: RowLayout, rowCount: Int,
         headCount: Int, headSize: Int

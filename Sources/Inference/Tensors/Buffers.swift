@@ -1,6 +1,6 @@
 import CKernels
 
-/// Zeroed memory with one owner.
+/// A uniquely owned allocation of zeroed memory.
 @safe struct OwnedMemory: ~Copyable {
     let base: UnsafeMutableRawPointer
     let byteCount: Int
@@ -17,7 +17,8 @@ import CKernels
     deinit { unsafe bored_free(base, byteCount) }
 }
 
-/// Float32 numbers: 64-byte aligned, zeroed, freed with their owner. Large ones ask for huge pages.
+/// A uniquely owned, zero-initialized Float32 buffer, aligned to 64 bytes. Large buffers request
+/// huge pages.
 @safe public struct FloatBuffer: ~Copyable {
     private let memory: OwnedMemory
     public let count: Int
@@ -27,7 +28,7 @@ import CKernels
         self.count = count
     }
 
-    // The memory holds `count` floats for as long as `self` lives; every user checks its range.
+    // Valid for `count` floats while `self` lives. Every caller checks its own bounds.
     var base: UnsafeMutablePointer<Float> {
         unsafe memory.base.assumingMemoryBound(to: Float.self)
     }
@@ -56,14 +57,14 @@ import CKernels
         return try body(&span)
     }
 
-    /// The numbers as an array: for tests, logs and the wire.
+    /// Copies the elements into an array, for tests, logs and the wire.
     public func array(_ range: Range<Int>? = nil) -> [Float] {
         let range = range ?? 0..<count
         precondition(range.lowerBound >= 0 && range.upperBound <= count)
         return unsafe Array(UnsafeBufferPointer(start: base + range.lowerBound, count: range.count))
     }
 
-    /// Replaces the numbers from `offset` on.
+    /// Overwrites the elements starting at `offset`.
     public mutating func write(_ numbers: [Float], at offset: Int = 0) {
         precondition(offset >= 0 && numbers.count <= count - offset)
         for (index, number) in numbers.enumerated() { unsafe base[offset + index] = number }
@@ -73,19 +74,20 @@ import CKernels
 // MARK: rows
 
 extension FloatBuffer {
-    /// Takes the first `count` numbers of another buffer.
+    /// Copies the first `count` elements of another buffer.
     public mutating func copy(_ other: borrowing FloatBuffer, count: Int) {
         precondition(count >= 0 && count <= min(self.count, other.count))
         unsafe base.update(from: other.base, count: count)
     }
 
-    /// Sets the first `count` numbers to 0.
+    /// Zeroes the first `count` elements.
     public mutating func clear(count: Int) {
         precondition(count >= 0 && count <= self.count)
         unsafe base.update(repeating: 0, count: count)
     }
 
-    /// Takes row `row` of another buffer as row `place`; both of `width` numbers.
+    /// Copies row `row` of another buffer to row `place`. Rows have `width` elements in both
+    /// buffers.
     public mutating func copyRow(
         _ row: Int, of other: borrowing FloatBuffer, to place: Int, width: Int
     ) {
@@ -94,7 +96,7 @@ extension FloatBuffer {
         unsafe (base + place * width).update(from: other.base + row * width, count: width)
     }
 
-    /// Rows `rows` become those from `place` on; the two may overlap.
+    /// Moves `rows` so that they start at row `place`. The ranges may overlap.
     public mutating func moveRows(_ rows: Range<Int>, to place: Int, width: Int) {
         precondition(rows.lowerBound >= 0 && width >= 0 && rows.upperBound * width <= count)
         precondition(place >= 0 && (place + rows.count) * width <= count)
@@ -116,8 +118,8 @@ extension FloatBuffer {
 // MARK: bytes
 
 extension FloatBuffer {
-    /// Replaces the numbers from `offset` on by Float32s in little-endian bytes, as rows cross the
-    /// wire. Traps unless `bytes` is a whole count of numbers that fits.
+    /// Overwrites the elements starting at `offset` with little-endian Float32s, the wire format of
+    /// activations. Traps unless `bytes` is a whole number of floats and fits.
     public mutating func write(littleEndian bytes: ArraySlice<UInt8>, at offset: Int = 0) {
         let numberCount = bytes.count / 4
         precondition(bytes.count % 4 == 0 && offset >= 0 && numberCount <= count - offset)
@@ -129,19 +131,19 @@ extension FloatBuffer {
         swapBytes(offset..<offset + numberCount)
     }
 
-    /// As above, from the first number on.
+    /// Overwrites the start of the buffer with little-endian Float32s.
     public mutating func write(littleEndian bytes: [UInt8]) { write(littleEndian: bytes[...]) }
 
-    /// The first `numberCount` numbers as little-endian bytes.
+    /// Returns the first `numberCount` elements as little-endian bytes.
     public func littleEndianBytes(numberCount: Int) -> [UInt8] {
         littleEndianBytes(of: 0..<numberCount)
     }
 
-    /// A range of the numbers as little-endian bytes.
+    /// Returns a range of elements as little-endian bytes.
     public func littleEndianBytes(of numbers: Range<Int>) -> [UInt8] {
         precondition(numbers.lowerBound >= 0 && numbers.upperBound <= count)
         return unsafe [UInt8](unsafeUninitializedCapacity: numbers.count * 4) { target, written in
-            // The capacity is four bytes for each number.
+            // The capacity is four bytes per element.
             let raw = UnsafeMutableRawBufferPointer(target)
             for (slot, index) in numbers.enumerated() {
                 unsafe raw.storeBytes(
@@ -152,7 +154,7 @@ extension FloatBuffer {
         }
     }
 
-    /// Nothing on machines that are little-endian themselves.
+    /// Converts elements from little-endian to host order. A no-op on little-endian machines.
     private mutating func swapBytes(_ numbers: Range<Int>) {
         guard UInt16(1).littleEndian != 1 else { return }
         for index in numbers {
@@ -161,7 +163,7 @@ extension FloatBuffer {
     }
 }
 
-/// Where the rows of an operand lie in its buffer: row r starts at `offset + r * stride`.
+/// The strided layout of an operand's rows in its buffer: row r starts at `offset + r * stride`.
 public struct RowLayout: Sendable, Hashable {
     public let offset: Int
     public let stride: Int
@@ -172,12 +174,12 @@ public struct RowLayout: Sendable, Hashable {
         self.stride = stride
     }
 
-    /// The rows from row `rowCount` on.
+    /// Returns the layout that skips the first `rowCount` rows.
     public func advanced(by rowCount: Int) -> RowLayout {
         RowLayout(offset: offset + rowCount * stride, stride: stride)
     }
 
-    /// Traps unless `rowCount` rows of `width` lie inside `count`.
+    /// Traps unless `rowCount` rows of `width` elements fit in a buffer of `count` elements.
     func check(rowCount: Int, width: Int, within count: Int) {
         precondition(rowCount >= 0 && width >= 0 && (width <= stride || rowCount <= 1))
         precondition(rowCount == 0 || offset + (rowCount - 1) * stride + width <= count)

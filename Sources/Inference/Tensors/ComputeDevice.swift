@@ -1,27 +1,27 @@
 import CKernels
 
-/// Something beside the processor that computes the same bits: whole blocks of layers where it
-/// knows all their operations, and single matrix products elsewhere. Where it fails, nothing has
-/// changed that counts, and the processor does the same work.
+/// An accelerator, such as a GPU, whose results are bit-identical to the CPU's. It runs whole
+/// blocks of a layer if it supports all their operations, and individual matmuls otherwise. A
+/// failure has no lasting effect, and the CPU redoes the work.
 public protocol ComputeDevice: AnyObject, Sendable {
-    /// Whether it would be quicker at such a product.
+    /// Whether the device would be faster than the CPU at this matmul.
     func wants(_ matrix: PanelMatrix, rowCount: Int) -> Bool
 
-    /// False where the processor has to compute the product after all.
+    /// Runs a matmul. Returns false if the CPU has to compute it instead.
     func multiply(_ product: DeviceProduct, pool: any ParallelFor) -> Bool
 
-    /// Runs blocks of operations over the rows, as long as `next` has more and the device wants
-    /// them. Only the buffer `hidden` is kept from one block to the next.
+    /// Runs blocks of operations on the step's activations until `next` returns nil or the device
+    /// declines a block. Only the `hidden` buffer persists between blocks.
     ///
-    /// - Returns: how many it has run.
+    /// - Returns: the number of blocks run.
     func run(_ step: DeviceStep, pool: any ParallelFor, next: () -> [DeviceOperation]?) -> Int
 
-    /// Gives back the memory of weights and caches that nobody has any more.
+    /// Frees the device's copies of weights and caches that are no longer in use.
     func sweep()
 }
 
-/// The rows of a step, which a device gets as `hidden` and writes back. The pointer holds during
-/// the call alone.
+/// A step's activations, which a device loads as `hidden` and writes back. The pointer is valid
+/// only during the call.
 @safe public struct DeviceStep: Sendable {
     public let rowCount: Int
     public let width: Int
@@ -29,7 +29,7 @@ public protocol ComputeDevice: AnyObject, Sendable {
 }
 
 extension Kernels {
-    /// As `ComputeDevice.run`; 0 without a device.
+    /// Calls `ComputeDevice.run`, or returns 0 if there is no device.
     public func runOnDevice(
         _ hidden: inout FloatBuffer, rowCount: Int, width: Int, pool: some ParallelFor,
         next: () -> [DeviceOperation]?
@@ -41,11 +41,11 @@ extension Kernels {
     }
 }
 
-/// A product as a device gets it. Its pointers hold during the call alone.
+/// A matmul offloaded to a device. Its pointers are valid only during the call.
 @safe public struct DeviceProduct: Sendable {
     public let matrix: PanelMatrix
     public let rowCount: Int
-    /// Of a row's numbers, or for quantised weights of its rounded groups.
+    /// The size of one input row: its floats, or its quantized groups if the weights are quantized.
     public let rowByteCount: Int
     nonisolated(unsafe) private let product: bored_product
 

@@ -1,9 +1,10 @@
-/// One operation over all rows of a step, as a device gets it. Each has the bits of the function of
-/// `Kernels` that does the same.
+/// An operation that a device applies to all tokens of a step. Each is bit-identical to the
+/// corresponding `Kernels` function.
 public enum DeviceOperation: Sendable {
-    /// Each head of as many numbers as there are weights; a bias makes it a LayerNorm.
+    /// Normalizes each head of `weight.count` elements with RMSNorm, or with LayerNorm if there is
+    /// a bias.
     case norm(DeviceRows, to: DeviceRows, weight: FloatVector, bias: FloatVector?, epsilon: Float)
-    /// The outputs of the matrices lie side by side.
+    /// Multiplies by each matrix and concatenates the outputs.
     case multiply([PanelMatrix], DeviceRows, to: DeviceRows)
     case add(DeviceRows, to: DeviceRows)
     case addBias(FloatVector, to: DeviceRows)
@@ -14,13 +15,13 @@ public enum DeviceOperation: Sendable {
     case attend(DeviceAttention)
 }
 
-/// Some neighbouring numbers of each row, in one of a device's buffers.
+/// A contiguous range of columns in one of a device's buffers.
 public struct DeviceRows: Hashable, Sendable {
-    /// Named as in a forward pass.
+    /// The device's buffers, named after their counterparts in the CPU forward pass.
     public enum Buffer: Int, CaseIterable, Sendable { case hidden, normed, wide, inner, branch }
 
     public let buffer: Buffer
-    /// Numbers of a whole row.
+    /// The number of elements in a whole row.
     public let stride: Int
     public private(set) var offset = 0
     public private(set) var width: Int
@@ -37,14 +38,15 @@ public struct DeviceRows: Hashable, Sendable {
     }
 }
 
-/// Keys and values go into their requests' caches, and each query attends to what it sees there.
+/// An attention operation for a device, which appends keys and values to each request's KV cache
+/// and then attends over that cache.
 public struct DeviceAttention: Sendable {
-    /// The rows of one request, behind the positions that its cache holds.
+    /// One request's tokens, which follow the positions already in its cache.
     public struct Part: Sendable {
         public let rows: Range<Int>
         public let cache: CacheLayer
 
-        /// Traps unless keys and values have one size.
+        /// Traps unless keys and values have the same size.
         public init(rows: Range<Int>, cache: CacheLayer) {
             precondition(cache.heads.keySize == cache.heads.valueSize)
             (self.rows, self.cache) = (rows, cache)
@@ -52,14 +54,14 @@ public struct DeviceAttention: Sendable {
     }
 
     public let queries: DeviceRows
-    /// In the queries' buffer: the keys of all heads, then their values.
+    /// The keys of all heads followed by their values, in the same buffer as the queries.
     public let keysAndValues: DeviceRows
     public let results: DeviceRows
     public let rule: AttentionRule
     public let sinks: FloatVector?
     public let parts: [Part]
 
-    /// Traps where positions see later ones.
+    /// Traps if the attention is bidirectional.
     public init(
         queries: DeviceRows, keysAndValues: DeviceRows, results: DeviceRows, rule: AttentionRule,
         sinks: FloatVector?, parts: [Part]
@@ -70,11 +72,11 @@ public struct DeviceAttention: Sendable {
     }
 }
 
-/// Stands for a device's copy of one layer's keys and values. The cache itself has them all, so
-/// whatever shares, keeps or hands over a cache knows nothing of devices.
+/// A handle for a device's copy of one layer's keys and values. The host cache is always complete,
+/// so prefix sharing, retention and migration need not know about devices.
 public final class CacheMirror: Sendable {
-    /// The first so many positions of the copy are those of the cache. Only the thread that
-    /// computes with the cache reads and writes it.
+    /// The number of leading positions for which the copy matches the host cache. Only the thread
+    /// that computes with the cache accesses it.
     nonisolated(unsafe) private var count = 0
 
     public var positionCount: Int {

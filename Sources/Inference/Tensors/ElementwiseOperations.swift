@@ -1,20 +1,20 @@
 import CKernels
 
-/// The function between the products of a feed-forward layer.
+/// An activation function, as applied between the matmuls of a feed-forward network.
 public enum Activation: Sendable, CaseIterable {
     /// x / (1 + exp(-x)) (Llama, Qwen, Mistral, Phi 3).
     case silu
-    /// GELU by its approximation with tanh (Gemma, Phi 2).
+    /// The tanh approximation of GELU (Gemma, Phi 2).
     case geluTanh
-    /// GELU by the error function (BERT).
+    /// Exact GELU, computed with the error function (BERT).
     case geluErf
-    /// 1 / (1 + exp(-x)): how much of something else is let through.
+    /// 1 / (1 + exp(-x)), used for gating.
     case sigmoid
-    /// SiLU of at most 7 that is steeper by 1.702, times the other half, which is cut to 7 either
-    /// way, and one (gpt-oss).
+    /// Clamped SwiGLU (gpt-oss): g * sigmoid(1.702 * g) * (u + 1), with the gate g capped at 7 and
+    /// the up projection u clamped to ±7.
     case clampedSilu
 
-    /// Its number among kernels.
+    /// The constant that identifies this function to the kernels.
     public var code: CInt {
         switch self {
         case .silu: CInt(BORED_SILU)
@@ -29,13 +29,13 @@ public enum Activation: Sendable, CaseIterable {
 // MARK: activations
 
 extension Kernels {
-    /// y = activation(x), the first `count` numbers.
+    /// y = activation(x) for the first `count` elements.
     public func activate(
         _ activation: Activation, _ x: borrowing FloatBuffer, count: Int,
         into y: inout FloatBuffer, pool: some ParallelFor = SerialFor()
     ) {
         precondition(count >= 0 && count <= min(x.count, y.count))
-        // Parts write apart, into memory that outlives them: so below, too.
+        // Here and below, parts write to disjoint ranges of memory that outlives them.
         nonisolated(unsafe) let (from, to) = unsafe (x.base, y.base)
         pool.share(rowCount: count, rowWork: 1) { numbers in
             let first = numbers.lowerBound
@@ -44,8 +44,8 @@ extension Kernels {
         }
     }
 
-    /// out = activation(gate) * up, where each row holds `width` gates, then `width` ups: SwiGLU
-    /// and GEGLU (Shazeer 2020).
+    /// out = activation(gate) * up, where each input row holds `width` gate values followed by
+    /// `width` up values (SwiGLU and GEGLU, Shazeer 2020).
     public func gate(
         _ activation: Activation, gateAndUp: borrowing FloatBuffer, width: Int, rowCount: Int,
         into out: inout FloatBuffer, pool: some ParallelFor = SerialFor()
@@ -85,7 +85,7 @@ extension Kernels {
         let rows = RowLayout(stride: width)
         rows.check(rowCount: rowCount, width: width, within: x.count)
         rows.check(rowCount: rowCount, width: width, within: y.count)
-        // Parts write apart, into memory that outlives them: so everywhere below.
+        // Here and below, parts write to disjoint ranges of memory that outlives them.
         nonisolated(unsafe) let (from, to) = unsafe (x.base, y.base)
         pool.share(rowCount: rowCount, rowWork: width) { rows in
             for row in rows {
@@ -95,8 +95,8 @@ extension Kernels {
         }
     }
 
-    /// The same of each head of `headCount * width` numbers, in place (the norms of queries and
-    /// keys in Qwen 3 and Gemma 3); a bias makes it a LayerNorm (Phi).
+    /// Normalizes each of a row's `headCount` heads in place, as in the QK norm of Qwen 3 and Gemma
+    /// 3. Uses RMSNorm, or LayerNorm if there is a bias (Phi).
     public func norm(
         heads x: inout FloatBuffer, layout: RowLayout, rowCount: Int, headCount: Int,
         weight: FloatVector, bias: FloatVector?, epsilon: Float,
@@ -143,7 +143,7 @@ extension Kernels {
         }
     }
 
-    /// y += x, the first `count` numbers of each.
+    /// y += x for the first `count` elements.
     public func add(
         _ x: borrowing FloatBuffer, count: Int, into y: inout FloatBuffer,
         pool: some ParallelFor = SerialFor()
@@ -162,7 +162,7 @@ extension Kernels {
         unsafe bored_exponential(code, x.base, x.count, y.base)
     }
 
-    /// Every row's first numbers += bias.
+    /// Adds `bias` to the leading elements of every row.
     public func add(
         bias: FloatVector, to x: inout FloatBuffer, layout: RowLayout, rowCount: Int,
         pool: some ParallelFor = SerialFor()
@@ -176,19 +176,20 @@ extension Kernels {
         }
     }
 
-    /// x *= factor, the first `count` numbers.
+    /// x *= factor for the first `count` elements.
     public func scale(_ x: inout FloatBuffer, by factor: Float, count: Int) {
         precondition(count >= 0 && count <= x.count)
         unsafe bored_scale(factor, count, x.base)
     }
 
-    /// x = cap * tanh(x / cap), the first `count` numbers (Gemma 2).
+    /// x = cap * tanh(x / cap) for the first `count` elements (Gemma 2).
     public func softCap(_ x: inout FloatBuffer, cap: Float, count: Int) {
         precondition(count >= 0 && count <= x.count && cap > 0)
         unsafe bored_soft_cap(code, x.base, cap, count, x.base)
     }
 
-    /// Softmax of the numbers in `range`, in place: exp(x - highest) / sum16 of all.
+    /// Computes the softmax of `range` in place: exp(x - max), divided by the 16-lane sum (sum16)
+    /// of these terms.
     public func softmax(_ x: inout FloatBuffer, _ range: Range<Int>) {
         precondition(range.lowerBound >= 0 && range.upperBound <= x.count)
         guard !range.isEmpty else { return }
@@ -211,7 +212,7 @@ extension Kernels {
 // MARK: Float16
 
 extension Kernels {
-    /// Rounds to nearest, ties to even; every NaN becomes 0x7E00.
+    /// Converts to Float16, rounding to nearest with ties to even. Every NaN becomes 0x7E00.
     public static func halfBits(_ number: Float) -> UInt16 {
         var number = number
         var half: UInt16 = 0
@@ -219,7 +220,7 @@ extension Kernels {
         return half
     }
 
-    /// Exact; every NaN becomes 0x7FC00000.
+    /// Converts from Float16 exactly. Every NaN becomes 0x7FC00000.
     public static func float(halfBits: UInt16) -> Float {
         var half = halfBits
         var number: Float = 0
@@ -227,21 +228,21 @@ extension Kernels {
         return number
     }
 
-    /// Float32 to half bits, in bulk.
+    /// Converts an array of Float32 values to Float16 bit patterns.
     public func halfBits(_ numbers: [Float]) -> [UInt16] {
         unsafe Array(unsafeUninitializedCapacity: numbers.count) { target, count in
             count = numbers.count
-            // Both hold `count` numbers; an empty array has nothing to convert.
+            // Both arrays hold `count` elements. An empty array has nothing to convert.
             guard count > 0 else { return }
             unsafe bored_half_from_float(code, numbers, count, target.baseAddress)
         }
     }
 
-    /// Half bits to Float32, in bulk.
+    /// Converts an array of Float16 bit patterns to Float32.
     public func floats(halfBits: [UInt16]) -> [Float] {
         unsafe Array(unsafeUninitializedCapacity: halfBits.count) { target, count in
             count = halfBits.count
-            // As above.
+            // Both arrays hold `count` elements. An empty array has nothing to convert.
             guard count > 0 else { return }
             unsafe bored_float_from_half(code, halfBits, count, target.baseAddress)
         }

@@ -1,21 +1,21 @@
 import CKernels
 
-/// Which instructions do the arithmetic. Every level gives the same bits (`exact-1`).
+/// The SIMD target that the kernels use. All targets produce the same bits (`exact-1`).
 public enum KernelLevel: String, Sendable, CaseIterable {
     case scalar, avx2, avx512, neon
-    /// AVX-512 without VNNI, its instruction for products of bytes.
+    /// AVX-512 without VNNI, the 8-bit dot product instructions.
     case avx512bw
 
-    /// The fastest level of this machine.
+    /// The fastest target that this CPU supports.
     public static var detected: KernelLevel {
         let code = bored_level_detected()
         return allCases.first { $0.code == code } ?? .scalar
     }
 
-    /// Whether this machine can run it.
+    /// Whether this CPU supports the target.
     public var isSupported: Bool { bored_level_supported(code) != 0 }
 
-    /// The level of a name as people type it, in any case; nil where no level has that name.
+    /// Looks up a target by name, ignoring case. Returns nil for an unknown name.
     public init?(named name: some StringProtocol) { self.init(rawValue: name.lowercased()) }
 
     var code: CInt {
@@ -29,7 +29,8 @@ public enum KernelLevel: String, Sendable, CaseIterable {
     }
 }
 
-/// Products that differ in what holds them up: memory or arithmetic, of floats or of bytes.
+/// A class of matmul by its bottleneck: single-token (memory-bound) or batched (compute-bound),
+/// with Float16 or quantized weights.
 public enum ProductKind: Int, Sendable, CaseIterable {
     case float16Row, float16Rows, quantizedRow, quantizedRows
 
@@ -43,19 +44,21 @@ public enum ProductKind: Int, Sendable, CaseIterable {
     }
 }
 
-/// The operations of a forward pass, at one level. Protocol.md ("exact-1") fixes their bits.
+/// The operations of a forward pass for one SIMD target. Protocol.md specifies their results bit
+/// for bit as `exact-1`.
 ///
-/// A row's result never depends on the rows beside it, nor on how many threads there are.
+/// A row's result never depends on the other rows in the batch or on the number of threads.
 public struct Kernels: Sendable {
     public let level: KernelLevel
-    /// By `ProductKind`; `level` where there are none.
+    /// The SIMD target for each `ProductKind`. If empty, every matmul uses `level`.
     private let productLevels: [KernelLevel]
-    /// Takes the work that it wants.
+    /// An optional accelerator, which chooses the work that it takes.
     public let device: (any ComputeDevice)?
 
-    /// Traps where this machine can't run a level.
+    /// Traps if this CPU does not support one of the targets.
     ///
-    /// - Parameter productLevel: for each kind of product, where one level is not best at all.
+    /// - Parameter productLevel: the target for each kind of matmul, for CPUs on which no single
+    ///   target is fastest at all of them.
     public init(
         level: KernelLevel, device: (any ComputeDevice)? = nil,
         productLevel: ((ProductKind) -> KernelLevel)? = nil
@@ -78,7 +81,7 @@ public struct Kernels: Sendable {
 
     var code: CInt { level.code }
 
-    /// Panels that a kernel reads side by side for this count of rows.
+    /// The number of panels that a kernel processes together for this row count.
     func panelsTogether(rowCount: Int, format: CInt) -> Int {
         let level = level(rowCount: rowCount, format: format)
         if level == .avx512 || level == .avx512bw {
@@ -88,10 +91,10 @@ public struct Kernels: Sendable {
         return rowCount <= mostRows ? 3 : 2
     }
 
-    /// Panels far apart that a thread reads at the same time, which keeps several hardware
-    /// prefetchers busy. More than one only where the registers hold all their sums, and for
-    /// quantised panels only where it was measured to be faster. (As STREAMS, ROW_STREAMS and
-    /// PASS_STREAMS in the C files of the levels.)
+    /// The number of widely spaced panels that a thread reads at once, to keep several hardware
+    /// prefetchers busy. It exceeds one only if all the accumulators fit in registers and, for
+    /// quantized panels, only where that measured faster. Matches STREAMS, ROW_STREAMS and
+    /// PASS_STREAMS in each target's C file.
     func streamCount(rowCount: Int, format: CInt) -> Int {
         let isHalf = format == WeightFormat.float16.code
         let mostRows =
@@ -104,7 +107,7 @@ public struct Kernels: Sendable {
     }
 }
 
-// MARK: measuring this machine
+// MARK: hardware probes
 
 extension Kernels {
     /// Reads `range` of the weights once and returns a value that depends on every byte of it. The
@@ -115,8 +118,8 @@ extension Kernels {
         return unsafe bored_read_probe(code, bytes.base + range.lowerBound, range.count)
     }
 
-    /// Multiplies and adds in registers alone, and returns how often. The caller times it to find
-    /// the upper bound for products with such weights.
+    /// Runs multiply-adds entirely in registers and returns their count. The caller times it to
+    /// find the peak matmul throughput for this kind of weights.
     public func multiplyProbe(isQuantized: Bool, roundCount: Int) -> Int {
         var result: CInt = 1
         return unsafe bored_multiply_probe(code, isQuantized ? 1 : 0, roundCount, &result)

@@ -1,21 +1,21 @@
 import CKernels
 
-/// The keys and values of one request's positions so far, for some layers: a page table.
+/// One request's paged KV cache for a range of layers, with the page table that the kernels read.
 public struct KeyValueCache: ~Copyable {
     public let layout: KeyValueLayout
-    /// Positions that the table has room for: whole pages.
+    /// The number of positions that the page table can hold, a multiple of the page size.
     public let capacity: Int
-    /// Positions held.
+    /// The number of cached positions.
     public private(set) var count = 0
     public private(set) var pages: [KeyValuePage] = []
-    /// The runs that this cache's own pages are cut from, the newest last.
+    /// The runs that this cache allocates its own pages from, newest last.
     private var runs: [(firstPage: Int, run: KeyValueRun)] = []
-    /// Where each page's numbers begin, for the kernels.
+    /// The page table, which gives the kernels each page's address.
     private let tableMemory: OwnedMemory
-    /// By layer; none until a device has asked.
+    /// One mirror per layer. Empty until a device first uses the cache.
     private var mirrors: [CacheMirror] = []
 
-    /// A table for `capacity` positions at least, with no page in it.
+    /// Creates an empty page table for at least `capacity` positions.
     public init(_ layout: KeyValueLayout, capacity: Int) {
         precondition(capacity > 0)
         let pageCount = layout.pageCount(ofPositions: capacity)
@@ -26,25 +26,25 @@ public struct KeyValueCache: ~Copyable {
         pages.reserveCapacity(pageCount)
     }
 
-    // The memory holds an entry for each page that the capacity has room for.
+    // The memory holds one entry for each page of the capacity.
     var table: UnsafeMutablePointer<bored_page> {
         unsafe tableMemory.base.assumingMemoryBound(to: bored_page.self)
     }
 
-    /// Positions that the pages have room for.
+    /// The number of positions that fit in the allocated pages.
     public var pagedCount: Int { pages.count * layout.pagePositionCount }
 
-    /// Adds an empty page behind the others. Traps where the table is full.
+    /// Appends an empty page. Traps if the page table is full.
     public mutating func addPage() { add(makePage(pages.count)) }
 
-    /// Adds a page of another cache behind the others: both hold it now.
+    /// Appends another cache's page, which both caches then share.
     public mutating func add(_ page: KeyValuePage) {
         precondition(pagedCount < capacity && page.run.layout == layout)
         pages.append(page)
         setTableEntry(pages.count - 1)
     }
 
-    /// Puts another cache's page in the place of one.
+    /// Replaces the page at `index` with another cache's page.
     public mutating func replace(at index: Int, with page: KeyValuePage) {
         precondition(page.run.layout == layout)
         let run = pages[index].run
@@ -53,7 +53,7 @@ public struct KeyValueCache: ~Copyable {
         run.discardReleased()
     }
 
-    /// Replaces a page that other caches hold too by a copy of its own (copy on write).
+    /// Replaces a shared page with a private copy (copy on write).
     public mutating func copyPage(at index: Int) {
         let page = makePage(index)
         page.copy(pages[index])
@@ -61,7 +61,7 @@ public struct KeyValueCache: ~Copyable {
         setTableEntry(index)
     }
 
-    /// Releases every page; memory of those that no other cache holds is returned to the system.
+    /// Releases every page, and returns the memory of unshared pages to the system.
     public mutating func removeAll() {
         let held = pages.map(\.run)
         runs = []
@@ -70,7 +70,7 @@ public struct KeyValueCache: ~Copyable {
         for run in held where run.isHeld { run.discardReleased() }
     }
 
-    /// A page of the run that its neighbours are in, unless another page has its place there.
+    /// Allocates a page in the same run as its neighbors, or in a new run if that slot is taken.
     private mutating func makePage(_ index: Int) -> KeyValuePage {
         let slot = index % KeyValueLayout.runPageCount
         let firstPage = index - slot
@@ -87,9 +87,9 @@ public struct KeyValueCache: ~Copyable {
             run: UnsafePointer(pages[index].run.base), position: pages[index].firstPosition)
     }
 
-    /// Writes `rowCount` positions of one layer behind those held; they are held once `advance` is
-    /// called. Rows hold all heads that the layer keeps, keys already rotated. Traps where the
-    /// pages have no room.
+    /// Writes one layer's keys and values for `rowCount` new positions, which `advance` then
+    /// commits. Each row holds all of the layer's KV heads, with RoPE already applied to the keys.
+    /// Traps if the allocated pages are too small.
     public mutating func write(
         layer: Int, keys newKeys: borrowing FloatBuffer, keyLayout: RowLayout,
         values newValues: borrowing FloatBuffer, valueLayout: RowLayout, rowCount: Int,
@@ -101,7 +101,7 @@ public struct KeyValueCache: ~Copyable {
             rowCount: rowCount, width: heads.count * heads.keySize, within: newKeys.count)
         valueLayout.check(
             rowCount: rowCount, width: heads.count * heads.valueSize, within: newValues.count)
-        // Sources checked above. Parts write other rows.
+        // The sources were checked above, and parts write disjoint rows.
         nonisolated(unsafe) let keys = unsafe newKeys.base + keyLayout.offset
         nonisolated(unsafe) let values = unsafe newValues.base + valueLayout.offset
         pool.share(rowCount: rowCount, rowWork: heads.count * heads.keySize) { rows in
@@ -113,19 +113,19 @@ public struct KeyValueCache: ~Copyable {
         }
     }
 
-    /// One layer for a device, until the cache changes.
+    /// Returns a view of one layer for a device, valid until the cache changes.
     public mutating func mirroredLayer(_ layer: Int) -> CacheLayer {
         if mirrors.isEmpty { mirrors = layout.layers.map { _ in CacheMirror() } }
         return CacheLayer(layer, of: self, mirror: mirrors[layer])
     }
 
-    /// Holds `rowCount` positions more, which every layer has written.
+    /// Commits `rowCount` more positions, which every layer must have written.
     public mutating func advance(by rowCount: Int) {
         precondition(rowCount >= 0 && rowCount <= pagedCount - count)
         count += rowCount
     }
 
-    /// Forgets every position from `newCount` on; pages stay.
+    /// Drops every position from `newCount` on, but keeps the pages.
     public mutating func truncate(to newCount: Int) {
         precondition(newCount >= 0 && newCount <= count)
         count = newCount
@@ -133,10 +133,10 @@ public struct KeyValueCache: ~Copyable {
     }
 }
 
-/// A view of one layer's keys and values, which holds until its cache changes.
+/// A view of one layer's keys and values, valid until its cache changes.
 @safe public struct CacheLayer: Sendable {
     public let heads: CachedHeads
-    /// Positions held, and those that the cache's table has room for.
+    /// The number of cached positions, and the page table's capacity.
     public let count: Int
     public let capacity: Int
     public let mirror: CacheMirror?
@@ -144,7 +144,7 @@ public struct KeyValueCache: ~Copyable {
     private let pagedCount: Int
     private let pageSize: Int
     private let runSize: Int
-    /// In a run: where the layer begins, and from one head to the next.
+    /// The layer's offset within a run, and the stride between its heads.
     private let start: Int
     private let stride: Int
 
@@ -158,14 +158,15 @@ public struct KeyValueCache: ~Copyable {
         (start, stride) = (layout.start(ofLayer: layer), layout.stride(of: heads))
     }
 
-    /// The run's memory from this layer on, and a position's place in it. Traps without a page.
+    /// Returns the layer's base address in the run that holds `position`, and the position's index
+    /// in that run. Traps if the position has no page.
     private func place(of position: Int) -> (run: UnsafePointer<UInt16>, position: Int) {
         precondition(position >= 0 && position < pagedCount)
         let page = unsafe pages[position / pageSize]
         return unsafe (page.run + start, page.position + position % pageSize)
     }
 
-    /// Writes all heads of the position `row` behind those held.
+    /// Writes the keys and values of all heads at position `count + row`.
     public func write(
         row: Int, keys: UnsafePointer<Float>, values: UnsafePointer<Float>, level: KernelLevel
     ) {
@@ -178,7 +179,7 @@ public struct KeyValueCache: ~Copyable {
         }
     }
 
-    /// Every number of one position: the keys of all heads, then the values.
+    /// Visits every element of one position: the keys of all heads, then the values.
     public func visit(_ position: Int, _ body: (UnsafeMutablePointer<UInt16>) -> Void) {
         let width = PanelMatrix.panelWidth
         let (first, place) = unsafe place(of: position)
@@ -196,11 +197,11 @@ public struct KeyValueCache: ~Copyable {
     }
 }
 
-// MARK: as bytes, for another stage
+// MARK: serialization for another stage
 
 extension KeyValueCache {
-    /// The keys and values of some positions held, little-endian: position after position, layer
-    /// after layer, first the keys of all heads, then the values. The same whatever the pages.
+    /// Serializes the keys and values of `positions` in little-endian order: by position, then by
+    /// layer, with the keys of all heads before the values. The result does not depend on paging.
     public func bytes(of positions: Range<Int>) -> [UInt8] {
         precondition(positions.lowerBound >= 0 && positions.upperBound <= count)
         return unsafe [UInt8](
@@ -209,7 +210,7 @@ extension KeyValueCache {
             var offset = 0
             for position in positions {
                 unsafe visit(position) { number in
-                    // As many numbers as the capacity was made for.
+                    // In bounds: the capacity was computed for exactly these elements.
                     unsafe UnsafeMutableRawBufferPointer(target).storeBytes(
                         of: number.pointee.littleEndian, toByteOffset: offset, as: UInt16.self)
                     offset += 2
@@ -219,8 +220,8 @@ extension KeyValueCache {
         }
     }
 
-    /// Takes positions behind those held, as `bytes(of:)` gave them. False, and nothing changed,
-    /// where the bytes are not whole positions or the pages have no room.
+    /// Appends positions serialized by `bytes(of:)`. Returns false and changes nothing if the bytes
+    /// are not a whole number of positions or do not fit in the allocated pages.
     public mutating func append(bytes: [UInt8]) -> Bool {
         let (rowCount, rest) = bytes.count.quotientAndRemainder(
             dividingBy: max(1, layout.positionByteCount))
@@ -229,7 +230,7 @@ extension KeyValueCache {
             var offset = 0
             for position in count..<count + rowCount {
                 unsafe visit(position) { number in
-                    // As many numbers as were counted above.
+                    // In bounds: `rowCount` was derived from the byte count.
                     unsafe number.pointee = UInt16(
                         littleEndian: source.loadUnaligned(
                             fromByteOffset: offset, as: UInt16.self))
@@ -241,7 +242,7 @@ extension KeyValueCache {
         return true
     }
 
-    /// Every number of one position, in the order of its bytes.
+    /// Visits every element of one position, in serialization order.
     private func visit(_ position: Int, _ body: (UnsafeMutablePointer<UInt16>) -> Void) {
         for layer in layout.layers.indices {
             unsafe CacheLayer(layer, of: self, mirror: nil).visit(position, body)
@@ -251,10 +252,10 @@ extension KeyValueCache {
 
 // MARK: layout
 
-/// The heads of keys and values that a layer keeps for each position.
+/// The KV heads that a layer caches for each position.
 public struct CachedHeads: Hashable, Sendable {
     public var count: Int
-    /// Numbers of a key and of a value.
+    /// The key and value head dimensions.
     public var keySize: Int
     public var valueSize: Int
 
@@ -266,32 +267,32 @@ public struct CachedHeads: Hashable, Sendable {
         self.valueSize = valueSize
     }
 
-    /// What a layer has that keeps nothing: it has no attention, or reads another layer's cache.
+    /// No heads, for a layer that has no attention or reads another layer's cache.
     public static let none = CachedHeads(count: 0, keySize: 0, valueSize: 0)
 }
 
-/// How the keys and values of some layers lie in memory.
+/// The memory layout of the KV cache for a range of layers.
 ///
-/// Memory is given out in pages of 32 positions, but neighbouring pages of one request are cut from
-/// one run of 1,024 positions, in which a head's numbers of all its pages are contiguous. Attention
-/// then reads long stretches, which processors prefetch by themselves, and is as fast as over one
-/// contiguous cache. With pages allocated one by one it has half of that speed, and neither larger
-/// pages, nor explicit prefetching, nor huge pages make up for it.
+/// Memory is allocated in pages of 32 positions, but a request's consecutive pages are carved from
+/// one run of 1,024 positions, within which each head's data is contiguous. Attention therefore
+/// reads long ranges that the CPU prefetches automatically, and is as fast as with a contiguous
+/// cache. Individually allocated pages halve that speed, and larger pages, explicit prefetching and
+/// huge pages all fail to recover it.
 ///
-/// A run holds its positions of every layer, in Float16: layer after layer, head after head, keys
-/// `[position / 32][keySize][32]`, then values `[valueSize / 32][position][32]`. Both are read as
-/// panel matrices.
+/// A run stores its positions for every layer in Float16, ordered by layer and then by head: keys
+/// as `[position / 32][keySize][32]`, then values as `[valueSize / 32][position][32]`. Both are
+/// read as panel matrices.
 public struct KeyValueLayout: Hashable, Sendable {
-    /// Positions of a page. Larger pages waste more memory at the end of each request; smaller ones
-    /// interrupt the sums over values more often.
+    /// The default number of positions per page. Larger pages waste more memory at the end of each
+    /// request, and smaller ones interrupt the accumulation over values more often.
     public static let pagePositionCountDefault = 32
-    /// Pages of a run. Longer runs are hardly faster.
+    /// The number of pages per run. Longer runs are barely faster.
     public static let runPageCount = 32
 
     public let layers: [CachedHeads]
     /// A multiple of 32.
     public let pagePositionCount: Int
-    /// Numbers that a position takes in the layers before each one, and in all of them.
+    /// Prefix sums of each layer's elements per position, ending with the total.
     private let starts: [Int]
 
     public init(
@@ -305,7 +306,7 @@ public struct KeyValueLayout: Hashable, Sendable {
         self.starts = starts
     }
 
-    /// Layers that are all alike.
+    /// Creates a layout in which all layers have the same heads.
     public init(
         layerCount: Int, headCount: Int, headSize: Int,
         pagePositionCount: Int = Self.pagePositionCountDefault
@@ -319,14 +320,14 @@ public struct KeyValueLayout: Hashable, Sendable {
     public var layerCount: Int { layers.count }
     var runPositionCount: Int { Self.runPageCount * pagePositionCount }
 
-    // In a run, in Float16 numbers: where a layer begins, and from one of its heads to the next.
+    // A layer's offset within a run and the stride between its heads, in Float16 elements.
     func start(ofLayer layer: Int) -> Int { starts[layer] * runPositionCount }
     func stride(of heads: CachedHeads) -> Int { heads.width * runPositionCount }
 
     var runByteCount: Int { 2 * start(ofLayer: layerCount) }
-    /// Memory of one page.
+    /// The size of one page.
     public var pageByteCount: Int { runByteCount / Self.runPageCount }
-    /// One position's keys and values of all layers, with nothing between them.
+    /// The size of one position's keys and values across all layers, without padding.
     public var positionByteCount: Int {
         layers.reduce(0) { $0 + 2 * $1.count * ($1.keySize + $1.valueSize) }
     }
@@ -337,21 +338,21 @@ public struct KeyValueLayout: Hashable, Sendable {
 }
 
 extension CachedHeads {
-    /// Numbers of a value, in whole panels.
+    /// The value size, rounded up to whole panels.
     var paddedValueSize: Int {
         let width = PanelMatrix.panelWidth
         return (valueSize + width - 1) / width * width
     }
 
-    /// Numbers that a position takes in one head.
+    /// The number of elements that one position occupies in one head.
     var width: Int { keySize + paddedValueSize }
 }
 
 // MARK: pages
 
-/// Memory for the keys and values of some neighbouring positions: a part of a run.
+/// A page of the KV cache: the slice of a run that holds a range of consecutive positions.
 ///
-/// Caches may share a page to read it; only a cache that is its one holder may write.
+/// Several caches may share a page for reading, but only a sole owner may write to it.
 public final class KeyValuePage {
     let run: KeyValueRun
     private let slot: Int
@@ -363,23 +364,23 @@ public final class KeyValuePage {
 
     deinit { run.leave(slot) }
 
-    /// Where the page begins in its run.
+    /// The page's first position within its run.
     var firstPosition: Int { slot * run.layout.pagePositionCount }
 
     public var byteCount: Int { run.layout.pageByteCount }
 
-    /// Drops a reference to a page; without another holder its memory goes back to the system.
+    /// Drops a reference to a page, and returns its memory to the system if that was the last one.
     public static func release(_ page: inout KeyValuePage?) {
         guard let run = page?.run else { return }
         page = nil
         if run.isHeld { run.discardReleased() }
     }
 
-    /// Takes the contents of another page of the same layout.
+    /// Copies the contents of another page with the same layout.
     func copy(_ other: KeyValuePage) {
         precondition(run.layout == other.run.layout)
         run.layout.forEachStretch { start, stride, count in
-            // Inside both pages.
+            // In bounds for both pages.
             unsafe (run.base + start + firstPosition * stride).update(
                 from: other.run.base + start + other.firstPosition * stride, count: count)
         }
@@ -387,18 +388,19 @@ public final class KeyValuePage {
 
     fileprivate func discard() {
         run.layout.forEachStretch { start, stride, count in
-            // Inside this page.
+            // In bounds for this page.
             unsafe bored_discard(run.base + start + firstPosition * stride, 2 * count)
         }
     }
 }
 
-/// Address space that neighbouring pages of one request are cut from. Only pages that were written
-/// take memory.
+/// A reserved address range that a request's consecutive pages are carved from. Only pages that
+/// have been written use physical memory.
 @safe final class KeyValueRun {
     let layout: KeyValueLayout
     private let memory: UnsafeMutableRawPointer
-    /// By slot, as bits: pages that exist, and pages whose memory may have been touched.
+    /// Bit masks of the slots that hold a live page, and of those whose memory may have been
+    /// touched.
     private var held: UInt32 = 0
     private var touched: UInt32 = 0
 
@@ -412,7 +414,7 @@ public final class KeyValuePage {
 
     deinit { unsafe bored_release(memory, max(1, layout.runByteCount)) }
 
-    // As many halves as the layout says, for as long as the run lives.
+    // Valid for `layout.runByteCount` bytes while the run lives.
     var base: UnsafeMutablePointer<UInt16> {
         unsafe memory.assumingMemoryBound(to: UInt16.self)
     }
@@ -420,7 +422,7 @@ public final class KeyValuePage {
     var isHeld: Bool { held != 0 }
     func isFree(_ slot: Int) -> Bool { held & 1 << slot == 0 }
 
-    /// A page in a slot that is free.
+    /// Allocates the page in a free slot.
     func page(_ slot: Int) -> KeyValuePage {
         precondition(slot < KeyValueLayout.runPageCount && isFree(slot))
         held |= 1 << slot
@@ -440,8 +442,8 @@ public final class KeyValuePage {
 }
 
 extension KeyValueLayout {
-    /// The contiguous parts of a page: in Float16 numbers, where such parts begin in a run, how far
-    /// they go on with each position, and how many numbers a page has of them.
+    /// Visits each contiguous segment of a page. All arguments are in Float16 elements: the
+    /// segment's base offset in the run, its stride per position, and its length per page.
     fileprivate func forEachStretch(_ body: (_ start: Int, _ stride: Int, _ count: Int) -> Void) {
         let width = PanelMatrix.panelWidth
         for (layer, heads) in layers.enumerated() {

@@ -1,17 +1,19 @@
 import CKernels
 
 extension Kernels {
-    /// y = x W: `rowCount` rows of `inputCount` numbers in, rows of `outputCount` numbers out.
+    /// Computes the matmul y = x W, from `rowCount` rows of `inputCount` elements to rows of
+    /// `outputCount` elements.
     ///
-    /// Rows are contiguous unless a layout says otherwise. With quantised weights, rows are first
-    /// rounded to 8 bits into `scratch`: in two terms, if the scratch was made for that.
+    /// Rows are contiguous unless a layout is given. With quantized weights, the input is first
+    /// quantized to 8 bits in `scratch`, in two terms if the scratch was created for two-term mode.
     public func multiply(
         _ matrix: PanelMatrix, by x: borrowing FloatBuffer, inputLayout: RowLayout? = nil,
         rowCount: Int, into y: inout FloatBuffer, outputLayout: RowLayout? = nil,
         scratch: inout ProductScratch, pool: some ParallelFor
     ) {
         guard rowCount > 0 else { return }
-        // The pointers outlive `run`, which returns after every part; parts write apart.
+        // The pointers outlive `run`, which returns after every part. Parts write to disjoint
+        // memory.
         nonisolated(unsafe) var product = unsafe product(
             matrix, by: x, inputLayout ?? RowLayout(stride: matrix.inputCount),
             rowCount: rowCount, into: &y, outputLayout ?? RowLayout(stride: matrix.outputCount))
@@ -28,8 +30,8 @@ extension Kernels {
         unsafe multiply(product, of: matrix, pool: pool)
     }
 
-    /// A whole product as the kernels take it, without rounded rows. Traps unless all rows lie in
-    /// their buffers.
+    /// Builds the kernel descriptor for a whole matmul, without the quantized input. Traps if a row
+    /// is out of bounds.
     private func product(
         _ matrix: PanelMatrix, by x: borrowing FloatBuffer, _ input: RowLayout, rowCount: Int,
         into y: inout FloatBuffer, _ output: RowLayout
@@ -62,7 +64,7 @@ extension Kernels {
         }
     }
 
-    /// Threads share the work by rows where there are many, otherwise by panels.
+    /// Runs a matmul. Threads divide the work by rows if there are many, and by panels otherwise.
     func multiply(_ product: bored_product, of matrix: PanelMatrix, pool: some ParallelFor) {
         if let device, unsafe device.wants(matrix, rowCount: product.row_count),
             unsafe device.multiply(DeviceProduct(matrix, product), pool: pool)
@@ -96,11 +98,12 @@ extension Kernels {
         }
     }
 
-    /// Multiply-adds between two looks at `ParallelFor.isAbandoned`: a few milliseconds. A single
-    /// row is never cut.
+    /// The number of multiply-adds between checks of `ParallelFor.isAbandoned`, a few milliseconds
+    /// of work. A single row is never split.
     static let workLimit = 1 << 27
 
-    /// The weights of one output as Float32: of an embedding matrix, a token's row.
+    /// Dequantizes one output's weights to Float32. For an embedding matrix, this is a token's
+    /// embedding.
     public func copyRow(
         _ output: Int, of matrix: PanelMatrix, into y: inout FloatBuffer, at offset: Int = 0
     ) {
@@ -111,12 +114,12 @@ extension Kernels {
     }
 }
 
-// MARK: in two terms
+// MARK: two-term mode
 
-/// Rows in two terms: one rounded, and the rest, rounded as well (Protocol.md, exact-1, "Two
-/// terms").
+/// Matmuls in two-term mode, which represents each input as a quantized term plus its quantized
+/// remainder (see `exact-1` in Protocol.md).
 extension Kernels {
-    /// Rows of x become two rows each: their sum, rounded, is the result.
+    /// Splits each input row into its two terms, multiplies both, and adds the results.
     func multiplyTwoTerms(
         _ product: inout bored_product, of matrix: PanelMatrix, scratch: inout ProductScratch,
         pool: some ParallelFor
@@ -125,7 +128,8 @@ extension Kernels {
         let outputCount = unsafe product.output_count
         let given = unsafe product
         let stride = unsafe product.group_stride
-        // The pointers outlive `run`, which returns after every part; parts write apart.
+        // The pointers outlive `run`, which returns after every part. Parts write to disjoint
+        // memory.
         nonisolated(unsafe) let groups = unsafe scratch.groups(
             rowCount: rowCount, inputCount: inputCount)
         unsafe product.groups = UnsafePointer(groups)
@@ -159,12 +163,13 @@ extension Kernels {
     }
 }
 
-// MARK: several products together
+// MARK: batched matmuls
 
-/// Products with several matrices that run as one loop: those of a row's experts, or of its heads,
-/// are too small to be shared among threads one by one. A list is kept and filled anew each time,
-/// so that a step allocates nothing.
+/// A batch of matmuls that run as one parallel loop. Per-expert and per-head matmuls are too small
+/// to divide among threads individually. A list is reused and refilled, so that a step allocates
+/// nothing.
 @safe public struct ProductList {
+    /// One matmul of the batch: its matrix and the layouts of its operands.
     fileprivate struct Entry {
         let matrix: PanelMatrix
         let input: RowLayout
@@ -177,21 +182,21 @@ extension Kernels {
         }
     }
 
-    /// A product as the kernels take it, cut into parts of the loop.
+    /// A matmul's kernel descriptor and the parts of the loop that compute it.
     @safe fileprivate struct Cut {
         var product: bored_product
-        /// Panels of a part, and how many are read side by side.
+        /// The number of panels per part, and the number read concurrently.
         let partSize: Int
         let streamCount: Int
         let parts: Range<Int>
-        /// Its rows are rounded for it, and not for the one before.
+        /// Whether this matmul quantizes its input, rather than reusing the previous one's.
         let roundsRows: Bool
     }
 
     fileprivate var entries: [Entry] = []
     fileprivate var cuts: [Cut] = []
 
-    /// - Parameter capacity: the most products that will come.
+    /// - Parameter capacity: the maximum number of matmuls in a batch.
     public init(capacity: Int) {
         entries.reserveCapacity(capacity)
         cuts.reserveCapacity(capacity)
@@ -199,7 +204,7 @@ extension Kernels {
 
     public mutating func removeAll() { entries.removeAll(keepingCapacity: true) }
 
-    /// Adds a product of rows that lie in the buffers that `Kernels.multiply` will be given.
+    /// Adds a matmul. Its layouts refer to the buffers that are later passed to `Kernels.multiply`.
     public mutating func append(
         _ matrix: PanelMatrix, input: RowLayout, rowCount: Int, output: RowLayout
     ) {
@@ -209,11 +214,12 @@ extension Kernels {
 }
 
 extension Kernels {
-    /// Multiply-adds of a part, where a few panels don't have more: some microseconds.
+    /// The target number of multiply-adds per part, a few microseconds of work. A part always has
+    /// at least one group of panels.
     private static let listedWork = 1 << 18
 
-    /// All products of a list, from rows of `x` to rows of `y`, which don't overlap. Each has the
-    /// bits that it has alone.
+    /// Runs every matmul in a list, from rows of `x` to non-overlapping rows of `y`. Each result is
+    /// bit-identical to running that matmul alone.
     public func multiply(
         _ list: inout ProductList, by x: borrowing FloatBuffer, into y: inout FloatBuffer,
         scratch: inout ProductScratch, pool: some ParallelFor
@@ -231,7 +237,8 @@ extension Kernels {
         }
         cut(&list, x, &y, &scratch)
         unsafe list.cuts.withUnsafeBufferPointer { cuts in
-            // All pointers outlive the loops, which return after every part; parts write apart.
+            // The pointers outlive the loops, which return after every part. Parts write to
+            // disjoint memory.
             nonisolated(unsafe) let cuts = unsafe cuts
             guard let last = unsafe cuts.last else { return }
             var (roundedCount, work) = (0, 0)
@@ -262,7 +269,8 @@ extension Kernels {
         }
     }
 
-    /// Makes a list's products and their parts, and finds room for rounded rows.
+    /// Builds the kernel descriptors for a list, divides them into parts, and assigns scratch space
+    /// for the quantized inputs.
     private func cut(
         _ list: inout ProductList, _ x: borrowing FloatBuffer, _ y: inout FloatBuffer,
         _ scratch: inout ProductScratch
@@ -308,7 +316,7 @@ extension Kernels {
         }
     }
 
-    /// One part of a product: the same number of panels in each stream, then what is left.
+    /// Runs one part of a matmul: an equal number of panels in each stream, then the remainder.
     private func multiply(_ cut: ProductList.Cut, part: Int) {
         var product = unsafe cut.product
         let code = unsafe level(rowCount: product.row_count, format: product.format).code
@@ -331,19 +339,20 @@ extension Kernels {
 
 // MARK: scratch memory
 
-/// Where products with quantised weights put their rows, rounded to 8 bits. Allocated once, for the
-/// most rows and inputs that will come; products with Float16 weights need none.
+/// Scratch memory for the 8-bit inputs of matmuls with quantized weights. It is allocated once, for
+/// the largest row count and input size. Matmuls with Float16 weights need none.
 @safe public struct ProductScratch: ~Copyable {
     private let memory: OwnedMemory
-    /// Whether products of this scratch take each row in two terms.
+    /// Whether matmuls that use this scratch run in two-term mode.
     let isTwoTerm: Bool
-    /// Only in two terms, (rows, inputCount): the remainders, which become the second terms.
+    /// Two-term mode only, (rows, inputCount): the quantization remainders, which become the second
+    /// terms.
     private let remainder: FloatBuffer
-    /// Only in two terms, (2 rows, outputCount): products of the first terms, then of the second.
+    /// Two-term mode only, (2 * rows, outputCount): the results for the first terms, then for the
+    /// second.
     private let sums: FloatBuffer
 
-    /// - Parameter outputCount: the most outputs that will come, for products in two terms; nil for
-    ///   products in one.
+    /// - Parameter outputCount: the largest output size in two-term mode, or nil to use one term.
     public init(rowCount: Int, inputCount: Int, twoTermOutputCount outputCount: Int? = nil) {
         precondition(rowCount >= 0 && inputCount >= 0 && (outputCount ?? 0) >= 0)
         isTwoTerm = outputCount != nil
@@ -358,8 +367,8 @@ extension Kernels {
         rowCount * bored_group_stride(inputCount) * MemoryLayout<bored_input_group>.stride
     }
 
-    /// Memory for `rowCount` rows of `inputCount` numbers in all their terms; traps where the
-    /// scratch was made for less.
+    /// Returns memory for all terms of `rowCount` quantized rows of `inputCount` elements. Traps if
+    /// the scratch is too small.
     mutating func groups(rowCount: Int, inputCount: Int)
         -> UnsafeMutablePointer<bored_input_group>
     {
@@ -370,7 +379,7 @@ extension Kernels {
         return unsafe memory.base.assumingMemoryBound(to: bored_input_group.self)
     }
 
-    /// Memory for `count` groups of rounded numbers; traps where the scratch was made for less.
+    /// Returns memory for `count` quantized groups. Traps if the scratch is too small.
     mutating func groups(count: Int) -> UnsafeMutablePointer<bored_input_group> {
         precondition(
             count * MemoryLayout<bored_input_group>.stride <= memory.byteCount,
@@ -378,53 +387,56 @@ extension Kernels {
         return unsafe memory.base.assumingMemoryBound(to: bored_input_group.self)
     }
 
-    /// Inputs that a row must have to take as much room as `rowCount` rows of `inputCount` numbers.
+    /// Returns the width of a single row that needs as much scratch as `rowCount` rows of
+    /// `inputCount` elements.
     public static func inputCount(ofRows rowCount: Int, inputCount: Int) -> Int {
         rowCount * bored_group_stride(inputCount) * Int(BORED_GROUP)
     }
 
-    /// Memory for the remainders of as many rows as `groups` was last asked for.
+    /// Returns memory for the remainders of the rows last requested from `groups`.
     mutating func remainders() -> UnsafeMutablePointer<Float> { unsafe remainder.base }
 
-    /// Memory for the products of both terms; traps where the scratch was made for less.
+    /// Returns memory for the results of both terms. Traps if the scratch is too small.
     mutating func sums(rowCount: Int, outputCount: Int) -> UnsafeMutablePointer<Float> {
         precondition(2 * rowCount * outputCount <= sums.count, "made for fewer rows or outputs")
         return unsafe sums.base
     }
 }
 
-// MARK: sharing the work
+// MARK: work partitioning
 
-/// How a product is cut into parts, so that a thread's parts are neighbours: each thread has rows
-/// of its own where there are many, otherwise panels of its own.
+/// The partition of a matmul into parts, ordered so that each thread's parts are adjacent. Each
+/// thread gets its own rows if there are many, and its own panels otherwise.
 ///
-/// Where the kernel reads several panels side by side, a thread's panels are cut into as many
-/// streams, and a part is a stretch of each. A part continues where the thread's last one ended,
-/// since hardware prefetchers lose time at each new beginning.
+/// If the kernel reads several panels at once, a thread's panels are divided into that many
+/// streams, and each part covers a span of every stream. A part starts where the thread's previous
+/// part ended, because hardware prefetchers lose time at every jump.
 struct ProductParts {
     private let rowCount: Int
     private let rowsPerPart: Int
     private let stripeCount: Int
     private let panelCount: Int
-    /// Panels with all 32 outputs: streams have only these.
+    /// The number of panels with all 32 outputs. Streams contain only these full panels.
     private let wholeCount: Int
-    /// Panels of a thread, where threads have panels of their own.
+    /// The number of panels per thread, when the work is divided by panels.
     private let panelsPerThread: Int
     private let shares: PanelShares
-    /// Parts of a thread's panels for some rows: the shares, then one for what does not divide into
-    /// streams.
+    /// The number of parts per thread and stripe of rows: the shares, plus one for the panels that
+    /// do not divide evenly into streams.
     private let partCount: Int
-    /// Streams of a thread.
+    /// The number of streams per thread.
     let streamCount: Int
     let count: Int
 
     private static let rowCountMaximum = 256
-    /// With fewer rows for each thread, all threads would wait for the same weights.
+    /// The minimum rows per thread for dividing by rows. With fewer, all threads would stall on the
+    /// same weights.
     private static let rowsPerThread = 16
 
     /// - Parameters:
-    ///   - least: panels that the kernel takes together.
-    ///   - streamCount: panels that a thread reads at the same time for few rows.
+    ///   - least: the number of panels that the kernel processes together.
+    ///   - streamCount: the number of panels that a thread reads concurrently when there are few
+    ///     rows.
     init(
         _ product: bored_product, panelCount: Int, threadCount: Int, least: Int, streamCount: Int
     ) {
@@ -449,8 +461,9 @@ struct ProductParts {
         wholeCount = unsafe product.output_count / PanelMatrix.panelWidth
     }
 
-    /// Rows, panels, and how many panels lie between one stream and the next; 0 where there is only
-    /// one. No panels where the last thread has fewer than others.
+    /// Returns a part's rows, its panels, and the distance in panels between streams, which is 0
+    /// for a single stream. The panel range may be empty if the last thread has fewer panels than
+    /// the others.
     subscript(index: Int) -> (rows: Range<Int>, panels: Range<Int>, streamDistance: Int) {
         let (thread, own) = index.quotientAndRemainder(dividingBy: stripeCount * partCount)
         let (stripe, part) = own.quotientAndRemainder(dividingBy: partCount)
@@ -460,7 +473,7 @@ struct ProductParts {
         let end = min(panelCount, first + panelsPerThread)
         let length = max(0, min(end, wholeCount) - first) / streamCount
         guard part < shares.count else {
-            // What does not divide into streams.
+            // The panels that do not divide evenly into streams.
             return (rows, first + length * streamCount..<end, 0)
         }
         let panels = shares[part]
@@ -471,33 +484,35 @@ struct ProductParts {
     }
 }
 
-/// How a thread's panels are cut: into large parts first, which keep the prefetchers busy, then
-/// into small ones, which idle threads can take over, so that all end at about the same time.
+/// The partition of one thread's panels. Large parts come first and keep the prefetchers busy.
+/// Small parts follow, which idle threads can steal so that all threads finish at about the same
+/// time.
 struct PanelShares {
     private let panelCount: Int
     private let large: Int
     private let largeCount: Int
     private let small: Int
 
-    /// Multiply-adds of a large part, where it is larger than a small one.
+    /// The target number of multiply-adds per large part. A large part is never smaller than a
+    /// small one.
     private static let work = 1 << 21
     static let most = 32
 
     /// - Parameters:
-    ///   - panelWork: multiply-adds of one panel.
-    ///   - least: panels that the kernel takes together.
-    ///   - most: panels of a large part.
+    ///   - panelWork: the number of multiply-adds per panel.
+    ///   - least: the number of panels that the kernel processes together.
+    ///   - most: the maximum number of panels in a large part.
     init(panelCount: Int, panelWork: Int, least: Int, most: Int) {
         self.panelCount = panelCount
         let wanted = min(most, panelCount * 3 / 8, Self.work / max(1, panelWork))
         small = max(1, min(least, panelCount))
         large = max(wanted / least * least, small)
-        // The last large part leaves as much again in small ones.
+        // Leave at least one large part's worth of panels for the small parts.
         let tail = large > small ? min(panelCount, large) : 0
         largeCount = (panelCount - tail) / large
     }
 
-    /// How many parts there are.
+    /// The number of parts.
     var count: Int { largeCount + (panelCount - largeCount * large + small - 1) / small }
 
     subscript(part: Int) -> Range<Int> {

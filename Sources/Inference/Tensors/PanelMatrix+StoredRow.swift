@@ -2,10 +2,11 @@ import CKernels
 public import Primitives
 
 extension PanelMatrix {
-    /// One row in the matrix's own precision. It expands to what `Kernels.copyRow` gives.
+    /// Returns one row in the matrix's stored precision. Dequantizing it yields the result of
+    /// `Kernels.copyRow`.
     public func storedRow(_ row: Int) -> StoredEmbedding {
         precondition(row >= 0 && row < outputCount)
-        // Each array has the length that the function writes.
+        // Each array has exactly the length that the kernel writes.
         guard format != .float16 else {
             var halves = [UInt16](repeating: 0, count: inputCount)
             unsafe bored_stored_halves(base, inputCount, row, &halves)

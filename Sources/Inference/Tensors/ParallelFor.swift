@@ -1,23 +1,22 @@
-/// Runs the independent parts of a loop, on several threads or on one. Threads themselves belong to
-/// whoever implements it.
+/// An executor for the independent parts of a loop, on one thread or several. The conforming type
+/// owns the threads.
 public protocol ParallelFor: Sendable {
     /// How many parts can run at the same time.
     var threadCount: Int { get }
 
-    /// Whether the work was cancelled: remaining parts are skipped, and results must not be used.
-    /// Long parts ask between their steps.
+    /// Whether the work was canceled, in which case the remaining parts are skipped and the results
+    /// must not be used. Long-running parts check this periodically.
     var isAbandoned: Bool { get }
 
-    /// Runs `part` once for each index in `0..<partCount`, in any order; returns when all have run,
-    /// or, where the work was cancelled, when those that had begun are done.
+    /// Runs `part` once for each index in `0..<partCount`, in any order. Returns when all parts
+    /// have run or, after cancellation, when those already started have finished.
     ///
     /// - Parameters:
-    ///   - work: multiplications, or numbers written, of all parts together: loops with equal part
-    ///     counts and equal work take about the same time. 0 where it is unknown.
-    ///   - isLocal: neighbouring parts use neighbouring memory. Each thread then begins with the
-    /// same
-    ///     share of the parts in every loop, so that it finds what it wrote before in its core's
-    ///     cache: data in another core's cache is slower to read than memory.
+    ///   - work: the total number of multiplications or elements written, or 0 if unknown. Loops
+    ///     with equal part counts and equal work take about the same time.
+    ///   - isLocal: whether adjacent parts use adjacent memory. If so, each thread starts with the
+    ///     same share of the parts in every loop and finds its earlier output in its own core's
+    ///     cache. Reading from another core's cache is slower than reading from memory.
     func run(partCount: Int, work: Int, isLocal: Bool, _ part: @Sendable (Int) -> Void)
 }
 
@@ -28,12 +27,12 @@ extension ParallelFor {
         run(partCount: partCount, work: 0, isLocal: isLocal, part)
     }
 
-    /// Runs `body` for ranges that make up `0..<rowCount`, or once for all of it where the work is
-    /// too small to be worth other threads.
+    /// Runs `body` in parallel on ranges that cover `0..<rowCount`, or once on the whole range if
+    /// the work is too small to parallelize.
     ///
-    /// - Parameter rowWork: numbers written for each row.
+    /// - Parameter rowWork: the number of elements written per row.
     func share(rowCount: Int, rowWork: Int, _ body: @Sendable (Range<Int>) -> Void) {
-        // 16,384 numbers take some microseconds.
+        // 16,384 elements take a few microseconds.
         let perPart = max(1, (1 << 14) / max(1, rowWork))
         guard rowCount > perPart else { return body(0..<rowCount) }
         let partCount = (rowCount + perPart - 1) / perPart
@@ -43,7 +42,7 @@ extension ParallelFor {
     }
 }
 
-/// All parts one after the other, on the caller's thread.
+/// An executor that runs all parts in order on the calling thread.
 public struct SerialFor: ParallelFor {
     public init() {}
     public var threadCount: Int { 1 }

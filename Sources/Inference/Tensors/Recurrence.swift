@@ -1,14 +1,13 @@
 import CKernels
 
-/// Layers that keep a state (Protocol.md, exact-1, "Layers with a state").
+/// Kernels for recurrent layers (see `exact-1` in Protocol.md).
 extension Kernels {
-    /// Each number of a row becomes a sum over the same number of the last few rows, in place.
+    /// Applies a causal depthwise convolution across rows, in place.
     ///
-    /// - Parameters:   - weights: for each row that a position sees, the oldest first, `width`
-    /// numbers, a multiple
-    ///     of 16.
-    ///   - before: the rows before the first one, from number `offset` on.
-    ///   - after: takes the last rows there, as they came, for the next call.
+    /// - Parameters:
+    ///   - weights: `width` weights per tap, oldest tap first. `width` must be a multiple of 16.
+    ///   - before: holds the input rows that precede the first one, at `offset`.
+    ///   - after: receives the last input rows at `offset`, for the next call.
     public func convolve(
         _ x: inout FloatBuffer, layout: RowLayout, rowCount: Int, width: Int,
         weights: FloatVector, before: borrowing FloatBuffer, after: inout FloatBuffer,
@@ -23,13 +22,14 @@ extension Kernels {
         let (old, new) = unsafe (before.base + offset, after.base + offset)
         for place in 0..<tapCount - 1 {
             let row = rowCount + place - (tapCount - 1)
-            // A row of these, or one of those before: all inside, as checked.
+            // The row comes from this call's input or from the history. Both were bounds-checked
+            // above.
             let source =
                 unsafe row >= 0
                 ? start + row * layout.stride : old + (row + tapCount - 1) * width
             unsafe (new + place * width).update(from: source, count: width)
         }
-        // Parts write other numbers of each row, into memory that outlives them.
+        // Parts write disjoint columns of memory that outlives them.
         nonisolated(unsafe) let whole = unsafe bored_convolution(
             x: start, stride: layout.stride, row_count: rowCount, width: width, begin: 0,
             end: width, weights: weights.base, tap_count: tapCount, before: old)
@@ -45,7 +45,8 @@ extension Kernels {
         }
     }
 
-    /// The heads of a gated delta net, each with a state of `headSize` x `headSize` numbers.
+    /// The head configuration of a Gated DeltaNet layer, in which each value head has a `headSize`
+    /// x `headSize` state.
     public struct DeltaHeads: Hashable, Sendable {
         /// For each value head, the key head that it reads.
         public var keyHeads: [Int]
@@ -62,15 +63,15 @@ extension Kernels {
         }
     }
 
-    /// Positions one after the other read the state of each head and correct it (Gated DeltaNet,
-    /// Yang et al. 2024).
+    /// Runs the gated delta rule, in which each position in turn updates and reads every head's
+    /// state (Gated DeltaNet, Yang et al. 2024).
     ///
     /// - Parameters:
-    ///   - rows: queries and keys of all key heads, then values of all value heads.
-    ///   - rates: for each row, from `firstRow` on, the decays of all value heads, then how much
-    ///     each takes up.
-    ///   - before: the states before the first row, from number `offset` on; they stay.
-    ///   - after: takes the states behind the last row there.
+    ///   - rows: the queries and keys of all key heads, then the values of all value heads.
+    ///   - rates: for each row from `firstRow` on, the decays of all value heads, then their update
+    ///     strengths.
+    ///   - before: holds the states before the first row, at `offset`. It is not modified.
+    ///   - after: receives the states after the last row, at `offset`.
     public func readStates(
         _ rows: borrowing FloatBuffer, layout: RowLayout, rates: borrowing FloatBuffer,
         firstRow: Int = 0, rowCount: Int, heads: DeltaHeads, before: borrowing FloatBuffer,
@@ -84,7 +85,7 @@ extension Kernels {
         precondition(firstRow >= 0 && 2 * count * (firstRow + rowCount) <= rates.count)
         precondition(
             offset >= 0 && count * size * size <= min(before.count, after.count) - offset)
-        // A part has one head: its own numbers of each output row, and its own state.
+        // Each part handles one head, so it writes only its own output columns and its own state.
         nonisolated(unsafe) let whole = unsafe bored_delta(
             queries: rows.base + layout.offset, keys: rows.base + layout.offset + keySize,
             values: rows.base + layout.offset + 2 * keySize, stride: layout.stride,
@@ -107,9 +108,9 @@ extension Kernels {
         }
     }
 
-    // MARK: rows
+    // MARK: row operations
 
-    /// y = activation(x) * y, row by row, `width` numbers each.
+    /// y = activation(x) * y for `width` elements of each row.
     public func gate(
         _ activation: Activation, rows x: borrowing FloatBuffer, layout: RowLayout,
         rowCount: Int, width: Int, times y: inout FloatBuffer, outputLayout: RowLayout,
@@ -128,7 +129,7 @@ extension Kernels {
         }
     }
 
-    /// x = activation(x), row by row, `width` numbers each.
+    /// x = activation(x) for `width` elements of each row.
     public func activate(
         _ activation: Activation, rows x: inout FloatBuffer, layout: RowLayout, rowCount: Int,
         width: Int, pool: some ParallelFor = SerialFor()
@@ -143,7 +144,7 @@ extension Kernels {
         }
     }
 
-    /// x *= y, row by row, both in one buffer.
+    /// Multiplies the rows at `layout` elementwise by the rows at `factors`, in the same buffer.
     public func multiply(
         rows x: inout FloatBuffer, layout: RowLayout, by factors: RowLayout, rowCount: Int,
         width: Int
@@ -157,7 +158,8 @@ extension Kernels {
         }
     }
 
-    /// Lets `body` change `width` numbers of each row: for functions that take long.
+    /// Calls `body` in parallel to modify `width` elements of each row. Intended for expensive
+    /// functions.
     public func change(
         rows x: inout FloatBuffer, layout: RowLayout, rowCount: Int, width: Int,
         pool: some ParallelFor, _ body: @Sendable (inout MutableSpan<Float>) -> Void
@@ -166,7 +168,7 @@ extension Kernels {
         nonisolated(unsafe) let start = unsafe x.base + layout.offset
         pool.share(rowCount: rowCount, rowWork: width * Self.slowWork) { rows in
             for row in rows {
-                // Inside, as checked; parts have other rows.
+                // In bounds as checked above, and parts get disjoint rows.
                 var span = unsafe MutableSpan(
                     _unsafeStart: start + row * layout.stride, count: width)
                 body(&span)
@@ -174,10 +176,11 @@ extension Kernels {
         }
     }
 
-    /// Numbers that could be written while a slow function gives one.
+    /// The assumed cost of an expensive function per element, measured in plain element writes.
     private static let slowWork = 64
 
-    /// y = the rows of x whose numbers stand at `places` of `rows`, `width` numbers each.
+    /// Gathers the rows of `x` whose indices are `rows[places]` into `y`. Rows have `width`
+    /// elements.
     public func gather(
         _ x: borrowing FloatBuffer, rows: [Int], _ places: Range<Int>, width: Int,
         into y: inout FloatBuffer, pool: some ParallelFor
@@ -194,8 +197,8 @@ extension Kernels {
         }
     }
 
-    /// y[rows[p]] = y[rows[p]] + factors[p] * x[p], not fused, for all `places` p one after the
-    /// other. Row 0 of x is that of the first place.
+    /// Scatter-add: y[rows[p]] = y[rows[p]] + factors[p] * x[p], not fused, for each p in `places`
+    /// in order. Row 0 of `x` belongs to the first place.
     public func add(
         _ x: borrowing FloatBuffer, times factors: [Float], _ places: Range<Int>, width: Int,
         to rows: [Int], of y: inout FloatBuffer, pool: some ParallelFor
@@ -203,7 +206,7 @@ extension Kernels {
         precondition(width >= 0 && places.count * width <= x.count)
         let count = y.count
         nonisolated(unsafe) let (from, to) = unsafe (x.base, y.base)
-        // Parts take other numbers of each row, so that the order of places stays.
+        // Parts divide the columns rather than the rows, which preserves the order of accumulation.
         pool.share(rowCount: width, rowWork: places.count) { numbers in
             for (index, place) in places.enumerated() {
                 let (row, factor) = (rows[place], factors[place])
@@ -216,7 +219,7 @@ extension Kernels {
         }
     }
 
-    /// x *= factor, `width` numbers of one row.
+    /// x *= factor for `width` elements starting at `offset`.
     public func scale(row x: inout FloatBuffer, at offset: Int, width: Int, by factor: Float) {
         precondition(offset >= 0 && width >= 0 && width <= x.count - offset)
         unsafe bored_scale(factor, width, x.base + offset)
@@ -224,7 +227,7 @@ extension Kernels {
 }
 
 extension FloatBuffer {
-    /// Takes `width` numbers of each row of the same buffer to another place.
+    /// Copies `width` elements of each row to another location in the same buffer.
     public mutating func copyRows(
         _ layout: RowLayout, to target: RowLayout, rowCount: Int, width: Int
     ) {
@@ -235,7 +238,7 @@ extension FloatBuffer {
                 from: base + layout.offset + row * layout.stride, count: width)
         }
     }
-    /// Takes `width` numbers of each row of another buffer.
+    /// Copies `width` elements of each row from another buffer.
     public mutating func copyRows(
         of other: borrowing FloatBuffer, _ layout: RowLayout, to target: RowLayout,
         rowCount: Int, width: Int

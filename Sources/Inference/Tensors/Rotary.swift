@@ -1,6 +1,6 @@
 import CKernels
 
-/// Which numbers of a head a rotary embedding turns together (Su et al. 2021).
+/// The way in which RoPE pairs up the dimensions of a head (Su et al. 2021).
 public enum RotaryStyle: Sendable {
     /// (0, 1), (2, 3) ...: the order of GGUF llama files.
     case neighbouringPairs
@@ -8,7 +8,8 @@ public enum RotaryStyle: Sendable {
     case halves
 }
 
-/// Cosines and sines of position times frequency, computed in double and rounded to Float32.
+/// A precomputed RoPE table: the cosine and sine of each position times each frequency, computed in
+/// Float64 and rounded to Float32.
 public struct RotaryTable: Sendable {
     public let style: RotaryStyle
     public let pairCount: Int
@@ -16,15 +17,15 @@ public struct RotaryTable: Sendable {
     /// (position, pair, [cosine, sine])
     let entries: [Float]
 
-    /// Frequencies `base^(-2i / headSize)`, positions `0..<positions`.
+    /// Creates a table with frequencies `base^(-2i / headSize)` for positions `0..<positions`.
     public init(headSize: Int, base: Double, positions: Int, style: RotaryStyle) {
         self.init(
             frequencies: Self.frequencies(headSize: headSize, base: base), positions: positions,
             style: style)
     }
 
-    /// One frequency in radians per position for each pair, and what cosines and sines are
-    /// multiplied by: for scaled embeddings.
+    /// Creates a table for scaled RoPE, given each pair's frequency in radians per position and a
+    /// factor for the cosines and sines.
     public init(
         frequencies: [Double], positions: Int, style: RotaryStyle, scale: Double = 1
     ) {
@@ -46,7 +47,7 @@ public struct RotaryTable: Sendable {
         self.entries = entries
     }
 
-    /// (position, pair, [cosine, sine]) of some positions.
+    /// Returns the entries for `positions`, as (position, pair, [cosine, sine]).
     public func angles(at positions: Range<Int>) -> ArraySlice<Float> {
         entries[2 * pairCount * positions.lowerBound..<2 * pairCount * positions.upperBound]
     }
@@ -61,8 +62,8 @@ public struct RotaryTable: Sendable {
 }
 
 extension Kernels {
-    /// Turns `headCount` neighbouring heads of each row in place; row r is at position
-    /// `firstPosition + r`. Numbers of a head beyond twice the table's pairs stay as they are.
+    /// Applies RoPE in place to `headCount` consecutive heads of each row, where row r is at
+    /// position `firstPosition + r`. Dimensions beyond the table's pairs are unchanged.
     public func rotate(
         _ x: inout FloatBuffer, layout: RowLayout, rowCount: Int, headCount: Int, headSize: Int,
         firstPosition: Int, table: RotaryTable, pool: some ParallelFor = SerialFor()
@@ -73,7 +74,7 @@ extension Kernels {
         let (pairCount, style) = (table.pairCount, table.style)
         unsafe table.entries.withUnsafeBufferPointer { entries in
             guard let first = entries.baseAddress else { return }
-            // Inside the table and the buffer: both checked above. Parts turn other rows.
+            // The table and the buffer were bounds-checked above, and parts rotate disjoint rows.
             nonisolated(unsafe) let base = unsafe x.base + layout.offset
             nonisolated(unsafe) let angles = unsafe first + 2 * pairCount * firstPosition
             pool.share(rowCount: rowCount, rowWork: headCount * headSize) { rows in

@@ -1,15 +1,15 @@
 import CKernels
 
-/// Immutable weights memory that views share: 64-byte aligned. It is a mapped file, or memory of
-/// its own, with huge pages asked for.
+/// Immutable, 64-byte aligned memory for weights, shared by views. It is either a mapped file or an
+/// owned allocation that requests huge pages.
 @safe public final class WeightBytes: Sendable {
     // Written only before `init` returns, freed only in `deinit`: sharing it is safe.
     nonisolated(unsafe) let base: UnsafeRawPointer
     public let byteCount: Int
-    /// Keeps foreign memory alive; nil where the memory is its own.
+    /// Keeps externally owned memory alive, or nil if this object owns the memory.
     public let owner: (any AnyObject & Sendable)?
 
-    /// Zeroed memory that `fill` writes; what it throws is thrown on.
+    /// Allocates zeroed memory and initializes it with `fill`, rethrowing any error.
     public init<Failure: Error>(
         byteCount: Int, fill: (inout MutableRawSpan) throws(Failure) -> Void
     ) throws(Failure) {
@@ -28,8 +28,8 @@ import CKernels
         self.init(byteCount: bytes.count) { span in span.write(bytes, at: 0) }
     }
 
-    /// Memory that somebody else owns. It must stay at its address, unchanged, for as long as
-    /// `owner` lives, and can be read up to the next multiple of 64 bytes. Traps unless it is
+    /// Wraps externally owned memory. While `owner` lives, the memory must neither move nor change,
+    /// and must be readable up to the next multiple of 64 bytes. Traps unless `base` is 64-byte
     /// aligned.
     @unsafe
     public init(owner: any AnyObject & Sendable, base: UnsafeRawPointer, byteCount: Int) {
@@ -44,17 +44,17 @@ import CKernels
         if owner == nil { unsafe bored_free(UnsafeMutableRawPointer(mutating: base), byteCount) }
     }
 
-    /// A copy of the bytes of `range`: for headers and other small parts.
+    /// Copies the bytes in `range`. Intended for headers and other small sections.
     public func bytes(in range: Range<Int>) -> [UInt8] {
         precondition(range.lowerBound >= 0 && range.upperBound <= byteCount)
-        // Inside the memory, checked above, and never written again.
+        // In bounds as checked above, and the memory is immutable.
         return unsafe Array(
             UnsafeRawBufferPointer(start: base + range.lowerBound, count: range.count))
     }
 }
 
 extension MutableRawSpan {
-    /// Copies `bytes` to `byteOffset`; traps where they don't fit.
+    /// Copies `bytes` to `byteOffset`. Traps if they don't fit.
     public mutating func write(_ bytes: [UInt8], at byteOffset: Int) {
         precondition(byteOffset >= 0 && bytes.count <= byteCount - byteOffset)
         unsafe withUnsafeMutableBytes { target in
@@ -67,8 +67,8 @@ extension MutableRawSpan {
     }
 }
 
-/// A matrix of `outputCount` rows of `inputCount` numbers of one format, in panels of 32 rows
-/// (Protocol.md, exact-1, "Panels"), inside weights memory.
+/// A view of a weight matrix with `outputCount` rows of `inputCount` elements, packed in panels of
+/// 32 rows (see `exact-1` in Protocol.md).
 @safe public struct PanelMatrix: Sendable {
     public static let panelWidth = Int(BORED_PANEL_WIDTH)
 
@@ -97,8 +97,8 @@ extension MutableRawSpan {
     public var panelCount: Int { (outputCount + Self.panelWidth - 1) / Self.panelWidth }
     public var panelByteCount: Int { bored_panel_bytes(format.code, inputCount) }
 
-    /// Bytes of such a matrix in panels: always a multiple of 64. Traps unless the format holds
-    /// rows of `inputCount` numbers.
+    /// The packed size of a matrix, always a multiple of 64 bytes. Traps unless the format can
+    /// represent rows of `inputCount` elements.
     public static func byteCount(
         outputCount: Int, inputCount: Int, format: WeightFormat = .float16
     ) -> Int {
@@ -112,8 +112,7 @@ extension MutableRawSpan {
         unsafe UnsafePointer((bytes.base + byteOffset).assumingMemoryBound(to: UInt8.self))
     }
 
-    /// Panel bytes (little-endian, as in a model piece) of rows given one after the other as
-    /// half-precision bits.
+    /// Packs row-major Float16 bit patterns into little-endian panels, as stored in a model piece.
     public static func pack(rows: [UInt16], outputCount: Int, inputCount: Int) -> [UInt8] {
         unsafe rows.withUnsafeBytes {
             unsafe pack(
@@ -121,8 +120,7 @@ extension MutableRawSpan {
         }
     }
 
-    /// Panel bytes of rows given one after the other as a checkpoint has them: blocks of GGML, or
-    /// little-endian halves.
+    /// Packs row-major checkpoint data, either GGML blocks or little-endian Float16, into panels.
     public static func pack(
         bytes rows: [UInt8], outputCount: Int, inputCount: Int, format: WeightFormat
     ) -> [UInt8] {
@@ -138,14 +136,14 @@ extension MutableRawSpan {
             outputCount: outputCount, inputCount: inputCount, format: format)
         precondition(rows.count == outputCount * format.rowByteCount(inputCount: inputCount))
         var panels = [UInt8](repeating: 0, count: byteCount)
-        // Both hold what their counts promise; padding stays zero.
+        // Both buffers have the sizes that the counts imply. Padding stays zero.
         unsafe bored_pack(
             format.code, rows.baseAddress, 0, outputCount, inputCount, &panels)
         return panels
     }
 }
 
-/// Float32 weights (of a norm) inside weights memory.
+/// A view of a vector of Float32 weights, such as a norm's.
 @safe public struct FloatVector: Sendable {
     public let count: Int
     public let bytes: WeightBytes
@@ -172,25 +170,25 @@ extension MutableRawSpan {
     }
 }
 
-/// How the numbers of a matrix are stored. Protocol.md, "exact-1", gives each one's meaning and its
-/// layout in panels; all but the first are GGML's types, kept as they are.
+/// The storage format of a weight matrix. All but `float16` are GGML quantization types with their
+/// values unchanged. Protocol.md defines each format and its panel layout under `exact-1`.
 public enum WeightFormat: UInt8, Sendable, CaseIterable {
     case float16 = 1
-    /// GGML's Q8_0: 32 whole numbers of 8 bits and a scale.
+    /// GGML's Q8_0: blocks of 32 8-bit integers with a scale.
     case q8
-    /// GGML's Q4_0: 32 whole numbers of 4 bits and a scale.
+    /// GGML's Q4_0: blocks of 32 4-bit integers with a scale.
     case q4
-    /// GGML's Q4_K: 8 groups of 32 whole numbers of 4 bits, each with a scale and a minimum.
+    /// GGML's Q4_K: 8 groups of 32 4-bit integers, each group with a scale and a minimum.
     case q4K
-    /// GGML's Q5_K: the same of 5 bits.
+    /// GGML's Q5_K: like Q4_K, with 5-bit integers.
     case q5K
-    /// GGML's Q6_K: 16 groups of 16 whole numbers of 6 bits, each with a scale.
+    /// GGML's Q6_K: 16 groups of 16 6-bit integers, each group with a scale.
     case q6K
-    /// GGML's MXFP4: 32 floats of 4 bits (E2M1) and a power of two, as the Open Compute Project's
-    /// microscaling formats define them. Rows are multiples of 64.
+    /// GGML's MXFP4: blocks of 32 4-bit floats (E2M1) with a power-of-two scale, as defined by the
+    /// Open Compute Project's microscaling formats. Row lengths must be multiples of 64.
     case mxfp4
 
-    /// As GGUF tools print it.
+    /// The name that GGUF tools use.
     public var name: String {
         switch self {
         case .float16: "F16"
@@ -203,17 +201,18 @@ public enum WeightFormat: UInt8, Sendable, CaseIterable {
         }
     }
 
-    /// Inputs in one block, of MXFP4 in two: rows have whole ones.
+    /// The number of weights per block, or per pair of blocks for MXFP4. Row lengths must be
+    /// multiples of it.
     public var blockInputCount: Int { bored_block_inputs(code) }
-    /// Bytes of so many inputs of a row, in a checkpoint and in a panel.
+    /// The size of `blockInputCount` weights, which is the same in a checkpoint and in a panel.
     public var blockByteCount: Int { bored_block_bytes(code) }
 
-    /// Whether the format can store rows of `inputCount` numbers.
+    /// Whether the format can store rows of `inputCount` elements.
     public func holds(inputCount: Int) -> Bool {
         inputCount > 0 && inputCount % blockInputCount == 0
     }
 
-    /// Bytes of a row before it is packed, as a checkpoint has it.
+    /// The size of an unpacked row, as stored in a checkpoint.
     public func rowByteCount(inputCount: Int) -> Int {
         precondition(holds(inputCount: inputCount))
         return inputCount / blockInputCount * blockByteCount
