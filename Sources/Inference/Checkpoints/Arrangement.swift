@@ -1,48 +1,49 @@
-/// Where a tensor's numbers are among those of its file's tensor, if that has them in another order
-/// than GGUF: the place of a number is the sum of its row's place and its column's.
+/// An index mapping from a tensor in GGUF order to the differently ordered tensor in its file. An
+/// element's offset is the sum of its row's offset and its column's offset.
 public struct Arrangement: Hashable, Sendable {
     public var rows: Places
-    /// Side by side, where nothing else is said.
+    /// The column offsets, contiguous by default.
     public var columns = Places()
 
-    /// As the file has them.
+    /// The identity mapping.
     static func inOrder(columnCount: Int) -> Arrangement {
         Arrangement(rows: Places(unit: columnCount))
     }
 
-    /// Rows in another order, each of them whole.
+    /// A mapping that permutes whole rows.
     static func rows(_ rows: Places, columnCount: Int) -> Arrangement {
         var rows = rows
         rows.unit *= columnCount
         return Arrangement(rows: rows)
     }
 
-    /// Rows as they are, with their numbers in another order.
+    /// A mapping that permutes the columns within each row.
     static func columns(_ columns: Places, columnCount: Int) -> Arrangement {
         Arrangement(rows: Places(unit: columnCount), columns: columns)
     }
 }
 
-/// The places of things that are counted 0, 1, 2, …
+/// A strided mapping from indices 0, 1, 2, … to offsets.
 ///
-/// A count is written in digits, as minutes and seconds are, and each digit has steps of its own.
+/// An index is decomposed into mixed-radix digits, like minutes and seconds, and each digit has its
+/// own stride.
 public struct Places: Hashable, Sendable {
-    /// How many values the digit has, and how far apart they are. The last digit has no end.
+    /// One digit's radix and stride. The last digit is unbounded.
     public struct Digit: Hashable, Sendable {
         public var count = Int.max
         public var step: Int
     }
 
-    /// Things one behind the other whose places follow one rule. The last section has no end.
+    /// A range of consecutive indices that share one set of digits. The last section is unbounded.
     public struct Section: Hashable, Sendable {
         public var count = Int.max
-        /// The place of the first.
+        /// The offset of the section's first index.
         public var start = 0
-        /// From the one that changes fastest on; none where all are in order.
+        /// The digits, fastest-changing first. Empty if the offsets are consecutive.
         public var digits: [Digit] = []
     }
 
-    /// How many numbers a step is.
+    /// The number of elements per unit of stride.
     public var unit = 1
     public var sections: [Section]
 
@@ -62,8 +63,8 @@ public struct Places: Hashable, Sendable {
         preconditionFailure("The last section has no end.")
     }
 
-    /// Of these places, which have one section, the first and the third, or the second and the
-    /// fourth, and so on.
+    /// Returns the mapping for every second index, starting at `first`, which is 0 or 1. The
+    /// mapping must have a single section.
     func everySecond(from first: Int) -> Places {
         var section = sections[0]
         let fastest = section.digits.first ?? Digit(step: 1)
@@ -76,8 +77,8 @@ public struct Places: Hashable, Sendable {
         return half
     }
 
-    /// Stored for a rotation of two halves of each head, and read for one of neighbouring pairs:
-    /// 2i of a head is stored as i, 2i + 1 as i + headSize / 2.
+    /// The permutation from half-split RoPE to interleaved RoPE: dimension 2i of a head is stored
+    /// at i, and dimension 2i + 1 at i + headSize / 2.
     static func pairedHalves(headSize: Int) -> Places {
         Places(digits: [
             Digit(count: 2, step: headSize / 2), Digit(count: headSize / 2, step: 1),
@@ -98,31 +99,31 @@ extension Places.Section {
     }
 }
 
-/// Where a folder has the scales of a tensor's blocks, if it has them apart.
+/// The location of a tensor's block scales, for checkpoints that store them in a separate tensor.
 public struct StoredScales: Hashable, Sendable {
-    /// Blocks of a matrix of eight-bit numbers.
+    /// The block geometry of an FP8 matrix.
     public struct Block: Hashable, Sendable {
-        /// How its scale is written.
+        /// The element type of the scales.
         public var type: ElementType
         public var rowCount: Int
         public var columnCount: Int
-        /// Of the file's whole matrix.
+        /// The column count of the whole matrix in the file.
         public var matrixColumnCount: Int
     }
 
-    /// Which of `Checkpoint.files` holds them.
+    /// The index in `Checkpoint.files` of the file with the scales.
     public var fileIndex: Int
     public var byteRange: Range<Int>
-    /// Nil for MXFP4, which has one byte for 32 numbers of a row.
+    /// Nil for MXFP4, which has one scale byte per 32 elements of a row.
     public var block: Block?
 }
 
-/// What makes GGUF's numbers of those in a file.
+/// An elementwise transform from a file's values to GGUF's convention.
 public enum NumberChange: Hashable, Sendable {
     case none
-    /// Of norms that are stored around 0.
+    /// Adds 1, for zero-centered norm weights.
     case plusOne
-    /// Of rates that are stored as logarithms: -e^x.
+    /// Computes -e^x, for decay rates stored as logarithms.
     case negativeExponential
 
     @inline(always)
@@ -131,7 +132,7 @@ public enum NumberChange: Hashable, Sendable {
         case .none: number
         case .plusOne: number + 1
         case .negativeExponential:
-            // The exponential is known for numbers up to 0.
+            // `ExactMath.exponential` only accepts arguments up to 0.
             number > 0
                 ? Float(-1 / ExactMath.exponential(-Double(number)))
                 : Float(-ExactMath.exponential(Double(number)))

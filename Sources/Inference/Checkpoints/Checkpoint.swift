@@ -1,29 +1,30 @@
 public import JSON
 import Primitives
 
-/// Where a tensor is and how its numbers are written.
+/// A tensor's name, shape, element type and location in a checkpoint.
 public struct TensorEntry: Hashable, Sendable {
-    /// GGUF's name for it (`blk.3.attn_q.weight`), whatever the file calls it.
+    /// The GGUF name (`blk.3.attn_q.weight`), whatever the file calls the tensor.
     public var name: String
-    /// Outermost dimension first: rows, columns. Never empty; a tensor without numbers has a 0.
+    /// The dimensions, outermost first: rows, then columns. Never empty; an empty tensor has a
+    /// dimension of 0.
     public var shape: [Int]
     public var type: ElementType
-    /// How its file calls a type that is not known here.
+    /// The file's name for the element type, if the type is unknown.
     public var unknownType: String?
-    /// Which of `Checkpoint.files` holds it.
+    /// The index in `Checkpoint.files` of the file with the tensor.
     public var fileIndex: Int
-    /// Its bytes, from the start of that file.
+    /// The tensor's byte range within that file.
     public var byteRange: Range<Int>
-    /// Where its numbers are among those in `byteRange`; nil where they are in order.
+    /// The order of the elements within `byteRange`, or nil if they are already in GGUF order.
     public var arrangement: Arrangement?
-    /// The scales of its blocks, where `byteRange` has none.
+    /// The block scales, if they are stored outside `byteRange`.
     public var scales: StoredScales?
-    /// What makes its numbers of those in the file.
+    /// The transform applied to the stored values when they are read.
     public var change = NumberChange.none
 
-    /// Numbers in a row: the innermost dimension.
+    /// The number of elements per row: the innermost dimension.
     public var columnCount: Int { shape[shape.count - 1] }
-    /// Rows over all outer dimensions; 1 for a vector.
+    /// The product of all outer dimensions, which is 1 for a vector.
     public var rowCount: Int { shape.dropLast().reduce(1, *) }
     public var rowByteCount: Int {
         arrangement == nil && scales == nil
@@ -32,7 +33,7 @@ public struct TensorEntry: Hashable, Sendable {
 }
 
 extension TensorEntry {
-    /// Throws where two tensors of one file share a byte.
+    /// Throws if two tensors in a file overlap.
     static func requireNoOverlap(
         _ tensors: [TensorEntry], file: String
     ) throws(CheckpointError) {
@@ -48,18 +49,19 @@ extension TensorEntry {
     }
 }
 
-/// A model's files: its metadata, and where its tensors are.
+/// A model's files, parsed into metadata and an index of tensors.
 ///
-/// Both formats look the same from here: tensors have GGUF's names, llama's query and key rows are
-/// grouped for neighbouring pairs, metadata has GGUF's keys.
+/// GGUF and safetensors checkpoints look the same through this type. Tensors have GGUF names,
+/// metadata has GGUF keys, and Llama's query and key rows are permuted for interleaved RoPE.
 public struct Checkpoint: Sendable {
+    /// The file format of a checkpoint.
     public enum Format: String, Hashable, Sendable { case gguf, safetensors }
 
     public let format: Format
-    /// Which forward pass it needs: `llama`, `qwen2`, ...
+    /// The GGUF architecture name, such as `llama` or `qwen2`.
     public let architecture: String
     public let metadata: Metadata
-    /// In the order of the files.
+    /// The tensors, in file order.
     public let tensors: [TensorEntry]
     public let files: [NamedRegion]
     private let positions: [String: Int]
@@ -91,10 +93,10 @@ public struct Checkpoint: Sendable {
         self.positions = positions
     }
 
-    /// The tensor of this name, or nil.
+    /// Returns the named tensor, or nil.
     public func tensor(_ name: String) -> TensorEntry? { positions[name].map { tensors[$0] } }
 
-    /// The tensor of this name, which must have this shape.
+    /// Returns the named tensor. Throws if it is missing or has a different shape.
     public func tensor(_ name: String, shape: [Int]) throws(CheckpointError) -> TensorEntry {
         let entry = try require(name)
         guard entry.shape == shape else {
@@ -105,35 +107,36 @@ public struct Checkpoint: Sendable {
         return entry
     }
 
-    /// The ids that end a text (`eos_token_id`), as far as a vocabulary of this size has them.
+    /// Returns the end-of-sequence token IDs (`eos_token_id`) that lie within the vocabulary.
     public func endTokenIDs(vocabularySize: Int) throws(CheckpointError) -> [Int] {
         let ids = try metadata.integers("tokenizer.ggml.eos_token_id") ?? []
         return ids.map { Int($0) }.filter { (0..<vocabularySize).contains($0) }
     }
 
-    /// The file of this name, or nil.
+    /// Returns the named file, or nil.
     public func file(named name: String) -> Region? {
         files.first { $0.name == name }?.region
     }
 
-    /// The file of this name, or nil. Throws where something else stands in its place.
+    /// Returns the named file, or nil. Throws if the file is empty, a Git LFS pointer or a web
+    /// page.
     public func content(ofFile name: String) throws(CheckpointError) -> Region? {
         guard let file = files.first(where: { $0.name == name }) else { return nil }
         try file.requireContent()
         return file.region
     }
 
-    /// The JSON file of this name, or nil. Throws where it is none.
+    /// Parses the named JSON file, or returns nil if it is absent. Throws if it is not valid JSON.
     public func json(named name: String) throws(CheckpointError) -> JSONValue? {
         try files.first { $0.name == name }?.json()
     }
 
-    /// The file that holds the tensor of this name, for messages.
+    /// Returns the name of the file that holds a tensor, for error messages.
     public func fileName(of name: String) -> String {
         tensor(name).map { files[$0.fileIndex].name } ?? metadata.file
     }
 
-    /// Throws unless the tensor's type is one whose numbers this program reads.
+    /// Throws unless the tensor's element type is supported.
     public func requireDecodable(_ entry: TensorEntry) throws(CheckpointError) {
         guard !ElementType.decodable.contains(entry.type) else { return }
         throw .unsupported(
@@ -142,7 +145,7 @@ public struct Checkpoint: Sendable {
             supported: ElementType.decodable.map(\.rawValue))
     }
 
-    /// The error for a folder without weights.
+    /// The error to report for a directory without weights.
     public var missingWeights: CheckpointError {
         OtherFiles.error(in: HuggingFaceFiles(files: files), without: "model.safetensors")
     }

@@ -1,25 +1,25 @@
-/// Why a model's files could not be read. Every case names the file, the place in it, what was
-/// expected there and what was found.
+/// An error in reading a model's files. Each case names the file and, where applicable, the
+/// location, the expected value and the actual one.
 public enum CheckpointError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// Bytes that break the format; `offset` counts from the file's first byte.
+    /// The file violates its format at byte `offset`.
     case malformed(file: String, offset: Int, expected: String, found: String)
-    /// A metadata key or a configuration field that is absent or has a value of no use.
+    /// A metadata key or configuration field is missing or has an invalid value.
     case metadata(file: String, key: String, expected: String, found: String)
-    /// A tensor that is absent, has another shape, or cannot be converted.
+    /// A tensor is missing, has the wrong shape or cannot be converted.
     case tensor(file: String, name: String, expected: String, found: String)
-    /// Something well-formed that this program cannot run, with what it can.
+    /// A well-formed value is not supported. `supported` lists the alternatives.
     case unsupported(file: String, what: String, found: String, supported: [String])
-    /// A file that the others refer to, or that every model of the format has.
+    /// A file is missing that another file refers to or that the format requires.
     case missingFile(name: String, wantedBy: String)
-    /// Something that stands where the file should be.
+    /// The file is a Git LFS pointer or a web page instead of the actual content.
     case replaced(file: String, by: FileReplacement)
-    /// A whole file of another kind, in words.
+    /// The file is valid but is not a language model. `but` describes what it is.
     case notModel(file: String, but: String)
-    /// Weights in a format that is not read.
+    /// The weights are in an unsupported file format.
     case otherFormat(file: String, format: String)
-    /// A file that ends before its contents do.
+    /// The file is truncated.
     case cutShort(file: String, missingByteCount: Int)
-    /// Weights that another tool rounded in a way of its own; `found` names it.
+    /// The weights use an unsupported quantization method, which `found` names.
     case quantized(file: String, found: String)
 
     public var description: String {

@@ -1,18 +1,19 @@
 import Primitives
 
-/// What a model's files say it is, whether it can be run here or not.
+/// A description of a model taken from its files, available even if the model is not supported.
 public struct CheckpointSummary: Hashable, Sendable {
     public var architecture: String
-    /// Empty where the files give none.
+    /// Empty if the files name no license.
     public var license: String
     public var parameterCount: Int
-    /// Nil where the files don't say it, as for all sizes below.
+    /// This size and the following ones are nil if the files omit them.
     public var layerCount: Int?
     public var hiddenSize: Int?
     public var contextLength: Int?
     public var expertCount: Int?
     public var usedExpertCount: Int?
-    /// How the weights are stored, as the files call it; what most of them are comes first.
+    /// The element types of the weights, as the files name them, ordered by total size, largest
+    /// first.
     public var types: [String]
     public var byteCount: Int
 
@@ -29,13 +30,13 @@ public struct CheckpointSummary: Hashable, Sendable {
         }
         architecture = checkpoint.architecture
         license = text("general.license")
-        // MTP layers are no part of the model proper.
+        // MTP layers do not count toward the model's layers.
         layerCount = size("block_count").map { $0 - (size("nextn_predict_layers") ?? 0) }
         hiddenSize = size("embedding_length")
         contextLength = size("context_length")
         expertCount = size("expert_count")
         usedExpertCount = size("expert_used_count")
-        // A type that is not known has no size, and its shape may be any.
+        // A tensor of unknown type has no checked size, so its shape cannot be trusted.
         parameterCount = checkpoint.tensors.filter { $0.type != .unknown }
             .reduce(0) { $0 + $1.rowCount * $1.columnCount }
         var byteCounts = OrderedTable<String, Int>()

@@ -1,6 +1,7 @@
 import JSON
 
-/// Fields of `config.json`, written as there: `["hidden_size": 4_096, "rms_norm_eps": 1e-6]`.
+/// A set of `config.json` fields, written as a literal: `["hidden_size": 4_096, "rms_norm_eps":
+/// 1e-6]`.
 struct ConfigurationFields: ExpressibleByDictionaryLiteral, Sendable {
     private(set) var all: [(name: String, value: JSONValue)]
 
@@ -8,13 +9,14 @@ struct ConfigurationFields: ExpressibleByDictionaryLiteral, Sendable {
         all = fields.map { ($0, $1.json) }
     }
 
-    /// Both; where a name is in either, the first one's value counts.
+    /// Merges two sets. If both have a field, the first one's value wins.
     static func + (first: ConfigurationFields, second: ConfigurationFields) -> ConfigurationFields {
         var both = first
         both.all += second.all
         return both
     }
 
+    /// A JSON scalar that can be written as a Swift literal.
     struct Value: ExpressibleByIntegerLiteral, ExpressibleByFloatLiteral,
         ExpressibleByBooleanLiteral, ExpressibleByStringLiteral
     {

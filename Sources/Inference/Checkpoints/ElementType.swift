@@ -1,5 +1,5 @@
-/// How a tensor's numbers are written: every GGML type that files carry, and the plain types of
-/// safetensors, so that errors can name what they met.
+/// A tensor's element type. It covers every GGML type found in files and the plain safetensors
+/// types, so that errors can name unsupported ones.
 public enum ElementType: String, Hashable, Sendable, CaseIterable {
     case f64 = "F64"
     case f32 = "F32"
@@ -43,17 +43,17 @@ public enum ElementType: String, Hashable, Sendable, CaseIterable {
     case nvfp4 = "NVFP4"
     case q1_0 = "Q1_0"
     case q2_0 = "Q2_0"
-    /// Any other: such a tensor can lie in a file, but not be read.
+    /// Any other type. A file may contain such a tensor, but the tensor cannot be read.
     case unknown = "an unknown type"
 
-    /// The types whose numbers this program reads.
+    /// The types that can be decoded.
     public static let decodable: [ElementType] = [
         .f32, .f16, .bf16, .q4_0, .q4_1, .q5_0, .q5_1, .q8_0, .q2_K, .q3_K, .q4_K, .q5_K, .q6_K,
         .q8_K, .iq1_s, .iq1_m, .iq2_xxs, .iq2_xs, .iq2_s, .iq3_xxs, .iq3_s, .iq4_nl, .iq4_xs,
         .tq1_0, .tq2_0, .mxfp4,
     ]
 
-    /// Numbers in one block and bytes that the block takes (ggml's type table).
+    /// The number of elements and bytes per block, from ggml's type table.
     public var block: (elementCount: Int, byteCount: Int) {
         switch self {
         case .f64, .i64, .u64: (1, 8)
@@ -88,9 +88,10 @@ public enum ElementType: String, Hashable, Sendable, CaseIterable {
         }
     }
 
-    /// The type in which a matrix of this type is kept: itself where products with it are known,
-    /// else one that holds its numbers exactly, else F16, which rounds them. MXFP4 stays in models
-    /// that earlier nodes can't compute anyway (`TensorEntry.storage`).
+    /// The type that a matrix is stored in after import: the same type if it has a matmul kernel,
+    /// otherwise a type that represents its values exactly, and otherwise F16, which rounds them.
+    /// MXFP4 is preserved only in models that older nodes cannot run anyway
+    /// (`TensorEntry.storage`).
     public var storage: ElementType {
         switch self {
         case .q8_0, .q4_0, .q4_K, .q5_K, .q6_K: self
@@ -101,7 +102,7 @@ public enum ElementType: String, Hashable, Sendable, CaseIterable {
         }
     }
 
-    /// Bytes of a tensor, or nil where they are too many to count or rows do not divide into
+    /// Returns a tensor's size in bytes, or nil if the size overflows or the rows are not whole
     /// blocks.
     func byteCount(ofShape shape: [Int]) -> Int? {
         guard let columns = shape.last, columns % block.elementCount == 0 else { return nil }
@@ -114,7 +115,7 @@ public enum ElementType: String, Hashable, Sendable, CaseIterable {
         return byteCount
     }
 
-    /// The type with this number in a GGUF file.
+    /// Creates the type for a GGML type ID in a GGUF file.
     init(ggml number: UInt32) {
         let types: [UInt32: ElementType] = [
             0: .f32, 1: .f16, 2: .q4_0, 3: .q4_1, 6: .q5_0, 7: .q5_1, 8: .q8_0, 9: .q8_1,
@@ -128,25 +129,26 @@ public enum ElementType: String, Hashable, Sendable, CaseIterable {
     }
 }
 
-/// The type that an import converts the matrices of another type to.
+/// A conversion that an import applies to all matrices of one element type.
 public struct Conversion: Hashable, Sendable {
     public var from: ElementType
     public var to: ElementType
     public var tensorCount: Int
 
-    /// Whether every number stays what it is.
+    /// Whether the conversion is lossless.
     public var isExact: Bool { to != .f16 || from == .f16 }
 }
 
 extension TensorEntry {
-    /// The type in which this matrix is kept. MXFP4's rows are stored in pairs of blocks.
+    /// Returns the type that this matrix is stored in after import. MXFP4 rows must consist of
+    /// whole pairs of blocks.
     public func storage(keepsMXFP4: Bool) -> ElementType {
         type == .mxfp4 && keepsMXFP4 && columnCount % 64 == 0 ? .mxfp4 : type.storage
     }
 }
 
 extension Checkpoint {
-    /// Types of matrices and the types in which they are kept, those of most tensors first.
+    /// Returns the conversion for each matrix type in the checkpoint, most frequent first.
     public func conversions(keepsMXFP4: Bool) -> [Conversion] {
         var conversions: [Conversion] = []
         for tensor in tensors where tensor.shape.count > 1 && !tensor.byteRange.isEmpty {

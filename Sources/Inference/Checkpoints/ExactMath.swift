@@ -1,9 +1,11 @@
-/// Functions of Float64 from IEEE additions, multiplications and divisions in one written order,
-/// never fused: the same bits on every machine, which the C library does not promise.
+/// Deterministic Float64 functions, built from unfused IEEE additions, multiplications and
+/// divisions in a fixed order. They return the same bits on every machine, which the C library does
+/// not guarantee.
 public enum ExactMath {
-    /// e^x for x up to 0 (Protocol.md, "Exponential"). Below -708 the result is 0, for NaN as well.
+    /// Computes e^x for x <= 0, as specified in Protocol.md. Returns 0 for x below -708 and for
+    /// NaN.
     ///
-    /// Error below 2 units in the last place.
+    /// The error is below 2 ulp.
     @inlinable
     public static func exponential(_ x: Double) -> Double {
         guard x >= -708 else { return 0 }
@@ -27,9 +29,9 @@ public enum ExactMath {
         return sum * Double(bitPattern: UInt64(bitPattern: Int64(n) + 1_023) << 52)
     }
 
-    /// Natural logarithm of a positive, finite, normal x (Protocol.md, "Logarithm").
+    /// Computes the natural logarithm of a positive, finite, normal x, as specified in Protocol.md.
     ///
-    /// Error below 2 units in the last place.
+    /// The error is below 2 ulp.
     @inlinable
     public static func logarithm(_ x: Double) -> Double {
         // x = m 2^e with m from 0.75 up to 1.5; ln m = 2 artanh s, s = (m - 1) / (m + 1).

@@ -1,17 +1,16 @@
-/// Matrices of eight-bit floating-point numbers (OCP 8-bit Floating Point 1.0, E4M3), as DeepSeek,
-/// MiniMax and Mistral publish their models: blocks of a matrix have a scale each, in a tensor of
-/// their own.
+/// Support for FP8 matrices (OCP 8-bit Floating Point 1.0, E4M3), as published by DeepSeek, MiniMax
+/// and Mistral. Each block of a matrix has a scale, stored in a separate tensor.
 extension FolderTensors {
     private static let scaleEnd = "_scale_inv"
 
-    /// Gives matrices their scales; they look like matrices of Float32 from then on. `block` is the
-    /// rows and columns of a block, and nil where a matrix has one scale.
+    /// Attaches scales to FP8 matrices, which then appear as Float32. `block` is a block's row and
+    /// column count, or nil if each matrix has a single scale.
     mutating func joinScales(block: [Int]?) throws(CheckpointError) {
         var scales: [String: TensorEntry] = [:]
         for entry in entries where entry.name.hasSuffix(Self.scaleEnd) {
             scales[entry.name.replacingEnd(Self.scaleEnd, by: "")] = entry
         }
-        // Of results between the layers, which are not rounded here.
+        // Activation scales are dropped too, because activations are not quantized to FP8.
         entries.removeAll {
             $0.name.hasSuffix(Self.scaleEnd) || $0.name.hasSuffix("activation_scale")
         }
@@ -36,8 +35,8 @@ extension FolderTensors {
 }
 
 extension StoredScales.Block {
-    /// The number of the scale for the number at this place, and how many of those behind it have
-    /// the same.
+    /// Returns the scale index for the element at offset `place`, and the number of consecutive
+    /// elements from there that share the scale.
     func scale(at place: Int) -> (index: Int, count: Int) {
         let (row, column) = place.quotientAndRemainder(dividingBy: matrixColumnCount)
         let countInRow = (matrixColumnCount + columnCount - 1) / columnCount

@@ -1,11 +1,11 @@
-/// The tensors of a folder on their way to GGUF's shapes and orders.
+/// The tensors of a Hugging Face directory while they are converted to GGUF's shapes and element
+/// orders.
 struct FolderTensors {
     var entries: [TensorEntry]
     let files: [NamedRegion]
     let configuration: HuggingFaceConfiguration
 
-    /// Reads queries and keys, which are stored for a rotation of two halves of each head, for one
-    /// of neighbouring pairs.
+    /// Permutes the query and key projections from half-split RoPE to interleaved RoPE.
     mutating func pairHalves() throws(CheckpointError) {
         let headSize = configuration.headSize
         let names = ["attn_q.weight", "attn_k.weight", "attn_q.bias", "attn_k.bias"]
@@ -20,7 +20,7 @@ struct FolderTensors {
         }
     }
 
-    /// Norms are stored around 0, and GGUF has the numbers that rows are multiplied by.
+    /// Adds 1 to zero-centered norm weights, because GGUF stores the actual multipliers.
     mutating func addOneToNorms(except others: [String] = []) {
         for index in entries.indices {
             let name = entries[index].name
@@ -38,19 +38,19 @@ struct FolderTensors {
 }
 
 extension TensorEntry {
-    /// Whether it is of a layer from `layerCount` on.
+    /// Whether the tensor belongs to a layer whose index is at least `layerCount`.
     func isBehind(_ layerCount: Int) -> Bool {
         let parts = name.split(separator: ".")
         guard parts.count > 1, parts[0] == "blk", let layer = Int(parts[1]) else { return false }
         return layer >= layerCount
     }
 
-    /// Makes a matrix of a convolution, which has a dimension of 1 in its middle.
+    /// Squeezes a convolution's middle dimension of size 1, leaving a matrix.
     mutating func dropMiddleDimension() {
         if shape.count == 3, shape[1] == 1 { shape.remove(at: 1) }
     }
 
-    /// Takes a matrix's rows, or a vector's numbers, from these places.
+    /// Permutes a matrix's rows, or a vector's elements, by `places`.
     mutating func reorder(_ places: Places) {
         arrangement =
             shape.count == 1

@@ -1,16 +1,16 @@
 import Primitives
 
-/// GGUF files, versions 2 and 3, little-endian (ggml's `docs/gguf.md`).
+/// The reader for little-endian GGUF files, versions 2 and 3 (ggml's `docs/gguf.md`).
 public enum GGUF {
     /// The first bytes of every GGUF file.
     public static let magic = Array("GGUF".utf8)
 
-    /// Reads a model of one file.
+    /// Reads a single-file model.
     public static func open(_ file: NamedRegion) throws(CheckpointError) -> Checkpoint {
         try open([file])
     }
 
-    /// Which part of a model a file is, from 0 on, and of how many.
+    /// Returns a file's zero-based shard index and the model's shard count.
     public static func part(_ file: NamedRegion) throws(CheckpointError)
         -> (index: Int, count: Int)
     {
@@ -21,10 +21,10 @@ public enum GGUF {
         )
     }
 
-    /// Reads a model that llama.cpp split into several files, in their order. The first
-    /// has the metadata; the others have tensors alone.
+    /// Reads a model that llama.cpp split into shards, given in order. The first shard has the
+    /// metadata, and the others have only tensors.
     ///
-    /// Any architecture is read; `ModelShape` refuses those that cannot be run.
+    /// Any architecture can be read. `ModelShape` rejects the unsupported ones.
     public static func open(_ files: [NamedRegion]) throws(CheckpointError) -> Checkpoint {
         guard let first = files.first else {
             throw .missingFile(name: "*.gguf", wantedBy: "a GGUF model")
@@ -54,7 +54,8 @@ public enum GGUF {
 }
 
 extension Checkpoint {
-    /// Throws where the files are of something that people keep beside models, and take for one.
+    /// Throws if the file is a companion that is easily mistaken for a model, such as a multimodal
+    /// projector or a LoRA adapter.
     public func requireTextModel() throws(CheckpointError) {
         guard format == .gguf else { return }
         let projector = "the part that reads images or sounds (mmproj) for a model beside it"
@@ -71,8 +72,8 @@ extension Checkpoint {
     }
 }
 
-/// Reads one GGUF file from its first byte on. Every count is compared with the bytes that remain
-/// before anything is allocated for it.
+/// A sequential parser for one GGUF file. It checks every count against the remaining bytes before
+/// allocating anything.
 private struct GGUFReader {
     let file: NamedRegion
     let fileIndex: Int
@@ -96,7 +97,7 @@ private struct GGUFReader {
             throw .unsupported(
                 file: file.name, what: "GGUF version", found: found, supported: ["2", "3"])
         }
-        // A tensor takes 32 bytes at least, a key with its value 13.
+        // A tensor entry takes at least 32 bytes, and a key-value pair at least 13.
         tensorCount = try count(
             of: "tensors", atLeast: 32, limit: Limits.checkpointTensorCount)
         metadataCount = try count(
@@ -120,7 +121,7 @@ private struct GGUFReader {
         return file.region.integer(type, at: offset)
     }
 
-    /// A 64-bit count of things that take at least `byteCount` bytes each.
+    /// Reads a 64-bit count of items that take at least `byteCount` bytes each.
     mutating func count(
         of things: String, atLeast byteCount: Int, limit: Int
     ) throws(CheckpointError) -> Int {
@@ -133,7 +134,7 @@ private struct GGUFReader {
         return Int(value)
     }
 
-    /// A name, which must be UTF-8.
+    /// Reads a string, which must be valid UTF-8.
     mutating func string(of thing: String, limit: Int) throws(CheckpointError) -> String {
         let place = offset
         guard let text = try text(of: thing, limit: limit) else {
@@ -142,7 +143,7 @@ private struct GGUFReader {
         return text
     }
 
-    /// Nil where it is not UTF-8.
+    /// Reads a string, or returns nil if it is not valid UTF-8.
     mutating func text(of thing: String, limit: Int = .max) throws(CheckpointError) -> String? {
         let byteCount = try count(of: "bytes of \(thing)", atLeast: 1, limit: limit)
         defer { offset += byteCount }
@@ -274,8 +275,8 @@ extension GGUFReader {
 // MARK: tensors
 
 extension GGUFReader {
-    /// Reads the list of tensors, which follows the metadata, and checks that each lies inside of
-    /// the file, where its alignment wants it, and over no other.
+    /// Reads the tensor list that follows the metadata, and checks that the tensors are within the
+    /// file, aligned and not overlapping.
     mutating func readTensors(_ metadata: Metadata) throws(CheckpointError) -> [TensorEntry] {
         let alignment = try metadata.integer("general.alignment") ?? 32
         guard alignment >= 8, alignment % 8 == 0, alignment <= 1 << 20 else {
@@ -302,8 +303,8 @@ extension GGUFReader {
         return tensors
     }
 
-    /// Throws where the file was not copied as a whole: tensors lie behind each other, and the last
-    /// ones behind its end. (Any other place outside of it is a wrong one.)
+    /// Throws if the file is truncated, meaning that the tensors are densely packed but the last
+    /// ones extend past its end. Any other out-of-range offset is reported as a bad tensor.
     private func requireEnd(
         of tensors: [TensorEntry], dataOffset: Int, alignment: Int
     ) throws(CheckpointError) {

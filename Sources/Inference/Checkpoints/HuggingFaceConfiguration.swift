@@ -1,25 +1,26 @@
 import JSON
 
-/// What `config.json` and the files beside it say, as GGUF metadata. Reads the fields of
-/// transformers 4 (`rope_theta`, `rope_scaling`) and of transformers 5 (`rope_parameters`).
+/// Translates `config.json` and its companion files to GGUF metadata. Reads the fields of both
+/// transformers 4 (`rope_theta`, `rope_scaling`) and transformers 5 (`rope_parameters`).
 struct HuggingFaceConfiguration {
     let files: HuggingFaceFiles
     let family: any ModelFamily
-    /// The part about text, with what the family has as usual.
+    /// The text model's configuration, with the family's defaults filled in.
     let json: JSONValue
-    /// Whether that is a part of a model that sees as well.
+    /// Whether the text model is part of a multimodal model.
     let isPart: Bool
     var metadata = Metadata(file: "config.json")
-    /// Whether embedding and output head are one matrix; nil where the tensors tell.
+    /// Whether the embedding and output head are tied, or nil to infer it from the tensors.
     var isTied: Bool?
     var headSize = 0
-    /// How many numbers of a head turn, where a family knows it.
+    /// The number of RoPE dimensions per head, if the family sets it.
     var turnedCount: Int?
-    /// What is said of rotations, where a family has it in another place or in other words.
+    /// The RoPE parameters, if the family stores them in a nonstandard place or form.
     var rotation: JSONValue?
-    /// What GGUF keeps as tensors and `config.json` as numbers: divisors of rotary frequencies.
+    /// Tensors synthesized from `config.json` because GGUF stores them as tensors, such as RoPE
+    /// frequency divisors.
     var tables: [(name: String, numbers: [Float])] = []
-    /// Rows and columns of a matrix of eight-bit numbers that have a scale in common.
+    /// The row and column count of an FP8 block, whose elements share one scale.
     private(set) var scaledBlock: [Int]?
 
     var architecture: String { family.architecture }
@@ -52,7 +53,7 @@ struct HuggingFaceConfiguration {
         if let license = json["license"]?.string {
             metadata.add(.string(license), for: "general.license")
         }
-        // What a family adds first counts more than what is read for all.
+        // The family's metadata is added first, so it takes precedence over the common fields.
         try family.read(&self)
         try readSizes()
         try readActivation()
@@ -61,13 +62,13 @@ struct HuggingFaceConfiguration {
         try readTokens()
     }
 
-    /// Whether positions see later ones.
+    /// Whether the model has bidirectional attention.
     var isEncoder: Bool {
         ModelFamilies.traits[architecture]?.isEncoder == true
             || metadata[architecture + ".attention.causal"] == .bool(false)
     }
 
-    /// What quantised the weights, or nil where they are as they were trained.
+    /// Returns the quantization method, or nil if the weights are not quantized.
     private static func quantizer(_ json: JSONValue) -> String? {
         if let method = json["quantization_config"]?["quant_method"], method != .null {
             return method.string ?? method.kind
@@ -75,24 +76,24 @@ struct HuggingFaceConfiguration {
         return json["quantization"]?["bits"] == nil ? nil : "MLX"
     }
 
-    /// The part about text, where a model reads images as well; nil where the whole is about it.
+    /// Returns the text configuration of a multimodal model, or nil for a text-only model.
     private static func textPart(of json: JSONValue) -> JSONValue? {
         guard let type = json["model_type"]?.string, let family = ModelFamilies.family(of: type),
             family.type != type,
-            // The first files of Qwen have no part of its own for it.
+            // Early Qwen checkpoints have no separate `text_config`.
             case .object(var text) = json["text_config"] ?? json
         else { return nil }
         for key in ["bos_token_id", "eos_token_id"] {
             if let value = json[key] { text.add(value, for: key) }
         }
-        // The whole model says whether it is tied, and is where it says nothing.
+        // Weight tying is set at the top level, where it defaults to true.
         text.set(json["tie_word_embeddings"] ?? .bool(true), for: "tie_word_embeddings")
         let own = text["model_type"]?.string.map { ModelFamilies.family(of: $0)?.type ?? $0 }
         text.set(.string(own ?? family.type), for: "model_type")
         return .object(text)
     }
 
-    /// The document with the usual names of fields, and what the family has where it says nothing.
+    /// Returns the configuration with standard field names and the family's defaults added.
     private static func completing(_ json: JSONValue, _ family: any ModelFamily) -> JSONValue {
         guard case .object(var object) = json else { return json }
         for (own, usual) in family.synonyms {
@@ -102,7 +103,7 @@ struct HuggingFaceConfiguration {
         return .object(object)
     }
 
-    /// What the files of a tokenizer say without any model: `config.json` may be absent.
+    /// Reads a tokenizer's files without a model, so `config.json` may be absent.
     init(vocabularyOf files: HuggingFaceFiles, name: String) throws(CheckpointError) {
         self.files = files
         json = try files.json("config.json") ?? .null
@@ -191,8 +192,8 @@ struct HuggingFaceConfiguration {
         try readTemplates(tokenizer)
     }
 
-    /// How the makers advise to choose tokens. Transformers' own values are left out of its files,
-    /// and count where there is a choice at all (`do_sample`).
+    /// Reads the recommended sampling parameters. transformers omits its own defaults from the
+    /// file, so they apply if sampling is enabled (`do_sample`).
     private mutating func readSampling(_ generation: JSONValue) {
         let isSampled = generation["do_sample"]?.bool == true
         let fields: [(field: String, key: String, usual: Double?)] = [
@@ -212,8 +213,8 @@ struct HuggingFaceConfiguration {
         if let text = files.text(SafetensorsDirectory.toolTemplateFile) {
             metadata.add(.string(text), for: "tokenizer.chat_template.tool_use")
         }
-        // Either one template, or a list of named ones of which `default` is the usual. A file of
-        // its own is newer than all of them.
+        // The field holds either one template or a list of named ones, including `default`. A
+        // separate template file is newer and takes precedence.
         var template = tokenizer?["chat_template"]?.string
         for choice in tokenizer?["chat_template"]?.array ?? [] {
             guard let name = choice["name"]?.string, let text = choice["template"]?.string else {
@@ -225,7 +226,7 @@ struct HuggingFaceConfiguration {
                 metadata.add(.string(text), for: "tokenizer.chat_template.\(name)")
             }
         }
-        // Models that read images as well may keep it where only their processors look.
+        // Multimodal models may store the template only in their processor's file.
         let processor = try files.json("chat_template.json")?["chat_template"]?.string
         if let text = own ?? template ?? processor {
             metadata.add(.string(text), for: "tokenizer.chat_template")

@@ -1,16 +1,16 @@
 import JSON
 import Primitives
 
-/// How a router makes shares of its scores: GGUF's numbers for it.
+/// The function that turns router logits into routing weights. The raw values are GGUF's.
 enum ExpertGating: Int {
     case softmax = 1
     case sigmoid = 2
 }
 
-/// What families say of their layers in the same words: types, windows, mixtures of experts, and
-/// MTP layers.
+/// Readers for the layer settings that families have in common: layer types, sliding windows,
+/// experts and MTP layers.
 extension HuggingFaceConfiguration {
-    /// Reads the fields of all families that have experts; each has some of them.
+    /// Reads the mixture-of-experts fields. Each family uses a subset of them.
     mutating func readExperts() throws(CheckpointError) {
         let sizes = [
             ("n_group", "expert_group_count"), ("topk_group", "expert_group_used_count"),
@@ -38,14 +38,15 @@ extension HuggingFaceConfiguration {
         }
     }
 
-    /// GGUF counts MTP layers as blocks behind the last one.
+    /// Records the MTP layers, which GGUF counts as extra blocks after the last layer.
     mutating func addMTPLayers(_ count: Int?) throws(CheckpointError) {
         guard let count, count > 0 else { return }
         add(count, for: "nextn_predict_layers")
         add((try integer("num_hidden_layers") ?? 0) + count, for: "block_count")
     }
 
-    /// Heads of BERT and its kin are equal parts of a row, whatever other fields say.
+    /// Derives the head size from the hidden size and the head count, ignoring other fields, as
+    /// BERT-style models do.
     mutating func addEqualHeads() throws(CheckpointError) {
         guard let heads = try integer("num_attention_heads"), heads > 0 else { return }
         let size = try integer("hidden_size").map { $0 / heads }
@@ -54,7 +55,7 @@ extension HuggingFaceConfiguration {
         add(size, for: "attention.value_length")
     }
 
-    /// A size that must be there and above 0.
+    /// Reads a required, positive size.
     func size(_ key: String) throws(CheckpointError) -> Int {
         guard let value = try integer(key), value > 0, value <= 1 << 20 else {
             throw wrong(key, "an integer from 1 to 1048576", json[key])
@@ -62,7 +63,7 @@ extension HuggingFaceConfiguration {
         return value
     }
 
-    /// Layers without those for MTP.
+    /// Reads the number of layers, excluding MTP layers.
     func layerCount() throws(CheckpointError) -> Int {
         let count = try size("num_hidden_layers")
         guard count <= Limits.layerCount else {
@@ -72,19 +73,19 @@ extension HuggingFaceConfiguration {
         return count
     }
 
-    /// What `addLayers` added under this key.
+    /// Returns the per-layer flags that `addLayers` stored under `key`.
     func layers(_ key: String) -> [Bool] {
         guard case .bools(let layers) = metadata[architecture + "." + key] else { return [] }
         return layers
     }
 
-    /// A window of positions, if the file has one.
+    /// Records the sliding window size, if the configuration has one.
     mutating func addWindow() throws(CheckpointError) {
         guard let window = try integer("sliding_window"), window > 0 else { return }
         add(window, for: "attention.sliding_window")
     }
 
-    /// Which layers have the window, where `layer_types` says it.
+    /// Whether each layer uses the sliding window, or nil if `layer_types` is absent.
     var windowedLayers: [Bool]? {
         json["layer_types"]?.array?.map { $0.string == "sliding_attention" }
     }
@@ -93,8 +94,8 @@ extension HuggingFaceConfiguration {
         metadata.add(.bools(layers), for: architecture + ".attention.sliding_window_pattern")
     }
 
-    /// Which layers are of a type (`layer_types`); `absent` says it where the file doesn't. MTP
-    /// layers are of none.
+    /// Records whether each layer has `type` in `layer_types`, falling back to `absent` if that
+    /// field is missing. MTP layers are recorded as false.
     mutating func addLayers(
         _ key: String, of type: String, absent: (Int) -> Bool
     ) throws(CheckpointError) {

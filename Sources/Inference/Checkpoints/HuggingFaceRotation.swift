@@ -1,17 +1,17 @@
 import JSON
 
-/// Rotary embeddings, from `rope_parameters` of transformers 5 or `rope_theta` and `rope_scaling`
-/// of transformers 4.
+/// Readers for the RoPE settings: `rope_parameters` in transformers 5, or `rope_theta` and
+/// `rope_scaling` in transformers 4.
 extension HuggingFaceConfiguration {
-    /// Where a file has both, transformers takes the older one.
+    /// The RoPE parameters. If a file has both fields, transformers uses the older one.
     var usualRotation: JSONValue {
         [json["rope_scaling"], json["rope_parameters"]].compactMap { $0 }
             .first { $0 != .null } ?? .null
     }
 
-    /// Where layers with a window rotate by a base of their own: transformers 5 writes down the
-    /// rotation of both kinds of layers. `rope_scaling` is of those without a window, and adds to
-    /// what is said of them there.
+    /// Reads the RoPE settings of a model whose sliding-window layers have their own base.
+    /// transformers 5 lists parameters for both layer types. `rope_scaling` applies to the
+    /// full-attention layers and is merged with their parameters.
     mutating func readLocalRotation() throws(CheckpointError) {
         let local = json["rope_parameters"]?["sliding_attention"] ?? .null
         let type = (local["rope_type"] ?? local["type"])?.string ?? "default"
@@ -49,7 +49,8 @@ extension HuggingFaceConfiguration {
         try readScaling(parameters, base: theta, dimension: dimension)
     }
 
-    /// GGUF keeps the base as Float32; both formats must give the same model.
+    /// Validates a RoPE base and rounds it to Float32, as GGUF does, so that both formats yield the
+    /// same model.
     func rotationBase(
         _ value: Double?, among parameters: JSONValue
     ) throws(CheckpointError) -> Double {
@@ -71,11 +72,12 @@ extension HuggingFaceConfiguration {
         }
         let type = (parameters["rope_type"] ?? parameters["type"])?.string ?? "default"
         switch type {
-        // "dynamic" changes nothing inside of the context, and nothing goes beyond it; "mrope" is
-        // another rotation for images only.
+        // "dynamic" has no effect within the context length, which requests never exceed. "mrope"
+        // differs only for images.
         case "default", "dynamic", "mrope": break
         case "proportional":
-            // A part of the pairs turns as if all did; a huge divisor holds the others still.
+            // A fraction of the pairs rotate at their usual frequencies, and a huge divisor
+            // disables the rest.
             let share = parameters["partial_rotary_factor"]?.number ?? 1
             let turned = Int(Double(dimension) * min(max(share, 0), 1) / 2)
             let divisors = (0..<dimension / 2).map { $0 < turned ? 1 : Float(1e30) }
@@ -101,14 +103,15 @@ extension HuggingFaceConfiguration {
         }
     }
 
-    /// The context before it was stretched; what `config.json` says beside the rotation counts more
-    /// than what is said within.
+    /// Returns the context length before RoPE scaling. The top-level field takes precedence over
+    /// the one among the RoPE parameters.
     private func originalContext(_ parameters: JSONValue) throws(CheckpointError) -> Int? {
         let key = "original_max_position_embeddings"
         return try integer(key) ?? parameters[key]?.integer
     }
 
-    /// Scores of latent attention grow instead of queries and keys.
+    /// Whether the model uses latent attention, where YaRN scales the scores instead of the queries
+    /// and keys.
     private var hasLatentAttention: Bool {
         metadata[architecture + ".attention.kv_lora_rank"] != nil
     }
@@ -119,7 +122,7 @@ extension HuggingFaceConfiguration {
         let context = try integer("max_position_embeddings")
         let original = try originalContext(parameters) ?? context
         add(original, for: "rope.scaling.original_context_length")
-        // 0 means what is usual.
+        // 0 selects the default.
         for key in ["beta_fast", "beta_slow"] {
             let beta = parameters[key]?.number ?? 0
             add(beta == 0 ? nil : beta, for: "rope.scaling.yarn_\(key)")
@@ -133,7 +136,7 @@ extension HuggingFaceConfiguration {
             throw wrong("rope_scaling.factor", "a positive number", parameters["factor"])
         }
         add(factor, for: "rope.scaling.factor")
-        // Null is no.
+        // Null counts as false.
         if let truncate = parameters["truncate"] {
             metadata.add(
                 .bool(truncate.bool ?? false), for: architecture + ".rope.scaling.yarn_truncate")
@@ -150,7 +153,8 @@ extension HuggingFaceConfiguration {
         }
     }
 
-    /// Divisors for texts up to the original context, and others for longer ones (Phi-3).
+    /// Reads LongRoPE, which has one set of divisors for sequences within the original context and
+    /// another for longer ones (Phi-3).
     private mutating func readLongRope(_ parameters: JSONValue) throws(CheckpointError) {
         let lists = [
             "short_factor": "rope_factors_short.weight",
@@ -181,12 +185,12 @@ extension HuggingFaceConfiguration {
     }
 }
 
-/// Divisors of the rotation frequencies under "llama3" scaling, one for each pair of a head: 1 for
-/// short wavelengths, `factor` for long ones, and a smooth change between them (transformers,
-/// `modeling_rope_utils`, `_compute_llama3_parameters`).
+/// Computes each pair's RoPE frequency divisor under "llama3" scaling: 1 for short wavelengths,
+/// `factor` for long ones, and a smooth transition between them (`_compute_llama3_parameters` in
+/// transformers' `modeling_rope_utils`).
 ///
-/// In Float32 and with the divisions as reciprocals, as llama.cpp's converter does it: an
-/// import from safetensors then gives the bits that the GGUF file has.
+/// Like llama.cpp's converter, this uses Float32 and multiplies by reciprocals, so that an import
+/// from safetensors has the same bits as the GGUF file.
 private func llama3RopeDivisors(
     base: Double, dimension: Int, factor: Double, lowFrequencyFactor: Double,
     highFrequencyFactor: Double, originalContextLength: Double

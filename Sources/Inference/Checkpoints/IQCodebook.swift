@@ -1,15 +1,15 @@
-/// A codebook of GGML's IQ types, which store a group of four or eight numbers as the index of an
-/// entry (ggml: grid).
+/// A codebook for GGML's IQ types, which encode each group of four or eight weights as the index of
+/// an entry. ggml calls it a grid.
 ///
-/// Each number of an entry is one of a few `levels`. Of all entries that could be made so, a type
-/// uses some, which its makers chose by the weights of real models: there is no rule. They are kept
-/// here as a bit for each possible entry, four bits to a digit, the lowest bit first; possible
-/// entries are counted with the level of the first number as the lowest digit. The entries are
-/// those of ggml's `ggml-common.h`.
+/// Each element of an entry is one of a few `levels`. A type uses only a subset of the possible
+/// entries, chosen empirically from real models' weights, so no formula generates it. The subset is
+/// stored here as a hexadecimal bitmap with one bit per possible entry, lowest bit first. Possible
+/// entries are numbered with the first element's level as the least significant digit. The entries
+/// match ggml's `ggml-common.h`.
 struct IQCodebook: Sendable {
-    /// Numbers of one entry.
+    /// The number of elements per entry.
     let dimension: Int
-    /// The entries in use, one after the other.
+    /// The entries in use, concatenated.
     let numbers: [Float]
 
     init(levels: [Int], dimension: Int, used digits: String) {
@@ -28,8 +28,8 @@ struct IQCodebook: Sendable {
         self.numbers = numbers
     }
 
-    /// Adds the numbers of an entry times `scale`, negative where their bit of `signs` is set; the
-    /// lowest bit is the first number's.
+    /// Appends an entry multiplied by `scale`, negating each element whose bit is set in `signs`.
+    /// The lowest bit belongs to the first element.
     @inline(__always)
     func append(_ entry: Int, scale: Float, signs: UInt8, to values: inout [Float]) {
         for index in 0..<dimension {
@@ -38,7 +38,7 @@ struct IQCodebook: Sendable {
         }
     }
 
-    /// IQ2_XXS: 256 entries of 8 numbers.
+    /// IQ2_XXS: 256 entries of 8 elements.
     static let iq2XXS = IQCodebook(
         levels: [8, 25, 43], dimension: 8,
         used: """
@@ -65,7 +65,7 @@ struct IQCodebook: Sendable {
             40000000000000000000000000000000000000000
             """)
 
-    /// IQ2_XS: 512 entries of 8 numbers.
+    /// IQ2_XS: 512 entries of 8 elements.
     static let iq2XS = IQCodebook(
         levels: [8, 25, 43], dimension: 8,
         used: """
@@ -92,7 +92,7 @@ struct IQCodebook: Sendable {
             40000000000000500000000000500000000010001
             """)
 
-    /// IQ2_S: 1,024 entries of 8 numbers.
+    /// IQ2_S: 1,024 entries of 8 elements.
     static let iq2S = IQCodebook(
         levels: [8, 25, 43], dimension: 8,
         used: """
@@ -119,7 +119,7 @@ struct IQCodebook: Sendable {
             00000000040000400000041041100000000100001
             """)
 
-    /// IQ1_S and IQ1_M: 2,048 entries of 8 numbers.
+    /// IQ1_S and IQ1_M: 2,048 entries of 8 elements.
     static let iq1 = IQCodebook(
         levels: [-1, 0, 1], dimension: 8,
         used: """
@@ -146,7 +146,7 @@ struct IQCodebook: Sendable {
             808842808882a0048000541041500a20041580541
             """)
 
-    /// IQ3_XXS: 256 entries of 4 numbers.
+    /// IQ3_XXS: 256 entries of 4 elements.
     static let iq3XXS = IQCodebook(
         levels: [4, 12, 20, 28, 36, 44, 52, 62], dimension: 4,
         used: """
@@ -165,7 +165,7 @@ struct IQCodebook: Sendable {
             0000200020000000500001000000000000000010000000000000000000000000
             """)
 
-    /// IQ3_S: 512 entries of 4 numbers.
+    /// IQ3_S: 512 entries of 4 elements.
     static let iq3S = IQCodebook(
         levels: [1, 3, 5, 7, 9, 11, 13, 15], dimension: 4,
         used: """

@@ -1,6 +1,6 @@
 import JSON
 
-/// A typed value of a model's metadata. Arrays have elements of one kind.
+/// A typed metadata value. Arrays are homogeneous.
 public enum MetadataValue: Hashable, Sendable {
     case string(String)
     case integer(Int64)
@@ -11,10 +11,11 @@ public enum MetadataValue: Hashable, Sendable {
     case doubles([Double])
     case bools([Bool])
     case arrays([MetadataValue])
-    /// What no value here can hold, in words: it is refused where somebody wants it.
+    /// A description of a value that cannot be represented. It causes an error only if it is
+    /// accessed.
     case unreadable(String)
 
-    /// What it is, for messages.
+    /// A description of the value for error messages.
     public var kind: String {
         switch self {
         case .string(let text): "the string '\(text.prefix(80))'"
@@ -31,10 +32,10 @@ public enum MetadataValue: Hashable, Sendable {
     }
 }
 
-/// What a model's files say about it: values by key, in the order in which they came.
+/// A model's key-value metadata, in insertion order.
 ///
-/// Keys are GGUF's (`llama.block_count`, `tokenizer.chat_template`), also for models that were read
-/// from a Hugging Face directory.
+/// Keys are GGUF's (`llama.block_count`, `tokenizer.chat_template`), even for models read from a
+/// Hugging Face directory.
 public struct Metadata: Sendable {
     public private(set) var keys: [String] = []
     private var values: [String: MetadataValue] = [:]
@@ -45,7 +46,7 @@ public struct Metadata: Sendable {
 
     public subscript(key: String) -> MetadataValue? { values[key] }
 
-    /// Adds a value; false where the key is taken, and then nothing changed.
+    /// Adds a value. Returns false and changes nothing if the key already exists.
     @discardableResult
     public mutating func add(_ value: MetadataValue, for key: String) -> Bool {
         guard values[key] == nil else { return false }
@@ -54,7 +55,8 @@ public struct Metadata: Sendable {
         return true
     }
 
-    /// The string under `key`, or nil where there is no such key; another kind of value is thrown.
+    /// Returns the string under `key`, or nil if the key is absent. Throws if the value has another
+    /// type.
     public func string(_ key: String) throws(CheckpointError) -> String? {
         switch values[key] {
         case nil: return nil
@@ -63,7 +65,7 @@ public struct Metadata: Sendable {
         }
     }
 
-    /// The integer under `key`; a number without a fraction counts as one.
+    /// Returns the integer under `key`. A floating-point value without a fraction is accepted.
     public func integer(_ key: String) throws(CheckpointError) -> Int? {
         switch values[key] {
         case nil: return nil
@@ -73,7 +75,7 @@ public struct Metadata: Sendable {
         }
     }
 
-    /// The number under `key`, integer or not.
+    /// Returns the integer or floating-point value under `key`.
     public func double(_ key: String) throws(CheckpointError) -> Double? {
         switch values[key] {
         case nil: return nil

@@ -1,6 +1,6 @@
 public import JSON
 
-/// A region and the name of the file that it shows, without its folder.
+/// A file's contents and its name, without the directory.
 public struct NamedRegion: Sendable {
     public var name: String
     public var region: Region
@@ -10,10 +10,10 @@ public struct NamedRegion: Sendable {
         self.region = region
     }
 
-    /// The file as a JSON document.
+    /// Parses the file as JSON.
     public func json() throws(CheckpointError) -> JSONValue { try json(region.bytes, at: 0) }
 
-    /// A JSON document that begins at `offset` of the file.
+    /// Parses `text`, which starts at `offset` in the file, as JSON.
     func json(
         _ text: [UInt8], at offset: Int, refusesRepeatedNames: Bool = false
     ) throws(CheckpointError) -> JSONValue {
@@ -29,7 +29,7 @@ public struct NamedRegion: Sendable {
         }
     }
 
-    /// Throws where the file holds something else in its place.
+    /// Throws if the file is empty, a Git LFS pointer or a web page.
     func requireContent() throws(CheckpointError) {
         let start = region.bytes(in: 0..<min(region.byteCount, FileReplacement.byteCount))
         if let replacement = FileReplacement(start) { throw .replaced(file: name, by: replacement) }
@@ -40,17 +40,17 @@ public struct NamedRegion: Sendable {
     }
 }
 
-/// What people find in a model's folder in place of a file that was never fetched.
+/// The content commonly found in place of a model file that was never downloaded.
 public enum FileReplacement: Hashable, Sendable {
-    /// The few lines that git leaves without Git LFS.
+    /// The pointer file that Git checks out when Git LFS is missing.
     case pointer
-    /// What a browser or a script saved under the file's name: a page about it, or an error.
+    /// An HTML page, such as the file's web view or an error page, saved under the file's name.
     case webPage
 
-    /// Bytes at the start of a file that tell.
+    /// The number of leading bytes needed for detection.
     static let byteCount = 64
 
-    /// Nil where the file seems to be itself. `start` are its first bytes.
+    /// Classifies a file by its first bytes. Returns nil if it looks like real content.
     init?(_ start: some Collection<UInt8>) {
         let text = String(decoding: start, as: UTF8.self).lowercased()
         if text.hasPrefix("version https://git-lfs") {

@@ -1,8 +1,8 @@
 import JSON
 
-/// What lies in people's folders where a model's files should be.
+/// Diagnoses a directory that has other files in place of the expected model files.
 public enum OtherFiles {
-    /// Formats of weights that are not read, by the names that their files have.
+    /// Unsupported weight formats, recognized by file name.
     private static let formats: [(start: String, end: String, format: String)] = [
         ("pytorch_model", ".bin", "PyTorch's old format"),
         ("consolidated", ".pth", "PyTorch's old format"), ("", ".pt", "PyTorch's old format"),
@@ -10,14 +10,14 @@ public enum OtherFiles {
         ("", ".onnx", "ONNX"), ("tf_model", ".h5", "TensorFlow's format"),
         ("flax_model", ".msgpack", "Flax's format"),
     ]
-    /// States of a training, which no model needs.
+    /// The name prefixes of training state files, which are not model weights.
     private static let ofTraining = ["optimizer", "scheduler", "rng_state", "training_args"]
 
-    /// Whether a file of this name holds weights in a format that is not read.
+    /// Whether a file name indicates weights in an unsupported format.
     public static func isWeights(_ name: String) -> Bool { format(of: name) != nil }
 
-    /// The error for a file that somebody wants to be read, and that is no GGUF file; nil where its
-    /// name tells nothing.
+    /// Returns the error for a file that was given as a model but is not GGUF, or nil if its name
+    /// does not reveal its format.
     public static func error(forNamed name: String) -> CheckpointError? {
         let format = name.hasSuffix(".bin") ? formats[0].format : format(of: name)
         return format.map { .otherFormat(file: name, format: $0) }
@@ -28,7 +28,8 @@ public enum OtherFiles {
         return formats.first { name.hasPrefix($0.start) && name.hasSuffix($0.end) }?.format
     }
 
-    /// The error for a directory without the file `missing`, by what it has instead.
+    /// Returns the most helpful error for a directory that lacks the file `missing`, based on what
+    /// it contains instead.
     static func error(
         in files: HuggingFaceFiles, without missing: String
     ) -> CheckpointError {
@@ -46,13 +47,13 @@ public enum OtherFiles {
         return .missingFile(name: missing, wantedBy: "a Hugging Face model")
     }
 
-    /// What programs that download put behind the name of a file until it is whole.
+    /// The suffixes that download tools append to incomplete files.
     private static let unfinished = [
         ".crdownload", ".part", ".partial", ".download", ".incomplete", ".aria2", ".tmp",
     ]
 
-    /// A sentence about a file that stands for a missing one under another name; nil where there is
-    /// none. Without `missing`, about any file that is not whole.
+    /// Returns a hint about a file that appears to be `missing` under another name, or nil if there
+    /// is none. Without `missing`, looks for any incomplete GGUF download.
     public static func hint(_ names: [String], missing: String? = nil) -> String? {
         for name in names.sorted() {
             if let ending = unfinished.first(where: { name.hasSuffix($0) }),
@@ -67,7 +68,8 @@ public enum OtherFiles {
         return nil
     }
 
-    /// Without what browsers and editors add: `config (1).json`, `config.json.txt`.
+    /// Strips what browsers and editors add to a file name, as in `config (1).json` or
+    /// `config.json.txt`.
     private static func plain(_ name: String) -> String {
         var plain = name.hasSuffix(".txt") ? String(name.dropLast(4)) : name
         if let open = plain.firstIndex(of: "("), let close = plain.lastIndex(of: ")"), open < close,

@@ -1,13 +1,13 @@
-/// The name of one file of several that make up a model: `model-00002-of-00003.gguf`.
+/// The parsed name of one shard of a model, such as `model-00002-of-00003.gguf`.
 public struct PartName: Hashable, Sendable {
-    /// What stands before the numbers, and behind them.
+    /// The text before and after the shard numbers.
     private let stem: Substring
     private let ending: Substring
-    /// From 1 to `count`.
+    /// The shard number, from 1 to `count`.
     public let number: Int
     public let count: Int
 
-    /// Nil where the name is not made like that.
+    /// Returns nil if the name does not follow the shard pattern.
     public init?(_ name: String) {
         guard let dot = name.lastIndex(of: ".") else { return nil }
         let numbers = name[..<dot].suffix("-00001-of-00003".utf8.count)
@@ -22,7 +22,7 @@ public struct PartName: Hashable, Sendable {
         ending = name[dot...]
     }
 
-    /// The name of another part of the same model.
+    /// Returns the file name of another shard of the same model.
     public func name(ofPart number: Int) -> String {
         func digits(_ number: Int) -> String {
             String(repeating: "0", count: max(0, 5 - String(number).utf8.count)) + String(number)

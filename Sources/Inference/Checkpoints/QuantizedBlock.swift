@@ -1,10 +1,10 @@
-/// One block of a quantised row: what GGML's types mean (ggml's `ggml-common.h` and
-/// `ggml-quants.c`), in Float32 operations of one order.
+/// A decoder for one block of a GGML quantization type, following ggml's `ggml-common.h` and
+/// `ggml-quants.c`. It uses Float32 operations in a fixed order.
 struct QuantizedBlock {
     let type: ElementType
     let bytes: [UInt8]
 
-    /// Adds the block's numbers, exactly as the file means them.
+    /// Appends the block's dequantized values.
     func append(to values: inout [Float]) {
         switch type {
         case .q4_0: appendNibbles(from: 2, to: &values) { Float($0 - 8) * half(0) }
@@ -39,8 +39,7 @@ struct QuantizedBlock {
         }
     }
 
-    /// The same numbers in the block of another type that holds them exactly
-    /// (`ElementType.storage`).
+    /// The block, losslessly re-encoded in its storage type (`ElementType.storage`).
     var recoded: [UInt8] {
         switch type {
         case .q5_0:
@@ -57,17 +56,17 @@ struct QuantizedBlock {
         }
     }
 
-    /// IQ4's values, closer together around zero.
+    /// IQ4's nonlinear levels, which are denser near zero.
     private static let curve = [
         -127, -104, -83, -65, -49, -35, -22, -10, 1, 13, 25, 38, 53, 69, 89, 113,
     ]
 
-    /// Twice the numbers of MXFP4's four bits (OCP Microscaling Formats 1.0, section 5.3.3).
+    /// The values of MXFP4's 4-bit codes, doubled (OCP Microscaling Formats 1.0, section 5.3.3).
     private static let fourBitFloats = [
         0, 1, 2, 3, 4, 6, 8, 12, 0, -1, -2, -3, -4, -6, -8, -12,
     ]
 
-    /// MXFP4's scale, a power of two whose exponent has a bias of 127, halved.
+    /// Half of MXFP4's scale, which is a power of two with an exponent bias of 127.
     private var halfOfPower: Float {
         let exponent = UInt32(bytes[0])
         return Float(
@@ -82,7 +81,8 @@ struct QuantizedBlock {
     private func half(_ offset: Int) -> Float { float(halfBits: word(offset)) }
     private func signed(_ offset: Int) -> Int { Int(Int8(bitPattern: bytes[offset])) }
 
-    /// 16 bytes: numbers 0 ... 15 in their lower halves, 16 ... 31 in the upper ones.
+    /// Decodes 16 bytes, with elements 0 ... 15 in the low nibbles and 16 ... 31 in the high
+    /// nibbles.
     private func appendNibbles(
         from offset: Int, to values: inout [Float], _ number: (Int) -> Float
     ) {
@@ -92,7 +92,8 @@ struct QuantizedBlock {
         }
     }
 
-    /// Of Q5_0 and Q5_1: four bits as above, the fifth in a word of 32 bits before them.
+    /// Q5_0 and Q5_1: the low four bits are packed as nibbles, preceded by a 32-bit word of fifth
+    /// bits.
     private func fiveBits(_ index: Int) -> Int {
         let fifths = type == .q5_0 ? 2 : 4
         let byte = Int(bytes[fifths + 4 + index % 16])
@@ -109,7 +110,7 @@ struct QuantizedBlock {
         }
     }
 
-    /// IQ4_XS: eight groups with scales of six bits.
+    /// IQ4_XS: eight groups with 6-bit scales.
     private func appendCurved(to values: inout [Float]) {
         for index in 0..<256 {
             let group = index / 32
@@ -121,7 +122,8 @@ struct QuantizedBlock {
         }
     }
 
-    /// Two bits of 256 numbers in 64 bytes: a half of the block in each 32.
+    /// Extracts one of 256 2-bit values packed in 64 bytes, with 32 bytes for each half of the
+    /// block.
     private func twoBits(_ index: Int, from offset: Int) -> Int {
         let byte = bytes[offset + index / 128 * 32 + index % 32]
         return Int(byte >> UInt8(index % 128 / 32 * 2)) & 3
@@ -135,7 +137,7 @@ struct QuantizedBlock {
         }
     }
 
-    /// Q3_K: numbers of -4 ... 3 and sixteen scales of -32 ... 31.
+    /// Q3_K: quants in -4 ... 3 and sixteen scales in -32 ... 31.
     private var threeBits: (quants: [Int], scales: [Int]) {
         let quants = (0..<256).map { index in
             let isHigh = bytes[index % 32] >> UInt8(index / 32) & 1 == 1
@@ -149,7 +151,7 @@ struct QuantizedBlock {
         return (quants, scales)
     }
 
-    /// Q4_K and Q5_K: eight groups with a scale and a minimum of six bits each.
+    /// Q4_K and Q5_K: eight groups, each with a 6-bit scale and a 6-bit minimum.
     private func appendWithMinima(to values: inout [Float]) {
         for index in 0..<256 {
             let group = index / 32
@@ -170,7 +172,7 @@ struct QuantizedBlock {
         }
     }
 
-    /// Q6_K: four bits in 128 bytes, two more in 64.
+    /// Q6_K: the low four bits are packed in 128 bytes, and the high two bits in 64.
     private func sixBits(_ index: Int) -> Int {
         let (halfIndex, rest) = index.quotientAndRemainder(dividingBy: 128)
         let byte = Int(bytes[64 * halfIndex + rest % 64])
@@ -178,7 +180,7 @@ struct QuantizedBlock {
         return (rest < 64 ? byte & 15 : byte >> 4) | upper << 4
     }
 
-    /// Q3_K's numbers as a block of Q6_K: the scales are the same, and the steps fit.
+    /// Re-encodes Q3_K as Q6_K, which has the same scales and a wider range of quants.
     private var recodedToSixBits: [UInt8] {
         let (quants, scales) = threeBits
         var block = [UInt8](repeating: 0, count: ElementType.q6_K.block.byteCount)
@@ -198,8 +200,8 @@ struct QuantizedBlock {
 
 // MARK: IQ types
 
-/// Blocks of 256 numbers, each four or eight of which are an entry of a codebook: 32 parts of eight
-/// numbers.
+/// The IQ types, in which each group of four or eight weights is a codebook entry. A block of 256
+/// weights is decoded as 32 parts of eight.
 extension QuantizedBlock {
     private func appendFromCodebook(to values: inout [Float]) {
         switch type {
@@ -214,13 +216,14 @@ extension QuantizedBlock {
         }
     }
 
-    /// Signs of eight numbers in seven bits: an even number of them is negative.
+    /// Expands seven sign bits to eight, choosing the last so that an even number of them are
+    /// negative.
     private func evenSigns(_ bits: UInt32) -> UInt8 {
         let seven = UInt8(truncatingIfNeeded: bits & 127)
         return seven | UInt8(seven.nonzeroBitCount & 1) << 7
     }
 
-    /// The `index`-th four bits from `offset` on, lower halves of bytes first.
+    /// Returns nibble `index`, counting from byte `offset` with low nibbles first.
     private func nibble(_ index: Int, from offset: Int) -> Int {
         Int(bytes[offset + index / 2] >> UInt8(4 * (index % 2))) & 15
     }
@@ -229,7 +232,7 @@ extension QuantizedBlock {
         UInt32(word(offset)) | UInt32(word(offset + 2)) << 16
     }
 
-    /// For each 32 numbers four indices of a byte, then their signs and a scale in a word.
+    /// IQ2_XXS: per 32 weights, four 8-bit indices, then a word with their signs and a scale.
     private func appendIQ2XXS(to values: inout [Float]) {
         let (codebook, scale) = (IQCodebook.iq2XXS, half(0))
         for part in 0..<32 {
@@ -241,7 +244,7 @@ extension QuantizedBlock {
         }
     }
 
-    /// For each eight numbers an index of nine bits and their signs; a scale for each 16.
+    /// IQ2_XS: a 9-bit index and signs per eight weights, and a scale per 16.
     private func appendIQ2XS(to values: inout [Float]) {
         let (codebook, scale) = (IQCodebook.iq2XS, half(0))
         for part in 0..<32 {
@@ -253,7 +256,8 @@ extension QuantizedBlock {
         }
     }
 
-    /// Indices of ten bits, the upper two apart; all eight signs; a scale for each 16.
+    /// IQ2_S: 10-bit indices with the top two bits stored separately, all eight sign bits, and a
+    /// scale per 16 weights.
     private func appendIQ2S(to values: inout [Float]) {
         let (codebook, scale) = (IQCodebook.iq2S, half(0))
         for part in 0..<32 {
@@ -265,7 +269,7 @@ extension QuantizedBlock {
         }
     }
 
-    /// Two indices of a byte for each eight numbers; signs and a scale for each 32 in a word.
+    /// IQ3_XXS: two 8-bit indices per eight weights, and a word with signs and a scale per 32.
     private func appendIQ3XXS(to values: inout [Float]) {
         let (codebook, scale) = (IQCodebook.iq3XXS, half(0))
         for part in 0..<32 {
@@ -280,7 +284,8 @@ extension QuantizedBlock {
         }
     }
 
-    /// Indices of nine bits, the upper one apart; all eight signs; a scale for each 32.
+    /// IQ3_S: 9-bit indices with the top bit stored separately, all eight sign bits, and a scale
+    /// per 32 weights.
     private func appendIQ3S(to values: inout [Float]) {
         let (codebook, scale) = (IQCodebook.iq3S, half(0))
         for part in 0..<32 {
@@ -295,8 +300,8 @@ extension QuantizedBlock {
         }
     }
 
-    /// Indices of eleven bits; for each 32 numbers a word with the upper three of all four, a
-    /// scale, and the sign of an eighth that is added to each number.
+    /// IQ1_S: 11-bit indices. Per 32 weights, one word holds the top three bits of all four
+    /// indices, a scale, and the sign of a 1/8 offset that is added to every weight.
     private func appendIQ1S(to values: inout [Float]) {
         let (codebook, scale) = (IQCodebook.iq1, half(0))
         for part in 0..<32 {
@@ -309,8 +314,9 @@ extension QuantizedBlock {
         }
     }
 
-    /// The same with four bits for each eight numbers, the upper three and the sign, and a scale
-    /// for each 16. The block's own scale is spread over the words that hold these.
+    /// IQ1_M: like IQ1_S, but with a nibble per eight weights for the top three index bits and the
+    /// offset's sign, and a scale per 16. The block scale is spread across the words that hold
+    /// those scales.
     private func appendIQ1M(to values: inout [Float]) {
         let codebook = IQCodebook.iq1
         let words = (0..<4).map { word(48 + 2 * $0) }
@@ -327,7 +333,7 @@ extension QuantizedBlock {
         }
     }
 
-    /// An entry of which each number is moved up or down by an eighth before it is scaled.
+    /// Appends an entry with ±1/8 added to each element before scaling.
     private func appendShifted(
         _ codebook: IQCodebook, _ entry: Int, scale: Float, isDown: Bool, to values: inout [Float]
     ) {
@@ -340,9 +346,9 @@ extension QuantizedBlock {
 
 // MARK: ternary types
 
-/// Blocks of 256 numbers that are -1, 0 or 1 times one scale.
+/// The ternary types, in which each of a block's 256 weights is -1, 0 or 1 times a single scale.
 extension QuantizedBlock {
-    /// The factors of the scale, -1 ... 2: the highest only where two bits say so.
+    /// The block's quants, in -1 ... 2. Only TQ2_0's 2-bit encoding can produce a 2.
     private var factors: [Int] {
         switch type {
         case .tq2_0: (0..<256).map { twoBits($0, from: 0) - 1 }
@@ -351,8 +357,9 @@ extension QuantizedBlock {
         }
     }
 
-    /// TQ1_0: five digits of base 3 in a byte, for 160 and for 80 numbers, then four for 16. A byte
-    /// is a fraction of 256, of which a digit is shifted out by a multiplication.
+    /// TQ1_0 packs five base-3 digits per byte for the first 160 weights and the next 80, then four
+    /// per byte for the last 16. Each byte is a fraction of 256, and multiplication shifts a digit
+    /// out.
     private func digit(_ index: Int) -> Int {
         let (start, width, place): (Int, Int, Int) =
             switch index {
@@ -372,7 +379,7 @@ extension QuantizedBlock {
         for factor in factors { values.append(Float(factor) * scale) }
     }
 
-    /// The same numbers in eight blocks of Q4_0, whose steps are -8 ... 7.
+    /// Re-encodes the block as eight Q4_0 blocks, whose quants span -8 ... 7.
     private var ternaryInNibbles: [UInt8] {
         let factors = factors
         return (0..<8).flatMap { block in

@@ -1,13 +1,14 @@
-/// Immutable bytes and what keeps them alive: an array, or a file that a shell has mapped.
+/// Immutable bytes together with their owner: an array, or a file that the caller has mapped.
 ///
-/// Every access is bounds-checked; offsets count from the region's first byte. A range outside the
-/// region is this program's mistake and traps: readers compare sizes with `byteCount` first.
+/// Every access is bounds-checked, with offsets relative to the region's start. An out-of-range
+/// access is a programming error and traps, so parsers check sizes against `byteCount` first.
 @safe
 public struct Region: Sendable {
+    /// The memory that backs a region.
     private enum Storage: Sendable {
         case array([UInt8])
-        // An address and not a pointer, because pointers are not Sendable; the owner keeps the
-        // bytes behind it alive and unchanged.
+        // Stores an address because pointers are not Sendable. The owner keeps the bytes alive and
+        // unchanged.
         case foreign(owner: any AnyObject & Sendable, address: UInt)
     }
 
@@ -19,8 +20,7 @@ public struct Region: Sendable {
         byteCount = bytes.count
     }
 
-    /// Bytes that somebody else owns. They must stay at their address, unchanged, for as long as
-    /// `owner` lives.
+    /// Wraps externally owned bytes, which must neither move nor change while `owner` lives.
     @unsafe
     public init(owner: any AnyObject & Sendable, bytes: UnsafeRawBufferPointer) {
         byteCount = bytes.count
@@ -31,7 +31,7 @@ public struct Region: Sendable {
         }
     }
 
-    /// Calls `body` with the bytes of `range`; the pointer must not leave it.
+    /// Calls `body` with the bytes in `range`. The pointer must not escape.
     public func withUnsafeBytes<Result>(
         in range: Range<Int>, _ body: (UnsafeRawBufferPointer) -> Result
     ) -> Result {
@@ -43,7 +43,7 @@ public struct Region: Sendable {
                 unsafe body(UnsafeRawBufferPointer(rebasing: all[range]))
             }
         case .foreign(let owner, let address):
-            // The initialiser's caller promised that the owner keeps these bytes.
+            // The initializer's caller guaranteed that the owner keeps these bytes alive.
             defer { withExtendedLifetime(owner) {} }
             let base = unsafe UnsafeRawPointer(bitPattern: address)
             let all = unsafe UnsafeRawBufferPointer(start: base, count: byteCount)
@@ -56,7 +56,7 @@ public struct Region: Sendable {
         unsafe withUnsafeBytes(in: range) { bytes in unsafe Array(bytes) }
     }
 
-    /// Copies the bytes of `range` behind others.
+    /// Appends the bytes in `range` to `bytes`.
     public func append(bytesIn range: Range<Int>, to bytes: inout [UInt8]) {
         unsafe withUnsafeBytes(in: range) { own in unsafe bytes.append(contentsOf: own) }
     }

@@ -1,35 +1,36 @@
 import JSON
 import Primitives
 
-/// A Hugging Face model directory: `config.json`, tensors in one or many safetensors files, and the
-/// tokenizer's files.
+/// The reader for a Hugging Face model directory: `config.json`, one or more safetensors files, and
+/// the tokenizer's files.
 public enum SafetensorsDirectory {
-    /// Whether a file of this name can be needed, so that a shell maps no other.
+    /// Whether the reader may need a file with this name, so that the caller can avoid mapping the
+    /// others.
     public static func isWanted(_ name: String) -> Bool {
         !name.hasPrefix(companionStart)
             && ([".safetensors", ".json", ".model", ".jinja"].contains { name.hasSuffix($0) }
                 || ["vocab.txt", "merges.txt"].contains(name))
     }
 
-    /// On disks of other systems macOS keeps what it knows of a file in a companion (AppleDouble),
-    /// whose name is the file's behind this.
+    /// The name prefix of AppleDouble files, in which macOS stores file metadata on foreign file
+    /// systems.
     public static let companionStart = "._"
 
-    /// Whether a directory without weights that has a file of this name is a tokenizer's.
+    /// Whether a file with this name marks a directory without weights as a tokenizer.
     public static func isVocabulary(_ name: String) -> Bool {
         [
             "tokenizer.json", "tokenizer.model", "tekken.json", "vocab.json", "vocab.txt",
         ].contains(name)
     }
 
-    /// A template for chats with tools, in a folder of its own.
+    /// The path of the chat template for tool calls, which is in a subdirectory.
     public static let toolTemplateFile = "additional_chat_templates/tool_use.jinja"
 
-    /// Reads a model. `files` are those of its directory that are wanted, in any order; `name` is
-    /// used where the configuration gives none.
+    /// Reads a model. `files` are the directory's wanted files, in any order. `name` is used if the
+    /// configuration has none.
     ///
-    /// Tensors get GGUF's names and metadata GGUF's keys. Query and key rows of llama come out
-    /// grouped for a rotation of neighbouring pairs, as its GGUF files have them.
+    /// Tensors get GGUF names and metadata gets GGUF keys. Llama's query and key rows are permuted
+    /// for interleaved RoPE, as in its GGUF files.
     public static func open(_ files: [NamedRegion], name: String) throws(CheckpointError)
         -> Checkpoint
     {
@@ -66,7 +67,7 @@ public enum SafetensorsDirectory {
             tensors: tensors, files: files)
     }
 
-    /// Reads the files of a tokenizer with no model: a checkpoint of no tensors.
+    /// Reads a tokenizer's files without a model, as a checkpoint with no tensors.
     public static func openVocabulary(_ files: [NamedRegion], name: String) throws(CheckpointError)
         -> Checkpoint
     {
@@ -77,8 +78,9 @@ public enum SafetensorsDirectory {
             metadata: configuration.metadata, tensors: [], files: files)
     }
 
-    /// Tensors of the files that hold the model. Repositories carry more: the weights a second time
-    /// under another name, and an index of parts that were joined or cut anew.
+    /// Reads the tensors from the files that make up the model. A repository may also contain a
+    /// second copy of the weights under another name, or a stale index of shards that were since
+    /// merged or split again.
     private static func readTensors(
         of directory: HuggingFaceFiles
     ) throws(CheckpointError) -> [TensorEntry] {
@@ -109,8 +111,8 @@ public enum SafetensorsDirectory {
         return tensors
     }
 
-    /// Throws where a numbered part is missing, and layers or the embedding with it. (A whole file
-    /// may be named as a part.)
+    /// Throws if a shard is missing and layers or the embedding are missing with it. A complete
+    /// model may still be named like a shard.
     private static func requireAllParts(
         of tensors: [TensorEntry], _ configuration: HuggingFaceConfiguration, _ files: [NamedRegion]
     ) throws(CheckpointError) {
@@ -130,7 +132,7 @@ public enum SafetensorsDirectory {
         throw .missingFile(name: missing, wantedBy: part.name(ofPart: part.number))
     }
 
-    /// The matrices behind an encoder's pooling, by GGUF's names.
+    /// Reads the dense layers after an encoder's pooling and gives them GGUF names.
     private static func readDense(
         of directory: HuggingFaceFiles
     ) throws(CheckpointError) -> [TensorEntry] {
@@ -154,7 +156,7 @@ public enum SafetensorsDirectory {
 
     private static let indexName = "model.safetensors.index.json"
 
-    /// The files that the index names, or nil where there is no index.
+    /// Returns the files listed in the index, or nil if there is no index.
     private static func indexedNames(
         _ directory: HuggingFaceFiles
     ) throws(CheckpointError) -> [String]? {
@@ -175,8 +177,8 @@ public enum SafetensorsDirectory {
         return Array(names.keys)
     }
 
-    /// The files of the one model all of whose numbered parts are there; none where there is no
-    /// such model, or several.
+    /// Returns the only complete set of shards, or an empty array if there is no such set or more
+    /// than one.
     private static func completeParts(_ files: [NamedRegion]) -> [Int] {
         let first = files.compactMap { PartName($0.name) }.filter { $0.number == 1 }
         let complete = first.map { part in
@@ -188,8 +190,8 @@ public enum SafetensorsDirectory {
         return whole.count == 1 ? whole[0].1 : []
     }
 
-    /// Throws where tensors tell that a tool has quantised others: their numbers would be read as
-    /// weights.
+    /// Throws if tensor names reveal an unsupported quantization method, whose packed values would
+    /// otherwise be misread as weights.
     private static func requireNoQuantization(
         _ tensors: [TensorEntry], _ files: [NamedRegion]
     ) throws(CheckpointError) {
@@ -206,7 +208,7 @@ public enum SafetensorsDirectory {
         }
     }
 
-    /// Gives tensors GGUF's names, and drops those that no forward pass reads.
+    /// Renames tensors to their GGUF names and drops those that the forward pass does not use.
     private static func nameCanonically(
         _ tensors: inout [TensorEntry], _ configuration: HuggingFaceConfiguration
     ) {
@@ -221,9 +223,9 @@ public enum SafetensorsDirectory {
         }
     }
 
-    /// A tied model has one matrix for embedding and output head; a file may give it either name,
-    /// or both. Where both are there and differ, transformers does not tie them. Returns whether
-    /// they are tied.
+    /// Resolves tied embeddings, which a file may store under the embedding's name, the output
+    /// head's or both. If both are present and differ, transformers does not tie them. Returns
+    /// whether they are tied.
     private static func tieEmbeddings(
         _ tensors: inout [TensorEntry], isTied: Bool?, _ files: [NamedRegion]
     ) -> Bool? {
@@ -239,7 +241,7 @@ public enum SafetensorsDirectory {
         return true
     }
 
-    /// Compares a mebibyte at a time: such matrices may have a gigabyte each.
+    /// Compares two tensors one mebibyte at a time, since each may be a gigabyte in size.
     private static func haveEqualNumbers(
         _ first: TensorEntry, _ second: TensorEntry, _ files: [NamedRegion]
     ) -> Bool {
@@ -256,7 +258,7 @@ public enum SafetensorsDirectory {
     }
 }
 
-/// Reads one safetensors file: eight bytes of header length, a JSON header, tensors
+/// A parser for one safetensors file: an 8-byte header length, a JSON header, and the tensor data
 /// (huggingface/safetensors, "Format").
 private struct SafetensorsReader {
     let file: NamedRegion
@@ -316,7 +318,7 @@ private struct SafetensorsReader {
             }
             shape.append(size)
         }
-        // A scalar is a vector of one.
+        // Treat a scalar as a one-element vector.
         if shape.isEmpty { shape = [1] }
         guard let byteCount = type.byteCount(ofShape: shape) else {
             throw wrong("a size below 2^63 bytes", "shape \(shape)")

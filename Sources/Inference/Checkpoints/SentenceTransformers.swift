@@ -1,19 +1,19 @@
 public import JSON
 
-/// What sentence-transformers make of a model's rows, as files of theirs beside it say.
+/// Readers for the sentence-transformers files that describe how hidden states become an embedding.
 extension HuggingFaceConfiguration {
-    /// Parts of a sentence-transformers model that are computed here: one vector of unit length.
+    /// The supported sentence-transformers modules, which yield one unit-length vector.
     private static let modules = ["Transformer", "Pooling", "Normalize"]
-    /// An encoder may send its vector through two matrices besides.
+    /// An encoder may also apply two dense layers to the pooled vector.
     private static let encoderModules = modules + ["Dense"]
 
-    /// Of a model that writes text: whether its last row is a vector of the text, too.
+    /// Detects whether a causal model is configured for embeddings with last-token pooling.
     mutating func readLastRow() throws(CheckpointError) {
         guard try unknownModule() == nil, try poolingModes()?.names == ["lasttoken"] else { return }
         add(3, for: "pooling_type")
     }
 
-    /// How an encoder's rows become one vector.
+    /// Reads an encoder's pooling method.
     mutating func readPooling() throws(CheckpointError) {
         if let name = try unknownModule(known: Self.encoderModules) {
             throw .unsupported(
@@ -24,9 +24,9 @@ extension HuggingFaceConfiguration {
         guard let (file, pooling, modes) = try poolingModes() else {
             return add(1, for: "pooling_type")
         }
-        // GGUF's numbers; 0 where it is another, or several side by side.
+        // GGUF's pooling codes. 0 stands for an unsupported mode or a concatenation of several.
         switch modes {
-        // A sum by the root of the count is longer than the mean, and no different at length 1.
+        // Dividing the sum by sqrt(count) gives the same result as the mean after normalization.
         case [], ["mean"], ["mean_tokens"], ["mean_sqrt_len_tokens"]: add(1, for: "pooling_type")
         case ["cls"], ["cls_token"]: add(2, for: "pooling_type")
         default:
@@ -34,7 +34,7 @@ extension HuggingFaceConfiguration {
             let names = modes.joined(separator: " and ")
             metadata.add(.string("'\(names.prefix(80))'"), for: architecture + ".pooling_name")
         }
-        // The prompt before every text would have to be left out of the mean.
+        // Excluding a default prompt from the mean is not supported.
         let prompts = try files.json(SafetensorsDirectory.promptsFile)
         if pooling["include_prompt"]?.bool == false, prompts?["default_prompt_name"]?.string != nil
         {
@@ -43,15 +43,14 @@ extension HuggingFaceConfiguration {
         }
     }
 
-    /// An encoder's context is no longer than the texts that sentence-transformers give it, and
-    /// than `most`.
+    /// Caps an encoder's context length at the sentence-transformers input limit and at `most`.
     mutating func addTextLimit(most: Int = .max) throws(CheckpointError) {
         guard let count = try integer("max_position_embeddings") else { return }
         add(min(count, most, try textLimit() ?? .max), for: "context_length")
     }
 
-    /// The count of tokens that sentence-transformers truncate texts to; nil without a limit. If
-    /// they set none, the tokenizer's own limit counts.
+    /// Returns the token count that sentence-transformers truncates inputs to, falling back to the
+    /// tokenizer's limit. Returns nil if there is no limit.
     func textLimit() throws(CheckpointError) -> Int? {
         let key = "max_seq_length"
         for file in SafetensorsDirectory.sentenceFiles {
@@ -68,8 +67,8 @@ extension HuggingFaceConfiguration {
         return own.flatMap { $0 > 0 ? $0 : nil }
     }
 
-    /// The file that says how rows become one vector, and the ways that it names; nil where there
-    /// is none.
+    /// Returns the pooling configuration file and the modes that it enables, or nil if the file is
+    /// absent.
     private func poolingModes() throws(CheckpointError)
         -> (file: String, json: JSONValue, names: [String])?
     {
@@ -86,7 +85,7 @@ extension HuggingFaceConfiguration {
         return (file, pooling, names)
     }
 
-    /// A part that would be left out, and the vector be another.
+    /// Returns the first unsupported module. Skipping it would change the embedding.
     private func unknownModule(
         known: [String] = HuggingFaceConfiguration.modules
     ) throws(CheckpointError) -> String? {
@@ -94,7 +93,8 @@ extension HuggingFaceConfiguration {
             .map(SafetensorsDirectory.name(ofModule:)).first { !known.contains($0) }
     }
 
-    /// Throws where the matrices behind the pooling are not two, without biases or activations.
+    /// Throws unless there are zero or two dense layers after pooling, without biases or
+    /// activations.
     private func requirePlainDense() throws(CheckpointError) {
         let folders = try SafetensorsDirectory.folders(ofModules: "Dense") {
             name throws(CheckpointError) in try files.json(name)
@@ -119,25 +119,26 @@ extension HuggingFaceConfiguration {
 }
 
 extension SafetensorsDirectory {
-    /// What sentence-transformers do with a text; the first that is there counts.
+    /// The possible names of the file with sentence-transformers' input settings. The first one
+    /// present is used.
     public static let sentenceFiles = [
         "bert", "roberta", "distilbert", "camembert", "xlm-roberta",
     ].map { "sentence_\($0)_config.json" }
 
-    /// Texts that sentence-transformers put before others.
+    /// The file with the prompts that sentence-transformers prepends to inputs.
     public static let promptsFile = "config_sentence_transformers.json"
 
-    /// What sentence-transformers make of an encoder, step by step.
+    /// The file that lists the modules of a sentence-transformers pipeline.
     static let modulesFile = "modules.json"
 
-    /// `Pooling` of `sentence_transformers.models.Pooling`.
+    /// Returns a module's short name, such as `Pooling` for `sentence_transformers.models.Pooling`.
     static func name(ofModule module: JSONValue) -> String {
         let type = module["type"]?.string ?? module.kind
         return type.split(separator: ".").last.map { String($0) } ?? type
     }
 
-    /// Files in folders of their own that say, or are, what becomes of an encoder's rows: a shell
-    /// adds them to those of the directory. `json` reads a file of it.
+    /// Returns the paths of the pooling and dense layer files in subdirectories, which the caller
+    /// adds to the directory's files. `json` reads a file from the directory.
     public static func moduleFiles(
         _ json: (String) throws(CheckpointError) -> JSONValue?
     ) throws(CheckpointError) -> [String] {
@@ -148,7 +149,7 @@ extension SafetensorsDirectory {
 
     static let denseWeights = "model.safetensors"
 
-    /// The file that says how rows become one vector.
+    /// Returns the path of the pooling configuration.
     static func poolingFile(
         _ json: (String) throws(CheckpointError) -> JSONValue?
     ) throws(CheckpointError) -> String {
@@ -156,7 +157,7 @@ extension SafetensorsDirectory {
         return folder + "/config.json"
     }
 
-    /// Where parts of this kind have their files.
+    /// Returns the subdirectories of the modules of one kind.
     static func folders(
         ofModules kind: String, _ json: (String) throws(CheckpointError) -> JSONValue?
     ) throws(CheckpointError) -> [String] {

@@ -1,11 +1,11 @@
-/// GGUF's names for the tensors of Hugging Face models, as llama.cpp's converter gives them.
+/// Maps Hugging Face tensor names to GGUF names, following llama.cpp's converter.
 enum TensorNames {
-    /// The name in GGUF of a family's tensor; a name that is not known stays as it is, and nil
-    /// where the tensor is of no use to a forward pass. `layerCount` is without MTP layers.
+    /// Returns a tensor's GGUF name, the unchanged name if it is unknown, or nil if the forward
+    /// pass does not use the tensor. `layerCount` excludes MTP layers.
     static func canonical(
         _ name: String, family: any ModelFamily, layerCount: Int
     ) -> String? {
-        // A table that the rotation base determines; old files carry it.
+        // Old checkpoints include this table, which follows from the RoPE base.
         guard !name.hasSuffix("rotary_emb.inv_freq"),
             var plain = family.plainName(name, layerCount: layerCount)?.without("model."),
             !notText.contains(where: { plain.hasPrefix($0) })
@@ -26,7 +26,7 @@ enum TensorNames {
         return expert(module, layer: layer, suffix: suffix) ?? name
     }
 
-    /// Parts of a model that read images and sounds.
+    /// The name prefixes of vision and audio components.
     private static let notText = [
         "vision_tower.", "multi_modal_projector.", "visual.", "audio_tower.", "embed_vision.",
         "embed_audio.", "vision_adapter.", "vision_projection.",
@@ -49,18 +49,19 @@ enum TensorNames {
         "mlp.up_proj": "ffn_up", "mlp.down_proj": "ffn_down", "mlp.gate_up_proj": "ffn_up",
         "mlp.fc1": "ffn_up", "mlp.fc2": "ffn_down", "block_sparse_moe.gate": "ffn_gate_inp",
         "mlp.gate": "ffn_gate_inp", "mlp.gate.e_score_correction_bias": "exp_probs_b.bias",
-        // An expert that runs for every row.
+        // The shared expert.
         "mlp.shared_experts.gate_proj": "ffn_gate_shexp",
         "mlp.shared_experts.up_proj": "ffn_up_shexp",
         "mlp.shared_experts.down_proj": "ffn_down_shexp",
-        // Of MTP layers.
+        // MTP layers.
         "eh_proj": "nextn.eh_proj", "enorm": "nextn.enorm", "hnorm": "nextn.hnorm",
         "embed_tokens": "nextn.embed_tokens", "shared_head.head": "nextn.shared_head_head",
         "shared_head.norm": "nextn.shared_head_norm",
     ]
 
-    /// Mixtral's experts are `block_sparse_moe.experts.E.w1`, Qwen's `mlp.experts.E.gate_proj`;
-    /// both may be stacked, gate above up.
+    /// Maps expert tensors: `block_sparse_moe.experts.E.w1` in Mixtral and
+    /// `mlp.experts.E.gate_proj` in Qwen. Either may instead be stacked, with the gate rows before
+    /// the up rows.
     private static func expert(_ module: String, layer: Int, suffix: Substring) -> String? {
         let parts = module.split(separator: ".")
         guard parts.count >= 2, parts[0] == "block_sparse_moe" || parts[0] == "mlp",

@@ -1,21 +1,21 @@
-/// Tensors as numbers, and as the bytes that an import keeps.
+/// Reading tensors, either as decoded values or in the format that an import stores.
 extension Checkpoint {
-    /// Numbers of whole rows, row after row, exactly as the file means them.
+    /// Returns the dequantized values of `rows`, in row-major order.
     ///
-    /// Throws where the tensor is absent or of a type that is not decodable; traps where `rows` is
-    /// outside of the tensor.
+    /// Throws if the tensor is missing or its type is not decodable. Traps if `rows` is out of
+    /// range.
     public func floats(_ name: String, rows: Range<Int>) throws(CheckpointError) -> [Float] {
         try Rows(of: try require(name), in: self).floats(rows)
     }
 
-    /// All numbers of a tensor.
+    /// Returns all dequantized values of a tensor.
     public func floats(_ name: String) throws(CheckpointError) -> [Float] {
         try floats(name, rows: 0..<(try require(name)).rowCount)
     }
 
-    /// The bytes of whole rows, as they are stored: blocks of GGML, or plain numbers.
+    /// Returns the raw bytes of `rows`, as GGML blocks or plain values.
     ///
-    /// Throws where the tensor is absent; traps where `rows` is outside of it.
+    /// Throws if the tensor is missing. Traps if `rows` is out of range.
     public func bytes(_ name: String, rows: Range<Int>) throws(CheckpointError) -> [UInt8] {
         let entry = try require(name)
         precondition(rows.lowerBound >= 0 && rows.upperBound <= entry.rowCount)
@@ -28,22 +28,23 @@ extension Checkpoint {
         return bytes
     }
 
-    /// The same rows as bits of Float16: exact for F16, else rounded to nearest, ties to even.
+    /// Returns `rows` as Float16 bit patterns. F16 is copied exactly, and other types are rounded
+    /// to nearest with ties to even.
     ///
-    /// Throws where a number is beyond Float16's range, or is not a number.
+    /// Throws if a value is NaN or outside Float16's range.
     public func halves(_ name: String, rows: Range<Int>) throws(CheckpointError) -> [UInt16] {
         try Rows(of: try require(name), in: self).halves(rows)
     }
 
-    /// All numbers of a tensor as bits of Float16.
+    /// Returns a whole tensor as Float16 bit patterns.
     public func halves(_ name: String) throws(CheckpointError) -> [UInt16] {
         try halves(name, rows: 0..<(try require(name)).rowCount)
     }
 
-    /// The bytes of whole rows in the type that they are kept in: `TensorEntry.storage`.
+    /// Returns the bytes of `rows` in the tensor's storage type (`TensorEntry.storage`).
     ///
-    /// Throws where the tensor is absent or not decodable, and where a number does not fit Float16;
-    /// traps where `rows` is outside of the tensor.
+    /// Throws if the tensor is missing or not decodable, or if a value does not fit in Float16.
+    /// Traps if `rows` is out of range.
     public func storedBytes(_ name: String, rows: Range<Int>, keepsMXFP4: Bool = false)
         throws(CheckpointError) -> [UInt8]
     {
@@ -59,7 +60,7 @@ extension Checkpoint {
         }
     }
 
-    /// Rows as little-endian halves: those of F16 are only looked at.
+    /// Returns `rows` as little-endian Float16. F16 tensors are only validated, not converted.
     private func halfBytes(_ name: String, rows: Range<Int>) throws(CheckpointError) -> [UInt8] {
         if tensor(name)?.type == .f16, tensor(name)?.change == NumberChange.none {
             let bytes = try bytes(name, rows: rows)
@@ -74,15 +75,16 @@ extension Checkpoint {
         return bytes
     }
 
-    /// Whether no little-endian half has an exponent of ones, which infinities and NaN have.
+    /// Whether all little-endian Float16 values are finite, meaning that none has an all-ones
+    /// exponent.
     private func areFiniteHalves(_ bytes: [UInt8]) -> Bool {
         let wordCount = bytes.count / 8
         let sign: UInt64 = 0x8000_8000_8000_8000
         var signs: UInt64 = 0
         unsafe bytes.withUnsafeBytes { bytes in
             for index in 0..<wordCount {
-                // Whole words: `index` is below their count. An exponent of ones and one more
-                // carries into the place of the sign, and no further.
+                // In bounds, because `index` is below the count of whole words. Adding one to an
+                // all-ones exponent carries into the sign bit and no further.
                 let word = UInt64(
                     littleEndian: unsafe bytes.loadUnaligned(
                         fromByteOffset: 8 * index, as: UInt64.self))
@@ -94,7 +96,7 @@ extension Checkpoint {
     }
 }
 
-/// Reads rows of one tensor as numbers.
+/// Decodes the rows of one tensor.
 private struct Rows {
     let entry: TensorEntry
     let source: StoredRows
@@ -191,9 +193,9 @@ extension UnsafeRawBufferPointer {
     }
 }
 
-/// The Float with the value of a Float16, exactly.
+/// Converts a Float16 bit pattern to Float exactly.
 ///
-/// In integers, because x86-64 without F16C converts by a library call.
+/// Uses integer operations, because x86-64 without F16C would make a library call.
 @inline(always)
 func float(halfBits bits: UInt16) -> Float {
     let sign = UInt32(bits & 0x8000) << 16
@@ -209,15 +211,15 @@ func float(halfBits bits: UInt16) -> Float {
     }
 }
 
-/// The bits of the Float16 nearest to a Float, ties to even (IEEE 754 section 4.3.1). Too large
-/// becomes infinite; NaN stays NaN.
+/// Converts a Float to the nearest Float16 bit pattern, with ties to even (IEEE 754 section 4.3.1).
+/// Overflow yields infinity, and NaN stays NaN.
 @inline(always)
 func halfBits(_ value: Float) -> UInt16 {
     let bits = value.bitPattern
     let sign = UInt16(truncatingIfNeeded: bits >> 16) & 0x8000
     let magnitude = bits & 0x7FFF_FFFF
     if magnitude > 0x7F80_0000 { return sign | 0x7E00 }
-    // From 65520 on the nearest Float16 would be 65536.
+    // Values from 65520 up would round to 65536, which overflows.
     if magnitude >= 0x477F_F000 { return sign | 0x7C00 }
     if magnitude < 0x3880_0000 {
         // Below 2^-14 the result counts units of 2^-24; adding 0.5 makes the hardware round there.
@@ -231,12 +233,12 @@ func halfBits(_ value: Float) -> UInt16 {
 
 // MARK: bytes
 
-/// The bytes of one tensor's rows in its own type, in whatever order its file has them.
+/// Reads a tensor's rows as bytes of its element type, undoing any reordering in the file.
 struct StoredRows {
     private let entry: TensorEntry
     private let region: Region
-    /// Places of a row's numbers, counted from that of the row: ranges that are side by side in the
-    /// file. Empty where the whole row is.
+    /// The contiguous ranges of a row's elements in the file, relative to the row's offset. Empty
+    /// if the whole row is contiguous.
     private let runs: [Range<Int>]
     private let scales: Region?
 
@@ -247,7 +249,7 @@ struct StoredRows {
         runs = entry.arrangement.map { $0.columns.runs(count: entry.columnCount) } ?? []
     }
 
-    /// Calls `body` with the bytes of a row; the pointer must not leave it.
+    /// Calls `body` with the bytes of a row. The pointer must not escape.
     func withBytes<Result>(
         ofRow row: Int, _ body: (UnsafeRawBufferPointer) -> Result
     ) -> Result {
@@ -279,7 +281,7 @@ struct StoredRows {
         return unsafe gathered.withUnsafeBytes(body)
     }
 
-    /// A row of eight-bit numbers, each multiplied by its block's scale.
+    /// Dequantizes an FP8 row by multiplying each element by its block's scale.
     private func scaled(
         _ row: Int, _ scales: Region, _ scaleStart: Int, _ block: StoredScales.Block
     ) -> [UInt32] {
@@ -308,8 +310,9 @@ struct StoredRows {
         return values
     }
 
-    /// A row of MXFP4 as GGUF has it: in each block the scale, then 16 bytes with numbers 0 … 15 in
-    /// their lower halves and 16 … 31 in the upper ones. A folder has neighbours in one byte.
+    /// Repacks an MXFP4 row in GGUF's layout: each block has its scale, then 16 bytes with elements
+    /// 0 … 15 in the low nibbles and 16 … 31 in the high ones. Hugging Face checkpoints pack
+    /// adjacent elements into each byte instead.
     private func joined(_ row: Int, _ scales: Region, _ scaleStart: Int) -> [UInt8] {
         let first = (entry.arrangement?.rows(row) ?? row * entry.columnCount) / 32
         let count = entry.columnCount / 32
@@ -331,7 +334,8 @@ struct StoredRows {
 }
 
 extension Places {
-    /// The places of the first `count` things as ranges; none where all are in order from 0 on.
+    /// Returns the offsets of the first `count` indices as contiguous ranges, or an empty array for
+    /// the identity mapping.
     fileprivate func runs(count: Int) -> [Range<Int>] {
         guard self != Places() else { return [] }
         var runs: [Range<Int>] = []

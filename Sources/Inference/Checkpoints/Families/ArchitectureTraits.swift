@@ -1,72 +1,75 @@
-/// What GGUF files of an architecture mean without saying it, since llama.cpp knows it by the
-/// architecture's name. Folders are read into the same words, so it holds for them as well.
+/// The properties that GGUF files omit because llama.cpp infers them from the architecture's name.
+/// They also apply to Hugging Face directories, which are translated to GGUF metadata.
 public struct ArchitectureTraits: Sendable {
+    /// An architecture's default feed-forward activation function.
     public enum Activation: Sendable { case silu, geluTanh, geluErf, clampedSilu }
 
-    /// Another architecture that has the same layers, as far as it reads text: tensors tell what
-    /// else a layer has.
+    /// Another architecture with the same text layers. Any extra parts of a layer are detected from
+    /// its tensors.
     public var sameAs: String?
     public var activation = Activation.silu
-    /// Rotary embeddings turn neighbouring numbers, as GGUF has them, and not halves of a head.
+    /// Whether RoPE rotates adjacent dimensions, in GGUF order, rather than the two halves of a
+    /// head.
     public var rotatesNeighbours = false
-    /// Every n-th layer leaves queries and keys as they are; 0 for none.
+    /// Every n-th layer skips RoPE, or no layer if this is 0.
     public var unrotatedPeriod = 0
-    /// So do the layers without a window.
+    /// Whether only sliding-window layers apply RoPE.
     public var rotatesOnlyInWindows = false
 
-    // MARK: windows and scores
+    // MARK: sliding windows and scores
 
-    /// The positions of a window.
+    /// The default sliding window size.
     public var window = 0
-    /// One of so many layers sees everything; 0 where all have the window.
+    /// One in this many layers has full attention. If 0, every layer uses the sliding window.
     public var windowPeriod = 0
-    /// That one is the first of them, not the last.
+    /// Whether the full-attention layer comes first in each period rather than last.
     public var beginsWithoutWindow = false
-    /// Layers with a window rotate by a base of their own.
+    /// Whether sliding-window layers have their own RoPE base.
     public var hasLocalBase = false
-    /// Soft caps of scores and of logits; 0 for none.
+    /// The default soft caps for attention scores and for logits, or 0 for none.
     public var attentionCap = 0.0
     public var logitCap = 0.0
-    /// What scores are multiplied by, whatever the file says.
+    /// The factor applied to attention scores, overriding the metadata.
     public var attentionScale: Double?
-    /// The largest model of the family, known by its number of layers, divides scores by the root
-    /// of another number than the head's size.
+    /// The layer count that identifies the family's largest model, which scales attention scores by
+    /// 1 / sqrt(hiddenSize / headCount) instead of 1 / sqrt(headSize).
     public var largestLayerCount: Int?
 
-    // MARK: factors, norms and parts
+    // MARK: scales, norms and layer types
 
-    /// The embedding is multiplied by the root of its width.
+    /// Whether token embeddings are multiplied by sqrt(hiddenSize).
     public var scalesEmbedding = false
-    /// Logits are divided by their factor.
+    /// Whether logits are divided by the logit scale rather than multiplied.
     public var dividesLogits = false
-    /// Norms subtract the mean, although they have no bias that would tell it.
+    /// Whether the norms are LayerNorm even though they have no bias tensor to show it.
     public var hasLayerNorm = false
-    /// The embedding is normed, without weights.
+    /// Whether token embeddings pass through a weightless norm.
     public var normsEmbedding = false
-    /// The epsilon of norms behind attention and feed-forward, where it is their own.
+    /// The epsilon of the post-attention and post-feed-forward norms, if it differs from that of
+    /// the other norms.
     public var postEpsilon: Float?
     public var normsValues = false
-    /// Router, experts and the network beside them have norms of their own.
+    /// Whether the router, routed experts and shared expert have their own norms.
     public var expertsHaveNorms = false
-    /// Layers without attention are convolutions and no more.
+    /// Whether layers without attention have only a short convolution.
     public var hasShortConvolutions = false
-    /// Value head i of a delta net reads key head i modulo their number.
+    /// Whether Gated DeltaNet's value head i uses key head i modulo the number of key heads.
     public var takesKeysInTurn = true
 
     // MARK: encoders
 
-    /// Positions see later ones, and the model writes no text.
+    /// Whether the model has bidirectional attention and does not generate text.
     public var isEncoder = false
-    /// Norms stand behind the sums, and tokens are of kinds of segments (BERT).
+    /// Whether norms follow the residual additions and the model has token type embeddings (BERT).
     public var normsSums = false
-    /// Positions are learnt, and not turned into rotations.
+    /// Whether the model uses learned position embeddings instead of RoPE.
     public var learnsPositions = false
 
     init(_ set: (inout ArchitectureTraits) -> Void = { _ in }) { set(&self) }
 }
 
 extension Checkpoint {
-    /// The name of the architecture whose layers it has, and what files of it leave out.
+    /// The checkpoint's architecture, after resolving `sameAs`, and that architecture's traits.
     public var traits: (architecture: String, traits: ArchitectureTraits) {
         let own = ModelFamilies.traits[architecture] ?? ArchitectureTraits()
         guard let name = own.sameAs else { return (architecture, own) }

@@ -1,6 +1,6 @@
 import JSON
 
-/// Encoders: BERT, RoBERTa and DistilBERT, as sentence-transformers publish them.
+/// The BERT, RoBERTa and DistilBERT encoders, as published for sentence-transformers.
 struct BERT: ModelFamily {
     static let members = [
         BERT(type: "bert", vocabularySize: 30_522),
@@ -22,9 +22,9 @@ struct BERT: ModelFamily {
     let hasLayerNorm = true
     let isRotated = false
     let defaults: ConfigurationFields
-    /// The table of positions has that of the first one behind the padding's id (RoBERTa).
+    /// Whether position IDs start just after the padding token's ID (RoBERTa).
     let countsBehindPadding: Bool
-    /// DistilBERT's.
+    /// DistilBERT's field names.
     let synonyms = [
         (own: "dim", usual: "hidden_size"), (own: "hidden_dim", usual: "intermediate_size"),
         (own: "n_layers", usual: "num_hidden_layers"),
@@ -54,7 +54,7 @@ struct BERT: ModelFamily {
         "attention.self.value": "attn_v", "attention.output.dense": "attn_output",
         "attention.output.LayerNorm": "attn_output_norm", "intermediate.dense": "ffn_up",
         "output.dense": "ffn_down", "output.LayerNorm": "layer_output_norm",
-        // DistilBERT's.
+        // DistilBERT's tensor names.
         "attention.q_lin": "attn_q", "attention.k_lin": "attn_k", "attention.v_lin": "attn_v",
         "attention.out_lin": "attn_output", "sa_layer_norm": "attn_output_norm",
         "ffn.lin1": "ffn_up", "ffn.lin2": "ffn_down", "output_layer_norm": "layer_output_norm",
@@ -67,7 +67,7 @@ struct BERT: ModelFamily {
             "pre_classifier.",
         ]
         if unread.contains(where: { plain.hasPrefix($0) }) { return nil }
-        // Files of 2019 call a norm's weight gamma and its bias beta.
+        // Checkpoints from 2019 call a norm's weight gamma and its bias beta.
         let modern = plain.replacingEnd(".gamma", by: ".weight").replacingEnd(".beta", by: ".bias")
         let below = modern.without("encoder.").without("transformer.")
         return below.hasPrefix("layer.") ? "layers." + below.without("layer.") : below
@@ -88,8 +88,8 @@ struct BERT: ModelFamily {
         }
     }
 
-    /// Rows of the table of positions that texts have; nil where the file doesn't say how many
-    /// there are.
+    /// Returns the rows of the position embedding table that inputs can use, or nil if the
+    /// configuration omits the table's size.
     private func positions(
         _ configuration: HuggingFaceConfiguration
     ) throws(CheckpointError) -> Range<Int>? {
@@ -102,7 +102,7 @@ struct BERT: ModelFamily {
         return start..<start + min(count - start, try configuration.textLimit() ?? count)
     }
 
-    /// Leaves out the positions that no text has.
+    /// Trims the position embedding table to the usable rows.
     func arrange(_ tensors: inout FolderTensors) throws(CheckpointError) {
         guard let positions = try positions(tensors.configuration),
             let index = tensors.entries.firstIndex(where: { $0.name == "position_embd.weight" })

@@ -1,12 +1,12 @@
 import JSON
 
-/// DeepSeek V2, V3 and R1, Kimi K2 and GLM-4.7-Flash: latent attention, and experts behind a few
-/// dense layers. DeepSeek V3.2 and GLM-5 have an indexer besides, which chooses the positions that
-/// a layer sees.
+/// DeepSeek V2, V3 and R1, Kimi K2 and GLM-4.7-Flash: multi-head latent attention, with a few dense
+/// layers followed by mixture-of-experts layers. DeepSeek V3.2 and GLM-5 add an indexer that
+/// selects the positions each layer attends to.
 ///
-/// Keys and values of all heads come from one narrow row. GGUF lets queries into the narrow space
-/// instead: there is one key head, and the matrix that widens rows is two, the part for keys with
-/// rows and columns changed over.
+/// The keys and values of all heads derive from one latent vector. GGUF uses the absorbed form,
+/// which projects queries into the latent space instead. It has a single KV head and splits the
+/// up-projection into two matrices, with the key part transposed.
 struct DeepSeek2: ModelFamily {
     static let members = [
         DeepSeek2(
@@ -51,13 +51,13 @@ struct DeepSeek2: ModelFamily {
         "glm-dsa": ArchitectureTraits { $0.sameAs = "deepseek2" },
     ]
 
-    /// Of latent attention.
+    /// The default latent attention parameters.
     private static let latent: ConfigurationFields = [
         "rms_norm_eps": 1e-6, "kv_lora_rank": 512, "q_lora_rank": 1_536, "qk_rope_head_dim": 64,
         "qk_nope_head_dim": 128, "v_head_dim": 128,
     ]
 
-    /// Of DeepSeek V3.
+    /// DeepSeek V3's defaults.
     private static let third: ConfigurationFields =
         [
             "vocab_size": 129_280, "hidden_size": 7_168, "intermediate_size": 18_432,
@@ -69,9 +69,9 @@ struct DeepSeek2: ModelFamily {
 
     let type: String
     var architecture = "deepseek2"
-    /// Whether MTP layers are read: GGUF has none of DeepSeek V3 and Kimi K2.
+    /// Whether MTP layers are imported. GGUF omits them for DeepSeek V3 and Kimi K2.
     var hasMTPLayers = false
-    /// How the router makes shares where the file doesn't say it.
+    /// The router's gating function if the configuration names none.
     var gating = ExpertGating.sigmoid
     let defaults: ConfigurationFields
     let names = [
@@ -144,14 +144,14 @@ struct DeepSeek2: ModelFamily {
         tensors.entries = arranged
     }
 
-    /// What latent attention is made of.
+    /// The head dimensions of latent attention.
     private struct Heads {
         let count: Int
-        /// Numbers of the narrow row, without those that turn.
+        /// The size of the KV latent, excluding the RoPE dimensions.
         let rank: Int
-        /// Numbers of each head that turn.
+        /// The number of RoPE dimensions per head.
         let turnedSize: Int
-        /// Numbers of a key that don't turn.
+        /// The number of non-RoPE dimensions per key head.
         let keySize: Int
         let valueSize: Int
 
@@ -163,7 +163,7 @@ struct DeepSeek2: ModelFamily {
             valueSize = try configuration.size("v_head_dim")
         }
 
-        /// Each head has its rows for keys, then those for values.
+        /// Splits `attn_kv_b`, in which each head's key rows are followed by its value rows.
         func split(
             _ both: TensorEntry, _ tensors: FolderTensors
         ) throws(CheckpointError) -> [TensorEntry] {

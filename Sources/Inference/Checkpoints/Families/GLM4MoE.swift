@@ -1,5 +1,5 @@
-/// GLM-4.5, GLM-4.5-Air, GLM-4.6 and GLM-4.7: a mixture of experts behind a few dense layers, and
-/// MTP layers behind all others.
+/// GLM-4.5, GLM-4.5-Air, GLM-4.6 and GLM-4.7: a few dense layers, then mixture-of-experts layers,
+/// then MTP layers.
 struct GLM4MoE: ModelFamily {
     static let members = [GLM4MoE()]
     let type = "glm4_moe"

@@ -1,8 +1,8 @@
-/// gpt-oss: attention with sinks, and experts whose matrices are quantised as MXFP4.
+/// gpt-oss: attention sinks, and experts quantized to MXFP4.
 ///
-/// A folder has gate and up of all experts in one tensor, their rows in turns, and the scales of
-/// MXFP4's blocks in a tensor of their own. Folders that others have made of it have the numbers
-/// themselves, with rows and columns changed over.
+/// The Hugging Face checkpoint interleaves the gate and up rows of all experts in one tensor, and
+/// stores the MXFP4 block scales in a separate tensor. Third-party derivatives store dequantized,
+/// transposed weights instead.
 struct GPTOSS: ModelFamily {
     static let members = [GPTOSS()]
     let type = "gpt_oss"
@@ -65,8 +65,8 @@ struct GPTOSS: ModelFamily {
         tensors.entries = arranged
     }
 
-    /// Gate has the even rows of both, up the odd ones. A bias has a row for each expert, and its
-    /// numbers in turns.
+    /// Splits a fused tensor into gate (even rows) and up (odd rows). A bias has one row per
+    /// expert, with interleaved columns.
     private func split(
         _ both: TensorEntry, _ tensors: FolderTensors
     ) throws(CheckpointError) -> [TensorEntry] {
@@ -91,13 +91,13 @@ struct GPTOSS: ModelFamily {
 }
 
 extension TensorEntry {
-    /// Whether these are blocks of 16 bytes with a scale for each.
+    /// Whether this tensor consists of 16-byte blocks with one scale each in `scales`.
     fileprivate func isMXFP4(scales: TensorEntry) -> Bool {
         type == .u8 && scales.type == .u8 && shape.count == 4 && shape[3] == 16
             && Array(shape[..<3]) == scales.shape
     }
 
-    /// Changes rows and columns over in each matrix of a stack.
+    /// Transposes each matrix of a stacked tensor.
     fileprivate mutating func transpose() {
         let (rows, columns) = (shape[1], shape[2])
         arrangement = Arrangement(

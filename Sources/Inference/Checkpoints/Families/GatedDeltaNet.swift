@@ -1,7 +1,7 @@
 import JSON
 
-/// Layers with a gated delta net in place of attention, which Qwen 3.5 and Qwen3-Next have in
-/// common. Such a layer has a few key heads, and several value heads for each of them.
+/// The Gated DeltaNet (linear attention) layers that Qwen 3.5 and Qwen3-Next share. Such a layer
+/// has a few key heads, each with several value heads.
 struct GatedDeltaNet {
     let keyCount: Int
     let keySize: Int
@@ -20,17 +20,17 @@ struct GatedDeltaNet {
         }
     }
 
-    /// Numbers of all value heads.
+    /// The total size of all value heads.
     var innerSize: Int { valueCount * valueSize }
 
-    /// What a file of either family may leave out.
+    /// The configuration defaults that both families share.
     static let defaults: ConfigurationFields = [
         "head_dim": 256, "rms_norm_eps": 1e-6, "partial_rotary_factor": 0.25,
         "linear_conv_kernel_dim": 4, "linear_key_head_dim": 128, "linear_value_head_dim": 128,
         "linear_num_key_heads": 16, "linear_num_value_heads": 32,
     ]
 
-    /// GGUF's names of what both families have.
+    /// The GGUF names of the tensors that both families share.
     static let names = [
         "post_attention_layernorm": "post_attention_norm", "linear_attn.A_log": "ssm_a",
         "linear_attn.dt_bias": "ssm_dt.bias", "linear_attn.conv1d": "ssm_conv1d",
@@ -57,7 +57,8 @@ struct GatedDeltaNet {
             absent: { interval == 0 || ($0 + 1) % interval != 0 })
     }
 
-    /// Norms are stored around 0, but for those of value heads; rates of decay as logarithms.
+    /// Converts tensors to GGUF's conventions. Norm weights are stored zero-centered, except for
+    /// the value heads' norm, and decay rates are stored as logarithms.
     static func changeNumbers(of tensors: inout FolderTensors) {
         tensors.addOneToNorms(except: ["ssm_norm.weight"])
         for index in tensors.entries.indices {

@@ -1,11 +1,11 @@
 import JSON
 
-/// The first Gemma: norms around 0, and wide heads.
+/// Gemma 1: zero-centered norm weights and large attention heads.
 struct Gemma: ModelFamily {
     static let members = [Gemma()]
     let type = "gemma"
     let architecture = "gemma"
-    /// Without windows and the norms that came later.
+    /// Gemma 1 runs as Gemma 3 without the sliding windows and the extra norms.
     static let traits = ["gemma": ArchitectureTraits { $0.sameAs = "gemma3" }]
     let activationField = "hidden_activation"
     let activation: String? = nil
@@ -20,7 +20,7 @@ struct Gemma: ModelFamily {
         tensors.addOneToNorms()
     }
 
-    /// What Gemma 2 and 3 may leave out.
+    /// The configuration defaults of Gemma 2 and 3.
     static let laterDefaults: ConfigurationFields = [
         "num_hidden_layers": 26, "hidden_size": 2_304, "intermediate_size": 9_216,
         "num_attention_heads": 8, "num_key_value_heads": 4, "head_dim": 256, "rms_norm_eps": 1e-6,
@@ -28,13 +28,13 @@ struct Gemma: ModelFamily {
         "query_pre_attn_scalar": 256, "tie_word_embeddings": true,
     ]
 
-    /// Norms on both sides of attention and feed-forward, which Gemma has from the second on.
+    /// The names of the norms before and after each block, in Gemma 2 and later.
     static let laterNames = [
         "post_attention_layernorm": "post_attention_norm",
         "pre_feedforward_layernorm": "ffn_norm", "post_feedforward_layernorm": "post_ffw_norm",
     ]
 
-    /// From the second on, scores are divided by the root of a number of their own.
+    /// Gemma 2 and later divide attention scores by sqrt(`query_pre_attn_scalar`).
     static func readScale(
         _ configuration: inout HuggingFaceConfiguration
     ) throws(CheckpointError) {

@@ -1,6 +1,7 @@
 import JSON
 
-/// Gemma 2: norms on both sides, soft caps, and a window in every other layer.
+/// Gemma 2: norms before and after each block, soft caps, and a sliding window in every other
+/// layer.
 struct Gemma2: ModelFamily {
     static let members = [Gemma2()]
     let type = "gemma2"
@@ -9,7 +10,7 @@ struct Gemma2: ModelFamily {
         "gemma2": ArchitectureTraits {
             $0.activation = .geluTanh
             $0.scalesEmbedding = true
-            // Files from before there was a key for the window mean this one.
+            // The default for GGUF files that predate the sliding window key.
             ($0.window, $0.windowPeriod) = (4_096, 2)
             ($0.attentionCap, $0.logitCap) = (50, 30)
             $0.largestLayerCount = 46
@@ -22,13 +23,13 @@ struct Gemma2: ModelFamily {
     let names = Gemma.laterNames
 
     func read(_ configuration: inout HuggingFaceConfiguration) throws(CheckpointError) {
-        // A null means no cap, an absent key the usual one, which GGUF's reader adds as well.
+        // Null means no cap. An absent key means the default cap, which the traits supply.
         for key in ["attn_logit_softcapping", "final_logit_softcapping"] {
             guard let cap = configuration.json[key] else { continue }
             configuration.add(cap.number ?? 0, for: key)
         }
         try Gemma.readScale(&configuration)
-        // No window has to be written down: a GGUF file that says nothing has one.
+        // Record 0 explicitly for no window, because an absent key implies the default window.
         let window = try configuration.integer("sliding_window") ?? 0
         configuration.add(window, for: "attention.sliding_window")
         if let layers = configuration.windowedLayers { configuration.addWindowedLayers(layers) }

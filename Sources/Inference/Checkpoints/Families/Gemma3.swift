@@ -1,8 +1,8 @@
 import JSON
 
-/// Gemma 3: as the second, with norms of queries and keys in place of the caps, and a window in
-/// five of six layers, which rotate by a base of their own. EmbeddingGemma has the same layers, and
-/// its positions see later ones as well.
+/// Gemma 3: like Gemma 2, but with QK norms instead of soft caps. Five of every six layers use a
+/// sliding window and their own RoPE base. EmbeddingGemma has the same layers with bidirectional
+/// attention.
 struct Gemma3: ModelFamily {
     static let members = [Gemma3()]
     let type = "gemma3_text"
@@ -33,7 +33,7 @@ struct Gemma3: ModelFamily {
             configuration.metadata.add(.bool(false), for: architecture + ".attention.causal")
             try configuration.addTextLimit()
         }
-        // Models that also see leave logits as they are, whatever their part about text says.
+        // Multimodal models do not soft-cap their logits, whatever their text configuration says.
         if !configuration.isPart {
             configuration.add(
                 json["final_logit_softcapping"]?.number, for: "final_logit_softcapping")

@@ -1,7 +1,7 @@
 import JSON
 
-/// Gemma 4: layers with a window and others, which differ in the size and the number of heads and
-/// in their rotation. The smallest have embeddings for each layer, the 26B experts.
+/// Gemma 4: sliding-window and full-attention layers that differ in head size, head count and RoPE.
+/// The smallest models have per-layer embeddings, and the 26B model is a mixture of experts.
 struct Gemma4: ModelFamily {
     static let members = [
         Gemma4(
@@ -71,8 +71,8 @@ struct Gemma4: ModelFamily {
         try configuration.readExperts()
     }
 
-    /// Of layers without a window, `config.json` has the sizes under names of their own, or layer
-    /// by layer.
+    /// Reads the head sizes of the full-attention layers, which `config.json` gives either in
+    /// separate fields or per layer.
     private func readHeads(
         _ configuration: inout HuggingFaceConfiguration
     ) throws(CheckpointError) {
@@ -100,7 +100,8 @@ struct Gemma4: ModelFamily {
         }
     }
 
-    /// The last layers may read the keys and values of earlier ones, and be twice as wide instead.
+    /// Reads KV sharing. The last layers may reuse the keys and values of earlier ones, and may
+    /// have a double-width feed-forward network instead.
     private func readSharing(
         _ configuration: inout HuggingFaceConfiguration
     ) throws(CheckpointError) {
@@ -114,7 +115,7 @@ struct Gemma4: ModelFamily {
             for: architecture + ".feed_forward_length")
     }
 
-    /// Leaves out keys and values of layers that read those of others.
+    /// Drops the key and value tensors of layers that reuse another layer's.
     func arrange(_ tensors: inout FolderTensors) throws(CheckpointError) {
         let count = try tensors.configuration.size("num_hidden_layers")
         let sharedCount = try tensors.configuration.integer("num_kv_shared_layers") ?? 0

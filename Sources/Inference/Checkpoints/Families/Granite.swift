@@ -1,9 +1,10 @@
 import JSON
 
-/// Granite 3 and 4, dense: llama, with factors on embeddings, residual sums, scores and logits.
+/// Dense Granite 3 and 4: Llama with multipliers for embeddings, residuals, attention scores and
+/// logits.
 ///
-/// The dense models of Granite 4 have the type of those with recurrent layers and experts, without
-/// any of these, and call their network a shared expert.
+/// Dense Granite 4 models use the model type of the hybrid mixture-of-experts models but have no
+/// recurrent layers or experts. Their feed-forward network is named as a shared expert.
 struct Granite: ModelFamily {
     static let members = [Granite(type: "granite"), Granite(type: "granitemoehybrid")]
     let type: String
@@ -41,7 +42,7 @@ struct Granite: ModelFamily {
     ) throws(CheckpointError) {
         let json = configuration.json
         let layers = json["layer_types"]?.array ?? []
-        // The second is the word of transformers 5.
+        // transformers 5 uses the second name.
         let known: [JSONValue] = [.string("attention"), .string("full_attention")]
         let found: (String, String)? =
             if let other = layers.first(where: { !known.contains($0) }) {

@@ -37,7 +37,8 @@ struct LFM2: ModelFamily {
         configuration.add(try innerSize(configuration), for: "feed_forward_length")
     }
 
-    /// The file's size may be one of a network without a gate, of which two thirds are as large.
+    /// Returns the intermediate size. The configured size may be that of an ungated network, in
+    /// which case the gated network uses two thirds of it.
     private func innerSize(
         _ configuration: HuggingFaceConfiguration
     ) throws(CheckpointError) -> Int {

@@ -1,4 +1,4 @@
-/// Llama 2 and 3, and the many models that say they are llama.
+/// Llama 2 and 3, and the many other models whose type is `llama`.
 struct Llama: ModelFamily {
     static let members = [Llama()]
     let type = "llama"

@@ -1,4 +1,4 @@
-/// MiniMax M2 to M2.7: every layer has experts, and one norm for the queries of all heads together.
+/// MiniMax M2 to M2.7: experts in every layer, and a query norm that spans all heads.
 struct MiniMaxM2: ModelFamily {
     static let members = [MiniMaxM2()]
     let type = "minimax_m2"
@@ -14,7 +14,7 @@ struct MiniMaxM2: ModelFamily {
     func read(_ configuration: inout HuggingFaceConfiguration) throws(CheckpointError) {
         configuration.turnedCount = try configuration.integer("rotary_dim")
         configuration.add(ExpertGating.sigmoid.rawValue, for: "expert_gating_func")
-        // The fields call it as if there were no experts.
+        // The configuration gives the expert size under the dense field name.
         let size = try configuration.integer("intermediate_size")
         configuration.add(size, for: "expert_feed_forward_length")
         try configuration.readExperts()

@@ -1,4 +1,5 @@
-/// Mistral and Mixtral: llama to GGUF, with a window in every layer, and experts in Mixtral.
+/// Mistral and Mixtral, which GGUF treats as `llama`: a sliding window in every layer, plus experts
+/// in Mixtral.
 struct Mistral: ModelFamily {
     static let members = [
         Mistral(

@@ -1,6 +1,6 @@
 import JSON
 
-/// Ministral 3: llama, with queries that grow with the position.
+/// Ministral 3: Llama with position-dependent query scaling.
 struct Mistral3: ModelFamily {
     static let members = [Mistral3()]
     let type = "ministral3"

@@ -1,52 +1,54 @@
 import JSON
 
-/// One family of models as Hugging Face's folders have it: what its `config.json` may leave out,
-/// and in which words, names of tensors and orders of numbers it differs from GGUF files.
+/// An adapter from one family of Hugging Face models to GGUF's conventions. It supplies the
+/// defaults for `config.json` and describes how field names, tensor names and element orders differ
+/// from GGUF.
 ///
-/// Each family is a file beside this one and a line in `ModelFamilies`. What all have in common is
-/// read by `HuggingFaceConfiguration` and named by `TensorNames`; neither asks which family it is.
+/// Each family has a file in this directory and an entry in `ModelFamilies`. The common logic is in
+/// `HuggingFaceConfiguration` and `TensorNames`, neither of which tests for a specific family.
 protocol ModelFamily: Sendable {
-    /// The family's values, one for each `model_type`.
+    /// One instance for each `model_type` in the family.
     static var members: [Self] { get }
 
-    /// The `model_type` of the part that reads text: of the whole model, unless it sees as well.
+    /// The `model_type` of the text model, which is the whole model unless it is multimodal.
     var type: String { get }
-    /// Other types whose part for text is this one: models that see, and that part in them.
+    /// Other types that map to this text model: multimodal models and their text components.
     var seeingTypes: [String] { get }
-    /// GGUF's name of the architecture.
+    /// The GGUF architecture name.
     var architecture: String { get }
-    /// What GGUF files leave out, by their names for the family's architectures: those that have
-    /// anything of their own.
+    /// The traits of the family's GGUF architectures, by name. Architectures that need only the
+    /// defaults are omitted.
     static var traits: [String: ArchitectureTraits] { get }
 
-    /// What a file has that doesn't say it: the standards of transformers' configuration classes
-    /// (5.27). A null says something else than a field that is absent.
+    /// The values of absent fields, taken from the configuration classes of transformers 5.27. An
+    /// explicit null is not the same as an absent field.
     var defaults: ConfigurationFields { get }
-    /// The family's names for fields that others call otherwise.
+    /// The family's nonstandard field names, each with its standard equivalent.
     var synonyms: [(own: String, usual: String)] { get }
-    /// Ways to quantise (`quant_method`) whose tensors are read.
+    /// The supported quantization methods (`quant_method`).
     var quantizations: [String] { get }
     /// The field that names the activation.
     var activationField: String { get }
-    /// What it must say, where GGUF has no place for another; nil where it may choose.
+    /// The only supported activation, if GGUF cannot express another, or nil if the configuration
+    /// may choose.
     var activation: String? { get }
-    /// Norms subtract the mean, and have an epsilon by another name.
+    /// Whether the norms are LayerNorm, whose epsilon is in a different field.
     var hasLayerNorm: Bool { get }
-    /// Positions are turned into rotations of queries and keys.
+    /// Whether the model uses RoPE.
     var isRotated: Bool { get }
 
-    /// GGUF's names of a layer's modules (`self_attn.q_a_proj`), of whole tensors in a layer
-    /// (`mlp.gate.e_score_correction_bias`) and outside of them, where `TensorNames` has others or
-    /// none.
+    /// GGUF names that extend or override `TensorNames`. A key is a layer's module
+    /// (`self_attn.q_a_proj`), a whole tensor in a layer (`mlp.gate.e_score_correction_bias`) or a
+    /// tensor outside the layers.
     var names: [String: String] { get }
-    /// A tensor's name as most families would write it, with MTP layers behind the last one of
-    /// `layerCount`; nil where no forward pass reads it.
+    /// Normalizes a tensor's name to the common Hugging Face form, numbering MTP layers from
+    /// `layerCount`. Returns nil if the forward pass does not use the tensor.
     func plainName(_ name: String, layerCount: Int) -> String?
 
-    /// Adds metadata that only this family has. What is added here counts: the common part of the
-    /// configuration, which is read next, replaces nothing.
+    /// Adds family-specific metadata. These values take precedence, because the common fields are
+    /// read afterward and never overwrite a key.
     func read(_ configuration: inout HuggingFaceConfiguration) throws(CheckpointError)
-    /// Gives tensors, which have GGUF's names already, the shapes and orders that GGUF has.
+    /// Converts tensors, which already have GGUF names, to GGUF's shapes and element orders.
     func arrange(_ tensors: inout FolderTensors) throws(CheckpointError)
 }
 
@@ -65,6 +67,7 @@ extension ModelFamily {
     func arrange(_ tensors: inout FolderTensors) throws(CheckpointError) {}
 }
 
+/// The registry of supported model families.
 enum ModelFamilies {
     private static let all: [any ModelFamily.Type] = [
         BERT.self,
@@ -101,16 +104,17 @@ enum ModelFamilies {
         return byType
     }()
 
-    /// What files leave out, by GGUF's names of architectures.
+    /// The traits of all families, by GGUF architecture name.
     static let traits: [String: ArchitectureTraits] = all.reduce(into: [:]) { traits, family in
         traits.merge(family.traits) { first, _ in first }
     }
 
-    /// The family that reads text in models of this `model_type`, or nil.
+    /// Returns the family of the text model for a `model_type`, or nil.
     static func family(of type: String) -> (any ModelFamily)? { byType[type] }
 }
 
-/// A family that nobody has described: enough for its tokenizer, and to say what the model is.
+/// The fallback for an unsupported `model_type`, which is enough to read the tokenizer and describe
+/// the model.
 struct UnknownFamily: ModelFamily {
     static let members: [UnknownFamily] = []
     let type: String

@@ -1,7 +1,7 @@
 import JSON
 
-/// ModernBERT and what is made of it, such as gte-modernbert and granite-embedding: an encoder with
-/// the layers of today's models, of which two of three have a window to both sides.
+/// ModernBERT and its derivatives, such as gte-modernbert and granite-embedding: an encoder with
+/// modern transformer layers, two of every three with a bidirectional sliding window.
 struct ModernBERT: ModelFamily {
     static let members = [ModernBERT()]
     let type = "modernbert"
@@ -37,7 +37,7 @@ struct ModernBERT: ModelFamily {
         "attn_norm": "attn_norm", "mlp.Wi": "ffn_up", "mlp.Wo": "ffn_down",
     ]
 
-    /// Heads for guessing words and for classes are of no use to a vector.
+    /// Drops the masked language modeling and classification heads, which embeddings do not need.
     func plainName(_ name: String, layerCount: Int) -> String? {
         ["head.", "decoder.", "classifier."].contains { name.hasPrefix($0) } ? nil : name
     }

@@ -1,10 +1,10 @@
 import JSON
 
-/// Muse Glimmer: norms on both sides of attention and feed-forward, and a window in three of four
-/// layers, which are the only ones to rotate.
+/// Muse Glimmer: norms before and after each block, and a sliding window in three of every four
+/// layers. Only those layers use RoPE.
 ///
-/// Queries and keys have norms without weights, and queries a factor after theirs. GGUF has weights
-/// for both that say the same.
+/// The QK norms are weightless, and queries are scaled by a factor afterward. GGUF expresses both
+/// as constant norm weights.
 struct MuseGlimmer: ModelFamily {
     static let members = [MuseGlimmer()]
     let type = "muse_glimmer_text"

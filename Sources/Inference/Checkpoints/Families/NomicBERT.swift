@@ -1,7 +1,7 @@
 import JSON
 
-/// nomic-embed-text 1 and 1.5: BERT with rotations in place of learnt positions, and gated
-/// feed-forward without biases.
+/// nomic-embed-text 1 and 1.5: BERT with RoPE instead of learned positions, and a gated
+/// feed-forward network without biases.
 struct NomicBERT: ModelFamily {
     static let members = [NomicBERT()]
     let type = "nomic_bert"
@@ -14,7 +14,7 @@ struct NomicBERT: ModelFamily {
     ]
     let activation: String? = nil
     let hasLayerNorm = true
-    /// Those of the repository, which are older than the ones of transformers.
+    /// The field names in the model's own repository, which predate those in transformers.
     let synonyms = [
         (own: "n_embd", usual: "hidden_size"), (own: "n_inner", usual: "intermediate_size"),
         (own: "n_layer", usual: "num_hidden_layers"), (own: "n_head", usual: "num_attention_heads"),
@@ -57,7 +57,7 @@ struct NomicBERT: ModelFamily {
                 supported: ["silu", "swiglu"])
         }
         try configuration.addEqualHeads()
-        // Rotations would have to be stretched beyond what the model was trained for.
+        // Going beyond the trained length would require RoPE scaling.
         try configuration.addTextLimit(
             most: configuration.integer("max_trained_positions") ?? .max)
     }

@@ -1,6 +1,6 @@
 import JSON
 
-/// OLMo 2 and 3: norms behind attention and feed-forward only. OLMo 3 has a window in three of four
+/// OLMo 2 and 3: norms only after each block. OLMo 3 has a sliding window in three of every four
 /// layers.
 struct OLMo2: ModelFamily {
     static let members = [
@@ -27,7 +27,7 @@ struct OLMo2: ModelFamily {
 
     func read(_ configuration: inout HuggingFaceConfiguration) throws(CheckpointError) {
         guard hasWindow else { return }
-        // What stretches the rotation is for layers without a window.
+        // RoPE scaling applies only to the full-attention layers.
         let json = configuration.json
         let local = json["rope_parameters"]?["sliding_attention"]?["rope_theta"]
         let base = (local ?? json["rope_theta"])?.number

@@ -1,4 +1,4 @@
-/// Phi 1.5 and 2: attention and feed-forward side by side, and half of each head rotated.
+/// Phi 1.5 and 2: parallel attention and feed-forward blocks, with RoPE on half of each head.
 struct Phi2: ModelFamily {
     static let members = [Phi2()]
     let type = "phi"

@@ -1,6 +1,6 @@
 import JSON
 
-/// Phi 3, 3.5 and 4: llama with fused matrices, a window in every layer, and LongRoPE.
+/// Phi 3, 3.5 and 4: Llama with fused matrices, a sliding window in every layer, and LongRoPE.
 struct Phi3: ModelFamily {
     static let members = [Phi3()]
     let type = "phi3"
@@ -14,7 +14,7 @@ struct Phi3: ModelFamily {
 
     func read(_ configuration: inout HuggingFaceConfiguration) throws(CheckpointError) {
         try configuration.addWindow()
-        // The first files call LongRoPE so.
+        // Early checkpoints label LongRoPE as "yarn".
         guard var rotation = configuration.usualRotation.object else { return }
         for key in ["rope_type", "type"] where rotation[key] == .string("yarn") {
             rotation.set(.string("longrope"), for: key)

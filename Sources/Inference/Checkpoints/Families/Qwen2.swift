@@ -1,7 +1,7 @@
 import JSON
 
-/// Qwen 2, 2.5 and 3: llama, with biases or norms of queries and keys. Qwen 3 also comes with
-/// experts.
+/// Qwen 2, 2.5 and 3: Llama with attention biases or QK norms. Qwen 3 also has mixture-of-experts
+/// variants.
 struct Qwen2: ModelFamily {
     static let members = [
         Qwen2(
@@ -21,7 +21,7 @@ struct Qwen2: ModelFamily {
             ] + dense),
     ]
 
-    /// Models that see as well have names of their own.
+    /// The multimodal variants have their own GGUF architecture names.
     static let traits = [
         "qwen2vl": ArchitectureTraits { $0.sameAs = "qwen2" },
         "qwen3vl": ArchitectureTraits { $0.sameAs = "qwen3" },
@@ -47,7 +47,7 @@ struct Qwen2: ModelFamily {
         if hasExperts { try configuration.readExperts() }
         guard configuration.json["use_sliding_window"]?.bool == true else { return }
         try configuration.addWindow()
-        // With experts all layers have it, whatever else the file says.
+        // In mixture-of-experts models every layer uses the window, regardless of the other fields.
         guard !hasExperts, (try configuration.integer("sliding_window") ?? 0) > 0 else { return }
         let first = try configuration.integer("max_window_layers") ?? 0
         let count = try configuration.layerCount()

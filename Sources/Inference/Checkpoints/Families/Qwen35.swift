@@ -1,9 +1,9 @@
 import JSON
 
-/// Qwen 3.5, 3.6 and 3.8: three of four layers have a gated delta net.
+/// Qwen 3.5, 3.6 and 3.8: Gated DeltaNet in three of every four layers.
 ///
-/// A folder has the value heads of one key head side by side; GGUF has the first of each key head,
-/// then the second of each, and so on.
+/// Hugging Face checkpoints group the value heads by key head. GGUF interleaves them: the first
+/// value head of every key head, then the second, and so on.
 struct Qwen35: ModelFamily {
     static let members = [
         Qwen35(
@@ -33,7 +33,7 @@ struct Qwen35: ModelFamily {
         "linear_attn.in_proj_qkv": "attn_qkv", "linear_attn.in_proj_z": "attn_gate",
     ]) { $1 }
 
-    /// Of the MTP layer: `mtp.layers.0.…`, and parts that are of no layer.
+    /// Renames the MTP tensors, both `mtp.layers.0.…` and those outside that layer.
     func plainName(_ name: String, layerCount: Int) -> String? {
         let parts = name.split(separator: ".", omittingEmptySubsequences: false)
         guard let start = parts.firstIndex(of: "mtp"), start < 2, parts.count > start + 2 else {
@@ -55,7 +55,8 @@ struct Qwen35: ModelFamily {
     func read(_ configuration: inout HuggingFaceConfiguration) throws(CheckpointError) {
         try configuration.addMTPLayers(configuration.integer("mtp_num_hidden_layers"))
         try GatedDeltaNet(configuration).addMetadata(to: &configuration)
-        // Where in a rotation the coordinates of images are; texts have equal ones.
+        // The M-RoPE sections assign dimensions to image coordinates. For text, all coordinates are
+        // equal.
         let given = configuration.json["rope_parameters"]?["mrope_section"]?.array
         let sections = given?.compactMap(\.integer) ?? [11, 11, 10]
         configuration.metadata.add(
@@ -72,7 +73,7 @@ struct Qwen35: ModelFamily {
         }
     }
 
-    /// Orders the value heads in the tensors that have them.
+    /// Permutes a tensor's value heads, if it has any, into GGUF order.
     private func order(
         _ entry: inout TensorEntry, _ net: GatedDeltaNet, _ tensors: FolderTensors
     ) throws(CheckpointError) {
@@ -103,7 +104,7 @@ struct Qwen35: ModelFamily {
         entry.reorder(places)
     }
 
-    /// Value heads of `size` rows: the first of each key head, then the second of each.
+    /// Returns GGUF's interleaved order for value heads of `size` rows each.
     private func inTurns(_ net: GatedDeltaNet, size: Int) -> Places {
         let share = net.valueCount / net.keyCount
         return Places(digits: [

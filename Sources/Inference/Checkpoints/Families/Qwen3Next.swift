@@ -1,8 +1,8 @@
 import JSON
 
-/// Qwen3-Next and Qwen3-Coder-Next: as Qwen 3.5, with one matrix for queries, keys, values and
-/// gates, which has all of one key head side by side. GGUF has the gates apart, and all heads'
-/// queries before their keys and values.
+/// Qwen3-Next and Qwen3-Coder-Next: like Qwen 3.5, but with queries, keys, values and gates fused
+/// into one matrix and grouped by key head. GGUF stores the gates separately, and puts the queries
+/// of all heads before the keys and values.
 struct Qwen3Next: ModelFamily {
     static let members = [Qwen3Next()]
     let type = "qwen3_next"
@@ -20,7 +20,7 @@ struct Qwen3Next: ModelFamily {
         "linear_attn.in_proj_qkvz": "attn_qkvz", "linear_attn.in_proj_ba": "ssm_ba",
     ]) { $1 }
 
-    /// `config.json` says nothing of the MTP layer.
+    /// Drops the MTP layer, which `config.json` does not describe.
     func plainName(_ name: String, layerCount: Int) -> String? {
         name.hasPrefix("mtp.") ? nil : name
     }
@@ -52,7 +52,7 @@ struct Qwen3Next: ModelFamily {
         guard all.shape.count == 2, all.rowCount == net.keyCount * rowCount else {
             throw tensors.wrong(all, "\(net.keyCount * rowCount) rows")
         }
-        /// Of each key head `size` rows, from `start` on.
+        /// Selects `size` rows at offset `start` within each key head's group.
         func section(_ start: Int, _ size: Int, isLast: Bool = false) -> Places.Section {
             Places.Section(
                 count: isLast ? .max : net.keyCount * size, start: start,

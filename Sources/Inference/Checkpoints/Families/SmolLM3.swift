@@ -1,7 +1,7 @@
 import JSON
 import Primitives
 
-/// SmolLM3: llama without rotation in every fourth layer.
+/// SmolLM3: Llama without RoPE in every fourth layer.
 struct SmolLM3: ModelFamily {
     static let members = [SmolLM3()]
     let type = "smollm3"
@@ -27,7 +27,7 @@ struct SmolLM3: ModelFamily {
         }
         let count = try configuration.layerCount()
         let interval = max(1, try configuration.integer("no_rope_layer_interval") ?? 4)
-        // 1 for a layer that rotates, whatever the field's name says.
+        // Despite the field's name, 1 marks a layer that uses RoPE.
         let given = configuration.json["no_rope_layers"]?.array?.map { $0.integer != 0 }
         let layers = given ?? (0..<count).map { ($0 + 1) % interval != 0 }
         configuration.metadata.add(.bools(layers), for: architecture + ".attention.rope_pattern")
