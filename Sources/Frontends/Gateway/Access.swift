@@ -1,12 +1,15 @@
-/// Who may ask. Programs on this machine may, also those made of web pages, and the page that this
-/// server gave. Pages from elsewhere may not, even where their name has come to lead here: a
-/// browser still says by which name it came.
+/// The API server's access control: host, origin (CORS) and API key checks.
+///
+/// Local programs, including apps built on web views, and the server's own web UI are allowed.
+/// Other sites' pages are not, even after DNS rebinding, because the browser still sends the
+/// original host name.
 public struct AccessRules: Hashable, Sendable {
-    /// Names that lead here, through a proxy for instance; `*` is any. Addresses need none.
+    /// Additional host names for this server, such as a proxy's. `*` allows any, and IP addresses
+    /// are always allowed.
     public var hosts: [String]
-    /// Pages from elsewhere that may ask, such as `https://chat.example`; `*` is any.
+    /// Additional allowed origins, such as `https://chat.example`. `*` allows any.
     public var origins: [String]
-    /// Everybody who gets here may ask where there is none.
+    /// The API key. If nil, anyone who can reach the server may use it.
     public var key: String?
 
     public init(hosts: [String] = [], origins: [String] = [], key: String? = nil) {
@@ -15,28 +18,29 @@ public struct AccessRules: Hashable, Sendable {
         self.key = key
     }
 
+    /// The result of the access checks for one request.
     public enum Verdict: Hashable, Sendable {
-        /// The answer gets these headers besides its own.
+        /// The request is allowed, and its response gets these extra headers.
         case allowed(headers: [String: String])
-        /// The whole answer, with status 204: a browser asks before it sends a page's request.
+        /// The request is a CORS preflight, to be answered with status 204 and these headers.
         case preflight(headers: [String: String])
-        /// The error gets these headers besides its own.
+        /// The request is rejected, and the error response gets these extra headers.
         case refused(GatewayError, headers: [String: String])
     }
 
-    /// `header` finds a header's value by a name of any case. `isLoopback` says whether the
-    /// request came from this machine.
+    /// Checks a request. `header` looks up a header case-insensitively, and `isLoopback` says
+    /// whether the request came from this machine.
     public func verdict(
         method: String, path: String, isLoopback: Bool, header: (String) -> String?
     ) -> Verdict {
         let host = header("Host")
-        // Whoever comes from another machine has to have the key, which no strange page knows.
+        // Remote clients with a key skip the host check, because a foreign page can't know the key.
         if isLoopback || key == nil, let host, !knows(host) {
             return .refused(unknown(host), headers: [:])
         }
         var headers: [String: String] = [:]
         if let origin = header("Origin"), !isOwn(origin, at: host) {
-            // A program made of web pages may ask as any other program of its machine does.
+            // An app built on a web view is trusted like any other program on its machine.
             guard allows(origin) || !isOfBrowser(origin) else {
                 return .refused(foreign(origin), headers: [:])
             }
@@ -48,7 +52,7 @@ public struct AccessRules: Hashable, Sendable {
         }
         guard let key, !Self.isOpen(path) else { return .allowed(headers: headers) }
         let offered = [bearer(header("Authorization")), header("x-api-key")].compactMap(\.self)
-        // All are compared, so that the time tells nothing.
+        // Compare every offered key, so that timing reveals nothing.
         guard offered.map({ isSame(Array($0.utf8), Array(key.utf8)) }).contains(true) else {
             headers["WWW-Authenticate"] = "Bearer"
             return .refused(offered.isEmpty ? missingKey : wrongKey, headers: headers)
@@ -63,11 +67,11 @@ public struct AccessRules: Hashable, Sendable {
     }
 }
 
-// MARK: names
+// MARK: hosts and origins
 
 extension AccessRules {
-    /// Whether a `Host` header names this server. An address does: a page's name that leads here
-    /// stays a name.
+    /// Whether a `Host` header refers to this server. IP addresses always do, because DNS rebinding
+    /// needs a name.
     private func knows(_ host: String) -> Bool {
         let name = hostName(host)
         let isAddress =
@@ -79,7 +83,7 @@ extension AccessRules {
         hosts.contains { $0 == "*" || hostName($0) == name }
     }
 
-    /// Whether this server gave the page.
+    /// Whether the origin is this server's own.
     private func isOwn(_ origin: String, at host: String?) -> Bool {
         let place = place(of: origin)
         return place == host?.lowercased() || hosts.contains { hostName($0) == hostName(place) }
@@ -94,8 +98,8 @@ extension AccessRules {
     }
 }
 
-/// Whether an origin is a page or an extension in a browser, or one that hides where it came from.
-/// Editors and other programs made of web pages have schemes of their own, such as `app://notes`.
+/// Whether an origin belongs to a web page or a browser extension, or is opaque. Editors and other
+/// apps built on web views have their own schemes, such as `app://notes`.
 private func isOfBrowser(_ origin: String) -> Bool {
     let scheme = scheme(of: origin)
     return ["http", "https", "null"].contains(scheme) || scheme.hasSuffix("-extension")
@@ -105,7 +109,7 @@ private func scheme(of origin: String) -> String {
     origin.prefix { $0 != ":" }.lowercased()
 }
 
-/// An address without its scheme and path: a name, perhaps with a port.
+/// The host and optional port of a URL.
 private func place(of address: String) -> String {
     var rest = address.lowercased()[...]
     if let colon = rest.firstIndex(of: ":"), rest[colon...].hasPrefix("://") {
@@ -114,7 +118,7 @@ private func place(of address: String) -> String {
     return String(rest.prefix { $0 != "/" })
 }
 
-/// Without scheme, port, path, and the dot that ends a full name.
+/// The host of a URL, without the port or a trailing dot.
 private func hostName(_ address: String) -> String {
     let place = place(of: address)
     if place.hasPrefix("[") { return String(place.prefix { $0 != "]" }) + "]" }
@@ -124,7 +128,8 @@ private func hostName(_ address: String) -> String {
 
 // MARK: headers
 
-/// Lets a page read the answer. Never `*`, which browsers refuse beside a key.
+/// The CORS headers that let a page read the response. The origin is never `*`, which browsers
+/// reject for requests with credentials.
 private func sharing(with origin: String) -> [String: String] {
     [
         "Access-Control-Allow-Origin": origin, "Access-Control-Expose-Headers": "Retry-After",
@@ -132,15 +137,15 @@ private func sharing(with origin: String) -> [String: String] {
     ]
 }
 
-/// Whatever a page's request needs, since the page itself is allowed.
+/// The preflight headers. They grant whatever is requested, because the origin is already allowed.
 private func permission(for method: String, _ header: (String) -> String?) -> [String: String] {
     var headers = [
         "Access-Control-Allow-Methods": method,
-        // Seconds for which the browser need not ask again.
+        // How long the browser may cache the preflight, in seconds.
         "Access-Control-Max-Age": "600",
     ]
     headers["Access-Control-Allow-Headers"] = header("Access-Control-Request-Headers")
-    // Some browsers ask before a public page reaches a private address.
+    // Some browsers send this before a public page accesses a private address.
     if header("Access-Control-Request-Private-Network") != nil {
         headers["Access-Control-Allow-Private-Network"] = "true"
     }
@@ -157,7 +162,7 @@ private func bearer(_ authorization: String?) -> String? {
     return String(words[1])
 }
 
-/// Takes as long for a key that is nearly right as for any other of its length.
+/// Compares keys in a time that depends only on the offered key's length.
 private func isSame(_ offered: [UInt8], _ key: [UInt8]) -> Bool {
     guard !key.isEmpty else { return false }
     var difference = offered.count ^ key.count

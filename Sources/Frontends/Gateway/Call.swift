@@ -1,13 +1,13 @@
-/// One call of a client, without the connection that it came over.
+/// One API request, independent of the connection that carried it.
 public struct GatewayCall: Sendable {
-    /// In capital letters.
+    /// The HTTP method, in uppercase.
     public var method: String
-    /// Without the query, percent signs decoded.
+    /// The percent-decoded path without the query.
     public var path: String
     public var body: [UInt8]
-    /// The seed where the client names none.
+    /// The seed to use if the request has none.
     public var drawnSeed: UInt64
-    /// Letters and digits that no other call has, for the ids that dialects give.
+    /// A unique alphanumeric string, used in the response's IDs.
     public var identifier: String
     public var secondsSince1970: Int
 
@@ -24,21 +24,21 @@ public struct GatewayCall: Sendable {
     }
 }
 
-/// What the gateway does for a call.
+/// The work that a parsed API request asks for.
 public enum GatewayAction: Sendable {
-    /// An answer, written as it grows or as a whole.
+    /// Generate a response, streamed or whole.
     case answer(AnswerRequest, any AnswerWriter)
-    /// The number of tokens of a prompt.
+    /// Count a prompt's tokens.
     case countTokens(AnswerRequest, reply: @Sendable (Int) -> GatewayReply)
     case embed(EmbeddingRequest, reply: @Sendable (Embeddings) -> GatewayReply)
-    /// What can be asked now; with the chat template of the model that is to be described.
+    /// List the available models, loading the chat template of the one named by `describing`.
     case models(
         describing: String? = nil,
         reply: @Sendable ([ModelTraits]) throws(GatewayError) -> GatewayReply)
     case reply(GatewayReply)
 }
 
-/// A whole answer over HTTP.
+/// A complete HTTP response.
 public struct GatewayReply: Hashable, Sendable {
     public var status: Int
     public var contentType: String
@@ -52,24 +52,26 @@ public struct GatewayReply: Hashable, Sendable {
     }
 }
 
-/// How a dialect tells what becomes of a request: a value that turns events into the body.
+/// Serializes a request's events into a response body in one API's format.
 public protocol AnswerWriter: Sendable {
-    /// Whether the body is sent as it grows. If not, `write` returns nothing, and the whole body
-    /// comes from `finish`.
+    /// Whether the body is streamed. If not, `write` returns nothing and `finish` returns the whole
+    /// body.
     var isStream: Bool { get }
     var contentType: String { get }
-    /// What the event adds to the body. `failed` comes here only when the body has begun.
+    /// Returns the text that `event` adds to the body. `failed` only arrives after the body has
+    /// started.
     mutating func write(_ event: AnswerEvent) -> String
-    /// The rest of the body, when every answer has ended.
+    /// Returns the rest of the body, after every response has ended.
     mutating func finish() -> String
 }
 
+/// A request for embeddings, independent of the API it arrived through.
 public struct EmbeddingRequest: Hashable, Sendable {
     public var model: String
     public var texts: [String]
-    /// Cuts the vectors to this length.
+    /// The number of dimensions to truncate the embeddings to.
     public var dimensionCount: Int?
-    /// Whether a text that is too long for the model is read in part; if not, it is an error.
+    /// Whether an input that exceeds the model's context is truncated instead of rejected.
     public var cutsLongTexts: Bool
 
     public init(
@@ -82,9 +84,10 @@ public struct EmbeddingRequest: Hashable, Sendable {
     }
 }
 
+/// The result of an `EmbeddingRequest`.
 public struct Embeddings: Hashable, Sendable {
     public var model: String
-    /// One for each text, of length 1.
+    /// One unit-length vector per input.
     public var vectors: [[Float]]
     public var tokenCount: Int
 

@@ -1,9 +1,9 @@
 import Primitives
 
-/// Errors that more than one dialect has, and the service.
+/// Errors shared by several APIs and by the service.
 extension GatewayError {
-    /// Clients know it by its first words and shorten the chat then. `parameter` is the field that
-    /// has the prompt.
+    /// The error for an overlong prompt. Clients detect its opening words and shorten the chat.
+    /// `parameter` is the field that contains the prompt.
     public static func contextLengthExceeded(
         tokenCount: Int, limit: Int, parameter: String = "messages"
     ) -> GatewayError {
@@ -14,7 +14,7 @@ extension GatewayError {
             parameter: parameter, code: "context_length_exceeded")
     }
 
-    /// `parameter` is the field that names the model.
+    /// The error for an unknown model. `parameter` is the field that names it.
     public static func modelNotFound(
         name: String, available: [String], parameter: String = "model"
     ) -> GatewayError {
@@ -27,13 +27,14 @@ extension GatewayError {
             code: "model_not_found")
     }
 
-    /// A form holds for the whole answer, of which the client has written a part.
+    /// The error for continuing a partial response under a grammar, which must match from the
+    /// response's first character.
     static let heldAndBegun = GatewayError(
         .invalidRequest,
         "A final assistant message can't be continued when a response format or a tool call is "
             + "required. End with a user message.", parameter: "messages")
 
-    /// A field that would change the answer, and can't here.
+    /// The error for an unsupported field that would affect the output.
     static func unsupported(_ field: String, _ advice: String) -> GatewayError {
         GatewayError(
             .invalidRequest, "'\(field)' is not supported: \(advice).", parameter: field,

@@ -1,17 +1,18 @@
 import Primitives
 
-/// Jobs that wait for one worker. Each client gets an equal part of its time, however many jobs it
-/// has and however large they are (self-clocked fair queueing, Golestani 1994).
+/// A queue of jobs for one worker that gives each client an equal share of the worker's time,
+/// regardless of the number and size of its jobs (self-clocked fair queueing, Golestani 1994).
 public struct FairQueue<Job: Sendable>: Sendable {
+    /// A queued job and its place in the schedule.
     private struct Entry {
         var client: String
         var job: Job
-        /// The cost of all that this client will have got with it.
+        /// The virtual finish time: the client's cumulative cost, including this job.
         var end: Int
     }
 
     private var entries: [Entry] = []
-    /// How far the worker is, by the job that it took last.
+    /// The virtual clock: the finish time of the job dequeued last.
     private var now = 0
     private var ends = OrderedTable<String, Int>()
 
@@ -19,14 +20,14 @@ public struct FairQueue<Job: Sendable>: Sendable {
 
     public var jobs: [Job] { entries.map(\.job) }
 
-    /// - Parameter cost: in any measure, the same for all.
+    /// - Parameter cost: the job's size, in any unit that all jobs share.
     public mutating func add(_ job: Job, of client: String, cost: Int) {
         let end = max(now, ends[client] ?? 0) + cost
         ends[client] = end
         entries.append(Entry(client: client, job: job, end: end))
     }
 
-    /// The job whose turn it is.
+    /// Dequeues the job with the earliest virtual finish time.
     public mutating func next() -> Job? {
         guard let index = entries.indices.min(by: { entries[$0].end < entries[$1].end }) else {
             (now, ends) = (0, OrderedTable())
@@ -34,7 +35,7 @@ public struct FairQueue<Job: Sendable>: Sendable {
         }
         let entry = entries.remove(at: index)
         now = entry.end
-        // Whoever has got no more than others begins anew.
+        // Forget clients that are no longer ahead of the virtual clock.
         ends.removeAll { [now] _, end in end <= now }
         return entry.job
     }

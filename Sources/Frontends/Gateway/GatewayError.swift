@@ -1,21 +1,22 @@
-/// Why a client gets no answer. Each dialect writes it in its own form.
+/// The reason why an API request failed. Each API serializes it in its own format.
 public struct GatewayError: Error, Hashable, Sendable {
+    /// The category of an error, which determines its HTTP status.
     public enum Kind: Hashable, Sendable {
-        /// The client's own fault: asking again won't help.
+        /// The request is invalid, so retrying won't help.
         case invalidRequest
-        /// The key is missing or wrong.
+        /// The API key is missing or wrong.
         case unauthorized
-        /// The host or the page that asks is not allowed.
+        /// The host name or origin is not allowed.
         case forbidden
         case notFound
-        /// With the methods that the route has.
+        /// The route only accepts the method `allowed`.
         case wrongMethod(allowed: String)
         case tooLarge
-        /// Too many requests are waiting; with the seconds after which to try again.
+        /// Too many requests are queued. `retryAfter` is in seconds.
         case busy(retryAfter: Int)
-        /// The mesh lacks layers or nodes for it now.
+        /// The mesh currently lacks the necessary layers or nodes.
         case unavailable
-        /// Our own fault.
+        /// An internal server error.
         case failed
 
         public var status: Int {
@@ -34,11 +35,11 @@ public struct GatewayError: Error, Hashable, Sendable {
     }
 
     public var kind: Kind
-    /// One sentence: what is wrong, and what to do.
+    /// A human-readable message that says what is wrong and what to do.
     public var message: String
-    /// The field that is wrong.
+    /// The request field that caused the error.
     public var parameter: String?
-    /// For programs, such as `context_length_exceeded` and `model_not_found`.
+    /// A machine-readable code, such as `context_length_exceeded` or `model_not_found`.
     public var code: String?
 
     public init(
@@ -50,7 +51,7 @@ public struct GatewayError: Error, Hashable, Sendable {
         self.code = code
     }
 
-    /// An encoder was asked for text.
+    /// The error for a generation request to an embedding model.
     public static func makesNoText(model name: String) -> GatewayError {
         GatewayError(
             .invalidRequest,

@@ -1,26 +1,26 @@
 import CPage
 
-/// What a person sees who opens the server's address in a browser: chats, and the mesh as a map.
-/// All of its files are in the program, so that it works without the internet.
+/// The web UI: a chat client and a map of the mesh. Its files are embedded in the program, so it
+/// works offline.
 ///
-/// It asks `v1/models`, `v1/chat/completions`, `v1/messages/count_tokens`, and `mesh`, which gives
-/// a JSON object:
+/// It uses the model list, chat completions, token counting and the mesh status, a JSON object with
+/// these fields:
 ///
-/// - `nodeCount`, `idleCount`, `nodes` and `models` as in `bored health --json`.
-/// - `isAlone`: whether this computer answers without a mesh.
-/// - `ownModels`: the names of models that this computer can answer with while nobody else can.
+/// - `nodeCount`, `idleCount`, `nodes` and `models`, as in `bored health --json`.
+/// - `isAlone`: whether the server runs without a mesh.
+/// - `ownModels`: the names of the models that this computer can run when no other node can.
 /// - `memoryMebibytes`: this machine's memory for models.
-/// - `suggestions`: models that would fit into it, each with its `name`, `byteCount`, `repository`,
-///   the `command` that fetches it, and a word `about` it.
+/// - `suggestions`: models that would fit, each with its `name`, `byteCount`, `repository`, the
+///   `command` that downloads it, and a short description in `about`.
 /// - `energy`: `tokensPerJoule` and `pricePerMillionTokens`.
 ///
-/// What is absent or null is not shown. Errors have OpenAI's form, `{"error":{"message":…}}`.
+/// Absent and null fields are not shown. Errors use OpenAI's format, `{"error":{"message":…}}`.
 extension Gateway {
     /// Where the page's parts are; the page itself is at `/`.
     static let pagePartsPath = "/page/"
 
-    /// What stands at `/` for those who don't ask for HTML, as browsers do: many programs look
-    /// there whether a server of Ollama's kind runs, some for exactly these words.
+    /// The root's response for clients that don't accept HTML. Many programs probe the root to
+    /// detect an Ollama server, and some expect exactly this text.
     private static let greeting: GatewayReply = {
         var reply = GatewayReply(
             contentType: "text/plain; charset=utf-8", body: "Ollama is running")
@@ -28,8 +28,8 @@ extension Gateway {
         return reply
     }()
 
-    /// The page or a part of it; nil where this path has none. A browser that says by
-    /// `If-None-Match` which one it has is only told that this is still right.
+    /// The web UI's file at `path`, or nil if there is none. The status is 304 if `known`, the
+    /// value of `If-None-Match`, is the file's current ETag.
     public static func page(
         at path: String, accept: String? = nil, known: String? = nil
     ) -> GatewayReply? {
@@ -41,7 +41,7 @@ extension Gateway {
             known == part.tag
             ? GatewayReply(status: 304, contentType: part.contentType, body: "")
             : GatewayReply(contentType: part.contentType, body: part.text)
-        // The page itself says what it may load and run; only a header can forbid frames.
+        // The HTML declares the rest of the policy, but only a header can forbid framing.
         reply.headers = [
             "Content-Security-Policy": "frame-ancestors 'none'", "Cache-Control": "no-cache",
             "ETag": part.tag, "Referrer-Policy": "no-referrer", "Vary": "Accept",
@@ -50,10 +50,11 @@ extension Gateway {
         return reply
     }
 
+    /// One embedded file of the web UI.
     private struct Part {
         var contentType: String
         var text: String
-        /// Differs where the text does.
+        /// The ETag, a hash of the text.
         var tag: String
     }
 
@@ -61,14 +62,14 @@ extension Gateway {
         var parts: [String: Part] = [:]
         for index in 0..<bored_page_part_count() {
             let part = unsafe bored_page_part(index)
-            // Constant data of the program: it lives as long as the process does.
+            // The bytes are static data, valid for the life of the process.
             let bytes = unsafe UnsafeRawBufferPointer(
                 start: part.bytes, count: Int(part.byte_count))
-            // FNV-1a, which is enough to tell one release from another.
+            // FNV-1a is enough to distinguish releases.
             let sum = unsafe bytes.reduce(0xcbf2_9ce4_8422_2325 as UInt64) { sum, byte in
                 (sum ^ UInt64(byte)) &* 0x100_0000_01b3
             }
-            // So are the names.
+            // The C strings are static too.
             parts[unsafe String(cString: part.name)] = unsafe Part(
                 contentType: String(cString: part.content_type),
                 text: String(decoding: bytes, as: UTF8.self),

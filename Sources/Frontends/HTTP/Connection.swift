@@ -2,69 +2,70 @@ import CEvent
 import Glibc
 import Primitives
 
-/// A client's connection. evhttp reads a request from it, hands it over, writes the answer, and
-/// reads the next one.
+/// One client connection, on which evhttp alternates between reading a request and writing its
+/// response.
 ///
-/// While an answer is due this object stands between evhttp and the socket. evhttp would take every
-/// client that has sent all it wants to send for one that has left, and would end the program when
-/// one sends its next request early. Before that it reads along, and takes the connection over
-/// where a request is to be refused before its body has come.
+/// While a response is pending, this object intercepts the socket's callbacks. Otherwise evhttp
+/// would treat a half-close as a disconnect, and would abort the process on a pipelined request.
+/// While a request arrives, this object scans it too, and takes over the connection to reject a
+/// request before its body is received.
 @safe final class Connection {
+    /// The connection's position in the request and response cycle.
     enum Phase {
-        /// evhttp waits for a request, or reads one.
+        /// evhttp is waiting for a request or reading one.
         case receiving
-        /// The server's owner has the request, and may have begun the answer.
+        /// The server's owner has the request and may have started the response.
         case answering(ClientRequestID, hasBegun: Bool)
-        /// The answer has ended; its last bytes are on their way.
+        /// The response is complete, and its last bytes are being sent.
         case sending
-        /// A refusal is on its way. evhttp gets nothing more of this connection.
+        /// A rejection is being sent. evhttp gets no more data from this connection.
         case refusing
     }
 
-    /// What the client has to send next, for which it has some time.
+    /// The input that the client must send next, which determines the timeout.
     private enum Awaited { case request, head, body }
 
-    /// What a connection tells its server.
+    /// The callbacks from a connection to its server.
     struct Owner {
-        /// A slow client has taken what waited.
+        /// Called when a slow client has read the backlog.
         var drained: (ClientRequestID) -> Void
-        /// Why this request is refused before its body comes; nil where it isn't.
+        /// Returns a rejection for a request before its body arrives, or nil to accept it.
         var judge: (HTTPHead) -> HTTPRefusal?
-        /// More of a body has come.
+        /// Called when more of a body arrives.
         var grown: () -> Void
-        /// Counts what comes on all connections.
+        /// Returns the next value of a counter that orders activity across all connections.
         var count: () -> UInt64
     }
 
     private(set) var phase = Phase.receiving
-    /// evhttp's own object.
+    /// The `evhttp_connection`.
     private let handle: OpaquePointer
-    /// The socket with what is read and not yet written.
+    /// The `bufferevent`: the socket with its input and output buffers.
     private let buffer: OpaquePointer
-    /// What evhttp wants to know of the socket.
+    /// evhttp's original socket callbacks.
     private let hasWritten: bufferevent_data_cb
     private let hasFailed: bufferevent_event_cb
     private let settings: HTTPSettings
     private var timer: LoopEvent?
-    /// Comes as soon as evhttp has written a refusal.
+    /// Fires after evhttp has written an error response of its own.
     private var refusal: LoopEvent?
-    /// Valid while an answer is due.
+    /// The current request, valid while a response is pending.
     private var request: UnsafeMutablePointer<evhttp_request>?
-    /// Something was sent to see whether the client is still there.
+    /// Whether a probe was sent to check that the client is still connected.
     private var isProbed = false
-    /// More than the limit waits for the client.
+    /// Whether the unsent output exceeds the limit.
     private var isBehind = false
     private let owner: Owner
     private var scanner: RequestScanner
-    /// Heads that evhttp hasn't told of yet. The connection ends with a refused one.
+    /// Request heads that evhttp has not delivered yet. A rejected one ends the connection.
     private var heads: [Result<HTTPHead, HTTPRefusal>] = []
     private var awaited = Awaited.head
-    /// When the client has sent something, in the order of all connections.
+    /// The activity counter's value when the client last sent data.
     private(set) var spokeAt: UInt64
-    /// Whether it may still wait for something that it was sent.
+    /// Whether to linger on close, because the client may still be waiting for output.
     private(set) var needsFarewell = true
 
-    /// A connection that evhttp has just accepted; nil where that failed.
+    /// Wraps a connection that evhttp has just accepted. Returns nil if accepting failed.
     init?(
         _ buffer: OpaquePointer, on base: OpaquePointer, _ settings: HTTPSettings,
         _ owner: Owner
@@ -72,7 +73,8 @@ import Primitives
         var hasWritten: bufferevent_data_cb?
         var hasFailed: bufferevent_event_cb?
         var argument: UnsafeMutableRawPointer?
-        // evhttp's functions get evhttp's connection: it tells nobody before the first request.
+        // The callback argument is evhttp's connection, which is not otherwise exposed before the
+        // first request.
         unsafe bufferevent_getcb(buffer, nil, &hasWritten, &hasFailed, &argument)
         guard let hasWritten = unsafe hasWritten, let hasFailed = unsafe hasFailed,
             let argument = unsafe argument
@@ -96,7 +98,7 @@ import Primitives
         unsafe evbuffer_add_cb(
             bufferevent_get_input(buffer),
             { _, change, owner in
-                // The change is the library's, for the length of this call.
+                // libevent keeps `change` valid for the duration of this call.
                 guard let change = unsafe change?.pointee, change.n_added > 0 else { return }
                 unsafe Connection.from(owner)?.scan(behind: change.orig_size, change.n_added)
             }, pointer)
@@ -104,7 +106,7 @@ import Primitives
         timer?.start(after: settings.headTime)
     }
 
-    /// Which connection of evhttp's this is.
+    /// The evhttp connection, used as a dictionary key.
     @unsafe
     var key: OpaquePointer { unsafe handle }
 
@@ -117,13 +119,13 @@ import Primitives
         phase = .receiving
         (isProbed, isBehind) = (false, false)
         var (idle, stall) = (timeval(settings.idleTime), timeval(settings.stallTime))
-        // Both are copied.
+        // libevent copies both values.
         unsafe bufferevent_set_timeouts(buffer, &idle, &stall)
         unsafe bufferevent_setwatermark(buffer, CShort(EV_READ), 0, 0)
         waitForMore()
     }
 
-    /// Gives the client its time for what it has to send next.
+    /// Starts the timeout for the input that the client must send next.
     private func waitForMore() {
         let next: Awaited =
             scanner.isBetweenRequests ? .request : scanner.isInHead ? .head : .body
@@ -136,9 +138,9 @@ import Primitives
         }
     }
 
-    // MARK: reading along
+    // MARK: scanning requests
 
-    /// Bytes have come, and evhttp is told of them next.
+    /// Scans newly arrived bytes before evhttp sees them.
     private func scan(behind offset: Int, _ byteCount: Int) {
         spokeAt = owner.count()
         guard !isBroken else { return }
@@ -148,7 +150,7 @@ import Primitives
                     heads.append(owner.judge(head).map { .failure($0) } ?? .success(head))
                 }
             } catch {
-                // What is wrong with a body is wrong with its request.
+                // An invalid body invalidates its request.
                 if !scanner.isInHead, !heads.isEmpty { heads.removeLast() }
                 heads.append(.failure(error))
             }
@@ -162,7 +164,7 @@ import Primitives
         }
     }
 
-    /// Whether nobody can tell any more where the next request begins, or nobody wants to.
+    /// Whether a request was rejected, after which the remaining input is ignored.
     private var isBroken: Bool {
         heads.contains { if case .failure = $0 { true } else { false } }
     }
@@ -173,31 +175,32 @@ import Primitives
         guard unsafe evbuffer_ptr_set(input, &place, offset, EVBUFFER_PTR_SET) == 0 else {
             return []
         }
-        // The array has room for as many bytes as are asked for.
+        // The array has capacity for the requested number of bytes.
         return unsafe [UInt8](unsafeUninitializedCapacity: byteCount) { bytes, count in
             count = max(
                 0, Int(unsafe evbuffer_copyout_from(input, &place, bytes.baseAddress, byteCount)))
         }
     }
 
-    /// What the client has sent of a request that isn't whole.
+    /// The number of body bytes received for an incomplete request.
     var bodyByteCount: Int { if case .receiving = phase { scanner.bodyByteCount } else { 0 } }
 
-    /// Whether the client has sent nothing that waits for us.
+    /// Whether the connection is waiting for a request head and has no unread input.
     var isSilent: Bool {
         guard case .receiving = phase, scanner.isInHead else { return false }
         var byte: UInt8 = 0
-        // The byte's own size is passed.
+        // The length passed is that of the single byte.
         return unsafe recv(descriptor, &byte, 1, CInt(MSG_PEEK | MSG_DONTWAIT)) <= 0
     }
 
-    /// The head of the request that evhttp tells of.
+    /// Takes the head of the request that evhttp is delivering.
     func takeHead() -> Result<HTTPHead, HTTPRefusal> {
-        // evhttp forgives more than a scanner, and may find a request where that one found none.
+        // evhttp is more lenient than the scanner, and may find a request where the scanner found
+        // none.
         heads.isEmpty ? .failure(.unreadable(settings)) : heads.removeFirst()
     }
 
-    /// Answers in place of evhttp, and ends the connection.
+    /// Sends a rejection, bypassing evhttp, and closes the connection.
     func refuse(_ refusal: HTTPRefusal) {
         phase = .refusing
         timer?.stop()
@@ -207,7 +210,7 @@ import Primitives
             { _, _, owner in unsafe Connection.from(owner)?.close() }, pointer)
         swallow()
         let text = refusal.bytes
-        // The array's own size is passed, and its bytes are copied.
+        // The length passed is the array's, and its bytes are copied.
         _ = unsafe bufferevent_write(buffer, text, text.count)
         _ = unsafe bufferevent_enable(buffer, CShort(EV_READ | EV_WRITE))
     }
@@ -217,27 +220,27 @@ import Primitives
         _ = unsafe evbuffer_drain(input, evbuffer_get_length(input))
     }
 
-    /// Makes room for others.
+    /// Evicts the connection, closing it without lingering.
     func giveWay() {
         needsFarewell = false
         close()
     }
 
-    /// Ends the connection at once.
+    /// Closes the connection immediately.
     func close() { unsafe evhttp_connection_free(handle) }
 
-    // MARK: answers
+    // MARK: responses
 
-    /// evhttp has read a whole request.
+    /// Enters the response phase, once evhttp has read a complete request.
     func answer(_ request: UnsafeMutablePointer<evhttp_request>, _ id: ClientRequestID) {
         timer?.stop()
         phase = .answering(id, hasBegun: false)
         unsafe self.request = request
         var stall = timeval(settings.stallTime)
-        // No time is too long for an answer, and little is read ahead meanwhile.
+        // A response may take any time, so disable the read timeout and limit read-ahead.
         unsafe bufferevent_set_timeouts(buffer, nil, &stall)
         unsafe bufferevent_setwatermark(buffer, CShort(EV_READ), 0, Limits.httpAheadByteCount)
-        // Called when all is sent, and before evhttp goes on with the connection.
+        // Called when everything is sent, before evhttp reuses the connection.
         unsafe evhttp_request_set_on_complete_cb(
             request,
             { _, owner in unsafe Connection.from(owner)?.receive() }, pointer)
@@ -248,7 +251,7 @@ import Primitives
         guard let request = unsafe request else { return }
         unsafe reply.add(to: request, byteCount: body.count)
         if unsafe reply.hasBody(request) {
-            // evhttp writes whatever is here, even after HEAD.
+            // evhttp sends whatever is in this buffer, even for HEAD.
             _ = unsafe evbuffer_add(evhttp_request_get_output_buffer(request), body, body.count)
         }
         unsafe finish { request in
@@ -260,7 +263,7 @@ import Primitives
         guard let request = unsafe request, case .answering(let id, false) = phase else { return }
         phase = .answering(id, hasBegun: true)
         unsafe reply.add(to: request, byteCount: nil)
-        // HTTP/1.0 knows an end without a length only from the end of the connection.
+        // In HTTP/1.0, only closing the connection ends a body of unknown length.
         if unsafe request.pointee.minor < 1 {
             _ = unsafe evhttp_remove_header(request.pointee.input_headers, "Connection")
         }
@@ -272,7 +275,7 @@ import Primitives
         guard let request = unsafe request, case .answering(_, true) = phase else { return }
         guard let part = unsafe evbuffer_new() else { return }
         defer { unsafe evbuffer_free(part) }
-        // The array's own size is passed, and its bytes are copied.
+        // The length passed is the array's, and its bytes are copied.
         _ = unsafe evbuffer_add(part, bytes, bytes.count)
         unsafe evhttp_send_reply_chunk_with_cb(
             request, part, { _, owner in unsafe Connection.from(owner)?.hasDrained() }, pointer)
@@ -285,7 +288,7 @@ import Primitives
         unsafe finish { request in unsafe evhttp_send_reply_end(request) }
     }
 
-    /// Gives the request back to evhttp, which may close this connection at once.
+    /// Returns the request to evhttp, which may close the connection immediately.
     private func finish(_ end: (UnsafeMutablePointer<evhttp_request>) -> Void) {
         guard let request = unsafe request else { return }
         unsafe self.request = nil
@@ -294,7 +297,8 @@ import Primitives
         if case .sending = phase { watch() }
     }
 
-    /// Bytes that the system has not taken yet: it takes few ahead of the client.
+    /// The number of bytes that the kernel has not accepted yet. The kernel buffers little ahead of
+    /// the client.
     var unsentByteCount: Int { unsafe evbuffer_get_length(bufferevent_get_output(buffer)) }
 
     private func hasDrained() {
@@ -303,7 +307,7 @@ import Primitives
         owner.drained(id)
     }
 
-    /// Sets what evhttp calls when it is about to close the connection.
+    /// Sets the callback that evhttp calls before it closes the connection.
     func isClosing(
         _ tell: (@convention(c) (OpaquePointer?, UnsafeMutableRawPointer?) -> Void)?,
         _ argument: UnsafeMutableRawPointer?
@@ -311,13 +315,14 @@ import Primitives
         unsafe evhttp_connection_set_closecb(handle, tell, argument)
     }
 
-    /// evhttp is about to close the connection. Returns the request whose answer was due.
+    /// Cleans up before evhttp closes the connection. Returns the request whose response was
+    /// pending.
     func closed() -> ClientRequestID? {
         (timer, refusal) = (nil, nil)
         guard let request = unsafe request, case .answering(let id, _) = phase else { return nil }
         phase = .sending
         unsafe self.request = nil
-        // Requests of lost connections belong to whoever was to answer them.
+        // The responder must free a request whose connection was lost.
         if unsafe evhttp_request_get_connection(request) == nil {
             unsafe evhttp_request_free(request)
         }
@@ -334,7 +339,7 @@ import Primitives
         unsafe pointer.map { unsafe Unmanaged<Connection>.fromOpaque($0).takeUnretainedValue() }
     }
 
-    /// Takes the news of the socket, which evhttp claims with everything that it writes.
+    /// Reinstalls this object's socket callbacks, which evhttp replaces on every write.
     private func watch() {
         unsafe bufferevent_setcb(
             buffer, nil, { _, owner in unsafe Connection.from(owner)?.written() },
@@ -343,7 +348,7 @@ import Primitives
     }
 
     private func written() {
-        // Before an answer begins evhttp still thinks of the one before it.
+        // Until the response starts, evhttp would attribute the write to the previous one.
         if case .answering(_, hasBegun: false) = phase { return }
         unsafe hasWritten(buffer, UnsafeMutableRawPointer(handle))
     }
@@ -353,7 +358,7 @@ import Primitives
             unsafe hasFailed(buffer, what, UnsafeMutableRawPointer(handle))
             return
         }
-        // The client sends nothing more: it has left, or only closed its half.
+        // EOF means either a disconnect or a half-close.
         if case .answering = phase { timer?.start(after: Limits.httpPresenceTime) }
     }
 
@@ -371,40 +376,40 @@ import Primitives
         }
     }
 
-    /// evhttp writes something to the client.
+    /// Called when evhttp writes to the output buffer.
     private func isWriting() {
         if case .receiving = phase { refusal?.activate() }
     }
 
-    /// What evhttp can't read it refuses itself, in HTML. Most clients show the body of an error
-    /// as it is, so it becomes a sentence. Nothing of it has gone out yet.
+    /// Replaces the unsent HTML error page that evhttp writes for an unparsable request with plain
+    /// text, because most clients show error bodies verbatim.
     private func putInWords() {
         guard case .receiving = phase, let output = unsafe bufferevent_get_output(buffer) else {
             return
         }
         var line = [UInt8](repeating: 0, count: "HTTP/1.1 400".utf8.count)
-        // The array's own size is passed.
+        // The length passed is the array's.
         _ = unsafe evbuffer_copyout(output, &line, line.count)
         guard let status = Int(String(decoding: line.suffix(3), as: UTF8.self)), status >= 400
         else { return }
-        // The connection ends with it.
+        // The error response ends the connection.
         refusal = nil
         let text = HTTPRefusal.unreadable(settings, status: status).bytes
-        // The library guards the beginning of what it sends.
+        // libevent freezes the front of an output buffer.
         unsafe evbuffer_unfreeze(output, 1)
         unsafe evbuffer_drain(output, evbuffer_get_length(output))
         unsafe evbuffer_freeze(output, 1)
         _ = unsafe evbuffer_add(output, text, text.count)
     }
 
-    /// Sends something without a meaning. The system of a client that has left refuses it, and
-    /// `hasLeft` tells the next time. False where HTTP has no such thing.
+    /// Sends harmless bytes. If the client is gone, its host resets the connection, and the next
+    /// `hasLeft` detects that. Returns false if HTTP allows no such bytes at this point.
     private func probe(hasBegun: Bool) -> Bool {
         guard let request = unsafe request, unsafe request.pointee.minor >= 1 else { return false }
         var bytes = Array("HTTP/1.1 100 Continue\r\n\r\n".utf8)
         if hasBegun {
             guard unsafe request.pointee.chunked == 1 else { return false }
-            // The next part's size gets a leading zero.
+            // Send a leading zero of the next chunk's size.
             bytes = Array("0".utf8)
         }
         _ = unsafe evbuffer_add(bufferevent_get_output(buffer), bytes, bytes.count)
@@ -414,21 +419,21 @@ import Primitives
     }
 }
 
-/// Whether neither end of a connection can send any more.
+/// Whether a connection is closed in both directions or has failed.
 func hasLeft(_ descriptor: CInt) -> Bool {
     var state = pollfd(fd: descriptor, events: 0, revents: 0)
-    // One structure, of this function's own.
+    // The pointer is to a single local structure.
     return unsafe poll(&state, 1, 0) > 0 && Int32(state.revents) & (POLLHUP | POLLERR) != 0
 }
 
-/// The beginning of an answer.
+/// The status line and headers of a response.
 struct Reply {
     var status: CInt
     var headers: [(String, String)]
-    /// The connection is not used again.
+    /// Whether the connection closes after this response.
     var isLast: Bool
 
-    /// Nil for evhttp's own words, which end with 417.
+    /// The reason phrase, or nil for evhttp's default. evhttp's 4xx phrases end at 417.
     var reason: String? { status == 429 ? "Too Many Requests" : nil }
 
     /// Whether a body may follow (RFC 9110 section 6.4.1).
@@ -436,13 +441,13 @@ struct Reply {
         unsafe hasLength && request.pointee.type != EVHTTP_REQ_HEAD
     }
 
-    /// HEAD gets the length, too.
+    /// Whether the response has a `Content-Length`. Responses to HEAD do too.
     private var hasLength: Bool { status >= 200 && status != 204 && status != 304 }
 
-    /// Writes the headers. `byteCount` is the body's; nil where nobody knows yet.
+    /// Writes the headers. `byteCount` is the body's length, or nil if it is unknown.
     func add(to request: UnsafeMutablePointer<evhttp_request>, byteCount: Int?) {
         let fields = unsafe evhttp_request_get_output_headers(request)
-        // evhttp copies the texts, and leaves out those with line breaks.
+        // evhttp copies the strings and drops those that contain line breaks.
         for (name, value) in headers { _ = unsafe evhttp_add_header(fields, name, value) }
         if let byteCount, hasLength {
             _ = unsafe evhttp_add_header(fields, "Content-Length", "\(byteCount)")
@@ -452,8 +457,8 @@ struct Reply {
         }
     }
 
-    /// evhttp reads no body with some methods, and none in encodings that it doesn't know. It would
-    /// take the body for the next request.
+    /// Whether the request has a body that evhttp skipped because of its method or encoding. evhttp
+    /// would parse that body as the next request.
     private func hasUnreadBody(_ request: UnsafeMutablePointer<evhttp_request>) -> Bool {
         let fields = unsafe evhttp_request_get_input_headers(request)
         let isBodyless = unsafe ![

@@ -1,10 +1,10 @@
 import Glibc
 public import Primitives
 
-/// Asks whether a server is there.
+/// A minimal blocking HTTP client for checking whether a server is running.
 public enum HTTPProbe {
-    /// The whole answer to GET, with its headers; nil where nobody gives one. `patience` is for
-    /// each step of it.
+    /// Sends a GET request and returns the raw response with its headers, or nil on failure.
+    /// `patience` is the timeout for each step.
     public static func get(
         _ path: String, at address: PeerAddress, patience: Interval
     ) -> String? {
@@ -14,13 +14,13 @@ public enum HTTPProbe {
         defer { close(descriptor) }
         var time = timeval(patience)
         for option in [SO_RCVTIMEO, SO_SNDTIMEO] {
-            // The structure's own size is passed.
+            // The length passed is the structure's.
             _ = unsafe setsockopt(
                 descriptor, SOL_SOCKET, option, &time, socklen_t(MemoryLayout<timeval>.size))
         }
         var name = SocketName(address)
         let isConnected = unsafe name.withPointer { pointer, size in
-            // The structure has the size that is passed with it.
+            // `size` is the size of the structure behind `pointer`.
             unsafe connect(descriptor, pointer, size) == 0
         }
         let question = Array(
@@ -29,17 +29,17 @@ public enum HTTPProbe {
             unsafe send(descriptor, question, question.count, CInt(MSG_NOSIGNAL))
                 == question.count
         else { return nil }
-        // Even a server that would keep the connection ends it now.
+        // The half-close makes even a keep-alive server close the connection.
         shutdown(descriptor, CInt(SHUT_WR))
         return answer(descriptor)
     }
 
-    /// What comes until the end, or until it is too much for a short answer.
+    /// Reads until EOF or the size limit.
     private static func answer(_ descriptor: CInt) -> String? {
         var text: [UInt8] = []
         var part = [UInt8](repeating: 0, count: 4_096)
         while text.count < Limits.httpProbeByteCount {
-            // The array's own size is passed.
+            // The length passed is the array's.
             let count = unsafe recv(descriptor, &part, part.count, 0)
             guard count >= 0 else { return nil }
             guard count > 0 else { break }

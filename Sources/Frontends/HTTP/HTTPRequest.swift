@@ -1,16 +1,16 @@
 import CEvent
 public import Primitives
 
-/// What a server tells its owner.
+/// An event that an HTTP server delivers to its owner.
 public enum HTTPEvent: Sendable {
     case request(HTTPRequest)
-    /// The client has gone before its answer ended; nothing more can be sent.
+    /// The client disconnected before the response ended. Nothing more can be sent.
     case left(ClientRequestID)
-    /// The client has taken what was unsent, after that had been more than the limit.
+    /// The client has read a backlog that had exceeded the limit.
     case drained(ClientRequestID)
 }
 
-/// A whole request.
+/// A complete HTTP request, including its body.
 public struct HTTPRequest: Sendable {
     public var id: ClientRequestID
     public var head: HTTPHead
@@ -23,7 +23,7 @@ public struct HTTPRequest: Sendable {
     public var peer: PeerAddress { head.peer }
 }
 
-/// Headers in the order in which they came. Names differ by more than case.
+/// HTTP headers in order of arrival. Lookups are case-insensitive.
 public struct HTTPHeaders: Sendable {
     public private(set) var fields: [(name: String, value: String)] = []
 
@@ -31,22 +31,22 @@ public struct HTTPHeaders: Sendable {
 
     mutating func append(_ name: String, _ value: String) { fields.append((name, value)) }
 
-    /// The first value of this name.
+    /// The first value of the header `name`.
     public subscript(_ name: String) -> String? {
         let name = name.lowercased()
         return fields.first { $0.name.lowercased() == name }?.value
     }
 
-    /// The values of this name.
+    /// All values of the header `name`.
     func all(_ name: String) -> [String] {
         let name = name.lowercased()
         return fields.filter { $0.name.lowercased() == name }.map(\.value)
     }
 }
 
-/// Why no server can be opened.
+/// An error that prevents an HTTP server from starting.
 public struct HTTPError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// The address that can't be had; nil where the cause is another.
+    /// The address that could not be bound, or nil if the cause is unrelated.
     public var address: PeerAddress?
     /// The errno.
     public var code: Int32
@@ -59,21 +59,21 @@ extension HTTPHead {
         var path = target.prefix { $0 != "?" && $0 != "#" }
         let query = target[path.endIndex...].prefix { $0 != "#" }
         if !path.hasPrefix("/"), let host = path.firstRange(of: "://") {
-            // `http://host/path`, as to a proxy.
+            // The absolute form, `http://host/path`, as sent to proxies.
             path = path[host.upperBound...].drop { $0 != "/" }
         }
         self.init(
             method: method,
-            // People write a server's address with a slash at its end.
+            // A base URL with a trailing slash doubles the leading slash.
             path: "/" + path.drop { $0 == "/" }.percentDecoded,
             query: query.isEmpty ? nil : String(query.dropFirst()), headers: headers, peer: peer)
     }
 }
 
-/// Moves everything out of a buffer.
+/// Drains a buffer and returns its contents.
 func takeBytes(_ buffer: OpaquePointer?) -> [UInt8] {
     let byteCount = unsafe evbuffer_get_length(buffer)
-    // The array has room for as many bytes as are asked for.
+    // The array has capacity for the requested number of bytes.
     return unsafe [UInt8](unsafeUninitializedCapacity: byteCount) { bytes, count in
         count = max(0, Int(unsafe evbuffer_remove(buffer, bytes.baseAddress, byteCount)))
     }

@@ -3,21 +3,20 @@ import Glibc
 public import Mailboxes
 public import Primitives
 
-/// Answers HTTP/1.1 on its addresses. One thread owns it, and calls `turn` again and again, as it
-/// does with a node's loop.
+/// An HTTP/1.1 server. One thread owns it and calls `turn` repeatedly, as with a node's loop.
 ///
-/// Every method reaches the owner, who answers each request once: as a whole by `reply`, or in
-/// parts by `begin`, `send` and `end`. Calls for a request that has gone do nothing.
+/// Requests of every method reach the owner, which responds to each once: in full with `reply`, or
+/// as a stream with `begin`, `send` and `end`. Calls for a closed request have no effect.
 public struct HTTPServer: ~Copyable {
     private let loop: ServerLoop
     /// Wakes `turn` from any thread.
     public let doorbell: Doorbell
-    /// As bound: with the port that the system chose for 0.
+    /// The bound addresses, with port 0 replaced by the port that the system chose.
     public let addresses: [PeerAddress]
 
     /// Binds all addresses, or throws and binds none.
     ///
-    /// - Parameter judge: is asked before a request's body comes, and says why it needn't.
+    /// - Parameter judge: is called before a request's body arrives, and can reject the request.
     public init(
         listen addresses: [PeerAddress], settings: HTTPSettings = HTTPSettings(),
         judge: @escaping @Sendable (HTTPHead) -> HTTPRefusal? = { _ in nil }
@@ -32,19 +31,19 @@ public struct HTTPServer: ~Copyable {
         self.loop = loop
     }
 
-    /// Sleeps until something happens, somebody rings, or `limit` comes.
+    /// Blocks until there are events, the doorbell rings or `limit` is reached.
     public mutating func turn(until limit: Instant, now: Instant) -> [HTTPEvent] {
         loop.turn(for: limit == .never ? nil : limit.since(now))
     }
 
-    /// A whole answer, with its length. HEAD gets the headers of it.
+    /// Sends a complete response with a `Content-Length`. HEAD requests get only the headers.
     public mutating func reply(
         to id: ClientRequestID, status: Int, headers: [(String, String)], body: [UInt8]
     ) {
         loop.reply(to: id, status: status, headers: headers, body: body)
     }
 
-    /// Begins an answer whose parts are sent at once, as they come.
+    /// Starts a streaming response, whose chunks are sent without buffering.
     public mutating func begin(_ id: ClientRequestID, status: Int, headers: [(String, String)]) {
         loop.begin(id, status: status, headers: headers)
     }
@@ -55,62 +54,62 @@ public struct HTTPServer: ~Copyable {
 
     public mutating func end(_ id: ClientRequestID) { loop.end(id) }
 
-    /// Bytes that the client has not taken yet. They stay in memory: whoever writes long answers
-    /// stops at `HTTPSettings.unsentByteCount` and goes on after `HTTPEvent.drained`.
+    /// The number of bytes buffered in memory for the client. A writer of long responses should
+    /// pause at `HTTPSettings.unsentByteCount` and resume after `HTTPEvent.drained`.
     public func unsentByteCount(of id: ClientRequestID) -> Int { loop.unsentByteCount(of: id) }
 
-    /// No new connections. Those that are there end with their next answer.
+    /// Stops accepting connections. Existing ones close after their next response.
     public mutating func stopListening() { loop.stopListening() }
 }
 
-/// What a server allows its clients.
+/// The size limits and timeouts that an HTTP server enforces on its clients.
 public struct HTTPSettings: Hashable, Sendable {
-    /// The request line and headers; more gets 400.
+    /// The size limit for the request line and headers. Exceeding it returns 400.
     public var headerByteCount = Limits.httpHeaderByteCount
-    /// More gets 413, before the rest has come.
+    /// The size limit for a body. Exceeding it returns 413 without waiting for the rest.
     public var bodyByteCount = Limits.httpBodyByteCount
-    /// Of all requests that are coming. Beyond, whose body has most of it gets 503.
+    /// The size limit for all incomplete bodies together. Exceeding it returns 503 for the largest.
     public var bodiesByteCount = Limits.httpBodiesByteCount
-    /// At the limit, the connection that was silent for the longest time goes. Where answers are
-    /// due on all, further ones wait until one ends.
+    /// The connection limit. At the limit, the longest-idle connection is evicted. If every
+    /// connection has a pending response, new ones wait.
     public var connectionCount = Limits.httpConnectionCount
-    /// A connection on which nothing comes for so long is closed, unless an answer is due.
+    /// The idle timeout for a connection without a pending response.
     public var idleTime = Limits.httpIdleTime
-    /// So long may a request line and its headers take, for the first request from the beginning
-    /// of the connection.
+    /// The timeout for the request line and headers. For the first request, it starts when the
+    /// connection opens.
     public var headTime = Limits.httpHeadTime
-    /// A body that takes longer to come ends its connection.
+    /// The timeout for receiving a body.
     public var requestTime = Limits.httpRequestTime
-    /// A client that takes nothing of its answer for so long counts as gone.
+    /// The timeout for a client that stops reading its response.
     public var stallTime = Limits.httpStallTime
-    /// `HTTPEvent.drained` comes after an answer had more bytes unsent than this.
+    /// The backlog above which a response later gets `HTTPEvent.drained`.
     public var unsentByteCount = Limits.httpUnsentByteCount
 
     public init() {}
 }
 
-/// libevent's loop with its HTTP server (evhttp), on the thread that turns it.
+/// libevent's event loop and HTTP server (evhttp), run by the thread that owns the `HTTPServer`.
 @safe private final class ServerLoop {
     private let settings: HTTPSettings
     private let judge: (HTTPHead) -> HTTPRefusal?
     private let base: OpaquePointer
     private let http: OpaquePointer
-    /// Sockets that take connections.
+    /// The listening sockets.
     private var listeners: [Listener] = []
     private var isStopped = false
-    /// Accepted within this round of the loop.
+    /// The connections accepted during this iteration of the loop.
     private var newcomers: [OpaquePointer] = unsafe []
-    /// By evhttp's own objects.
+    /// The connections, keyed by their evhttp objects.
     private var connections: [OpaquePointer: Connection] = unsafe [:]
-    /// Where answers are due.
+    /// The connections with a pending response.
     private var requests: [ClientRequestID: Connection] = [:]
     private var requestCount: UInt64 = 0
     private var arrivalCount: UInt64 = 0
-    /// Closed by us, while the client may still send.
+    /// Lingering sockets: closed by the server while the client may still be sending.
     private var farewells: [CInt: [LoopEvent]] = [:]
     private var events: [HTTPEvent] = []
     private var isAwake = false
-    /// In this order: the doorbell, the end of a turn, and new connections.
+    /// The events for the doorbell, the end of a turn and new connections, in that order.
     private var wakeups: [LoopEvent] = []
 
     init(
@@ -118,9 +117,9 @@ public struct HTTPSettings: Hashable, Sendable {
     ) throws(HTTPError) {
         self.settings = settings
         self.judge = judge
-        // A client that leaves is an error of the call that writes to it.
+        // Writing to a disconnected client must return an error rather than raise a signal.
         signal(SIGPIPE, SIG_IGN)
-        // What goes wrong with a client is its own matter, and not for the log.
+        // Keep client errors out of the log.
         unsafe event_set_log_callback { _, _ in }
         guard let base = unsafe event_base_new(), let http = unsafe evhttp_new(base) else {
             throw HTTPError(errno, "Can't set up the HTTP event loop")
@@ -130,7 +129,7 @@ public struct HTTPSettings: Hashable, Sendable {
         unsafe evhttp_set_max_headers_size(http, settings.headerByteCount)
         unsafe evhttp_set_max_body_size(http, settings.bodyByteCount)
         unsafe evhttp_set_default_content_type(http, nil)
-        // All that there are, and those that evhttp doesn't know.
+        // Allow every method, including those that evhttp doesn't know.
         unsafe evhttp_set_allowed_methods(http, .max)
         wakeups = unsafe [
             LoopEvent(base, reading: doorbell.descriptor) { [unowned self] in
@@ -148,7 +147,7 @@ public struct HTTPSettings: Hashable, Sendable {
     }
 
     deinit {
-        // Nobody is told any more.
+        // Suppress close callbacks during teardown.
         unsafe connections.values.forEach { unsafe $0.isClosing(nil, nil) }
         unsafe evhttp_free(http)
         (unsafe connections, requests) = (unsafe [:], [:])
@@ -161,9 +160,9 @@ public struct HTTPSettings: Hashable, Sendable {
         unsafe pointer.map { unsafe Unmanaged<ServerLoop>.fromOpaque($0).takeUnretainedValue() }
     }
 
-    // MARK: turning
+    // MARK: the event loop
 
-    /// Runs until there are events, somebody has rung, or the time is up.
+    /// Runs until there are events, the doorbell rings or `interval` has passed.
     func turn(for interval: Interval?) -> [HTTPEvent] {
         setListening(canAccept)
         isAwake = !events.isEmpty
@@ -210,20 +209,20 @@ public struct HTTPSettings: Hashable, Sendable {
         connectionCount < settings.connectionCount || longestSilent != nil
     }
 
-    /// The connection whose client has sent nothing for the longest time.
+    /// The connection that has been idle the longest.
     private var longestSilent: Connection? {
         unsafe connections.values.sorted { $0.spokeAt < $1.spokeAt }.first(where: \.isSilent)
     }
 
-    /// Others wait in the system's queue.
+    /// Pauses or resumes accepting. While paused, new connections wait in the kernel's backlog.
     private func setListening(_ isOpen: Bool) {
         for listener in listeners { listener.setOpen(isOpen) }
     }
 
-    /// evhttp accepts a connection, and wants a buffer for it.
+    /// Creates the buffer for a connection that evhttp is accepting.
     private func accept() -> OpaquePointer? {
         guard let buffer = unsafe bufferevent_socket_new(base, -1, 0) else { return nil }
-        // Held until it is greeted: evhttp frees it where something fails.
+        // Retain the buffer until `greet`, because evhttp frees it on failure.
         unsafe bufferevent_incref(buffer)
         unsafe newcomers.append(buffer)
         if connectionCount >= settings.connectionCount { setListening(false) }
@@ -231,7 +230,7 @@ public struct HTTPSettings: Hashable, Sendable {
         return unsafe buffer
     }
 
-    /// Takes care of new connections, before anything is read from them.
+    /// Sets up new connections before anything is read from them.
     private func greet() {
         let owner = unsafe Unmanaged.passUnretained(self).toOpaque()
         while let buffer = unsafe newcomers.popLast() {
@@ -259,14 +258,14 @@ public struct HTTPSettings: Hashable, Sendable {
         setListening(canAccept)
     }
 
-    /// What has come of unfinished requests fills the memory. Whoever has most of it makes room.
+    /// Bounds the memory used by incomplete bodies, by rejecting the largest.
     private func limitBodies() {
         let coming = unsafe connections.values.filter { $0.bodyByteCount > 0 }
         guard coming.reduce(0, { $0 + $1.bodyByteCount }) > settings.bodiesByteCount else { return }
         coming.max { $0.bodyByteCount < $1.bodyByteCount }?.refuse(.tooManyBodies)
     }
 
-    /// evhttp is about to close a connection.
+    /// Called before evhttp closes a connection.
     private func closing(_ handle: OpaquePointer) {
         guard let connection = unsafe connections.removeValue(forKey: handle) else { return }
         if let id = connection.closed() {
@@ -277,12 +276,12 @@ public struct HTTPSettings: Hashable, Sendable {
         setListening(canAccept)
     }
 
-    /// Closing a connection whose client still sends would make the system take back even the
-    /// answer. So what comes is swallowed for a moment (RFC 9112 section 9.6).
+    /// Performs a lingering close (RFC 9112 section 9.6). Closing while the client still sends
+    /// would reset the connection and discard the response, so input is drained briefly first.
     private func takeLeave(of descriptor: CInt) {
         var byte: UInt8 = 0
         let flags = CInt(MSG_PEEK | MSG_DONTWAIT)
-        // The byte's own size is passed.
+        // The length passed is that of the single byte.
         let count = unsafe recv(descriptor, &byte, 1, flags)
         guard count > 0 || (count < 0 && errno == EAGAIN) else { return }
         let copy = dup(descriptor)
@@ -294,7 +293,7 @@ public struct HTTPSettings: Hashable, Sendable {
         }
         let reading = unsafe LoopEvent(base, reading: copy) {
             var bytes = [UInt8](repeating: 0, count: 64 * 1_024)
-            // The array's own size is passed.
+            // The length passed is the array's.
             if unsafe recv(copy, &bytes, bytes.count, 0) <= 0 { end() }
         }
         let ending = unsafe LoopEvent(base, end)

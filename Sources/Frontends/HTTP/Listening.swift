@@ -6,19 +6,19 @@ import Primitives
 @safe struct Listener {
     private let handle: OpaquePointer
 
-    /// Takes over the descriptor.
+    /// Takes ownership of the descriptor.
     init?(_ descriptor: CInt, for http: OpaquePointer) {
         guard let handle = unsafe evhttp_accept_socket_with_handle(http, descriptor) else {
             return nil
         }
         unsafe self.handle = handle
-        // The system has no descriptors left: the next turn of the server tries again.
+        // Out of file descriptors: pause until the server's next turn.
         unsafe evconnlistener_set_error_cb(
             evhttp_bound_socket_get_listener(handle),
             { listener, _ in _ = unsafe evconnlistener_disable(listener) })
     }
 
-    /// A closed one leaves newcomers to the system's queue.
+    /// Pauses or resumes accepting. While paused, new connections wait in the kernel's backlog.
     func setOpen(_ isOpen: Bool) {
         let listener = unsafe evhttp_bound_socket_get_listener(handle)
         _ = unsafe isOpen ? evconnlistener_enable(listener) : evconnlistener_disable(listener)
@@ -27,9 +27,9 @@ import Primitives
     func end(of http: OpaquePointer) { unsafe evhttp_del_accept_socket(http, handle) }
 }
 
-/// Opens a socket that takes connections at an address, and returns it with the address as bound.
+/// Opens a listening socket and returns it with its bound address.
 ///
-/// IPv6 sockets leave IPv4 alone, so that 127.0.0.1 and ::1 can have the same port.
+/// IPv6 sockets are IPv6-only, so that 127.0.0.1 and ::1 can use the same port.
 func openListener(at address: PeerAddress) throws(HTTPError) -> (CInt, PeerAddress) {
     let family = address.isIPv4 ? AF_INET : AF_INET6
     let kind = CInt(SOCK_STREAM.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue)
@@ -37,13 +37,13 @@ func openListener(at address: PeerAddress) throws(HTTPError) -> (CInt, PeerAddre
     guard descriptor >= 0 else { throw HTTPError(errno, at: address) }
     setOption(descriptor, SOL_SOCKET, SO_REUSEADDR, 1)
     if !address.isIPv4 { setOption(descriptor, CInt(IPPROTO_IPV6), IPV6_V6ONLY, 1) }
-    // Connections inherit both: small parts go out at once, and what a slow client leaves waits
-    // here, where it is counted, instead of in the kernel.
+    // Connections inherit both options. Small chunks go out immediately, and a slow client's
+    // backlog stays in this process, where it is counted, rather than in the kernel.
     setOption(descriptor, CInt(IPPROTO_TCP), TCP_NODELAY, 1)
     setOption(descriptor, CInt(IPPROTO_TCP), TCP_NOTSENT_LOWAT, 16 * 1_024)
     var name = SocketName(address)
     let isBound = unsafe name.withPointer { pointer, size in
-        // The structure has the size that is passed with it.
+        // `size` is the size of the structure behind `pointer`.
         unsafe bind(descriptor, pointer, size) == 0
     }
     guard isBound, Glibc.listen(descriptor, CInt(Limits.httpBacklogCount)) == 0 else {
@@ -56,12 +56,12 @@ func openListener(at address: PeerAddress) throws(HTTPError) -> (CInt, PeerAddre
 
 private func setOption(_ descriptor: CInt, _ level: CInt, _ option: CInt, _ value: CInt) {
     var value = value
-    // The value's own size is passed. Systems without one of these options work, too.
+    // The length passed is the value's. Errors are ignored, because the options are not essential.
     _ = unsafe setsockopt(
         descriptor, level, option, &value, socklen_t(MemoryLayout<CInt>.size))
 }
 
-/// An address as the system's calls take it.
+/// A socket address in the form that system calls use.
 struct SocketName {
     private var storage = sockaddr_storage()
 
@@ -73,7 +73,7 @@ struct SocketName {
             }
         }
         let port = in_port_t(address.port).bigEndian
-        // Both kinds of address fit into the storage, which is this value's own.
+        // The storage is large enough for either address family.
         unsafe withUnsafeMutableBytes(of: &storage) { storage in
             if address.isIPv4 {
                 var name = sockaddr_in()
@@ -95,7 +95,7 @@ struct SocketName {
         }
     }
 
-    /// The name that a socket is bound to.
+    /// The local address of a socket.
     init(ownOf descriptor: CInt) {
         unsafe withPointer(isRoomy: true) { pointer, size in
             var size = size
@@ -103,7 +103,7 @@ struct SocketName {
         }
     }
 
-    /// The other end of a connection.
+    /// The remote address of a connection.
     init(peerOf descriptor: CInt) {
         unsafe withPointer(isRoomy: true) { pointer, size in
             var size = size
@@ -111,9 +111,9 @@ struct SocketName {
         }
     }
 
-    /// Nil where the family is not IP.
+    /// The address, or nil if the family is not IPv4 or IPv6.
     var address: PeerAddress? {
-        // Each family's structure is read only where the storage has it.
+        // The storage is only read as the structure of its own family.
         unsafe withUnsafeBytes(of: storage) { storage in
             switch CInt(unsafe storage.load(as: sa_family_t.self)) {
             case AF_INET:
@@ -138,7 +138,8 @@ struct SocketName {
         }
     }
 
-    /// Calls `body` with the structure and its size: the family's own, or all there is room for.
+    /// Calls `body` with the structure and its size: that of the address family, or the full
+    /// capacity if `isRoomy`.
     @discardableResult
     mutating func withPointer(
         isRoomy: Bool = false, _ body: (UnsafeMutablePointer<sockaddr>, socklen_t) -> Bool
@@ -148,7 +149,7 @@ struct SocketName {
             isRoomy
             ? MemoryLayout<sockaddr_storage>.size
             : isIPv4 ? MemoryLayout<sockaddr_in>.size : MemoryLayout<sockaddr_in6>.size
-        // Made by the system to be used as any kind of address.
+        // `sockaddr_storage` is designed to be cast to any address type.
         return unsafe withUnsafeMutablePointer(to: &storage) { pointer in
             unsafe pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { pointer in
                 unsafe body(pointer, socklen_t(size))
@@ -158,14 +159,14 @@ struct SocketName {
 }
 
 extension HTTPError {
-    /// What can't be had, with the system's reason.
+    /// An error that appends the system's description of `code` to `subject`.
     init(_ code: CInt, _ subject: String) {
-        // The text is constant, or this thread's own until its next call.
+        // The string is constant, or thread-local and valid until the next call.
         let reason = unsafe String(cString: strerror(code))
         self.init(address: nil, code: code, description: "\(subject): \(reason).")
     }
 
-    /// Why an address can't be listened at.
+    /// An error for an address that can't be listened on.
     init(_ code: CInt, at address: PeerAddress) {
         self.init(code, "Can't listen on \(address)")
         self.address = address

@@ -1,21 +1,21 @@
 import CEvent
 import Primitives
 
-/// A time, or news of a descriptor, that libevent's loop waits for. It ends with this object, which
-/// may happen while it is told.
+/// A libevent timer or read event. It is canceled when this object is released, which may happen
+/// inside its own callback.
 @safe final class LoopEvent {
-    /// Nil only until the library knows this object.
+    /// Nil only during initialization.
     private var handle: OpaquePointer?
     private let happened: () -> Void
 
-    /// Something to read at `descriptor`, again and again; without one, only times that `start`
-    /// gets.
+    /// Creates an event that fires whenever `descriptor` is readable. Without a descriptor, it is a
+    /// timer controlled by `start`.
     init(
         _ base: OpaquePointer, reading descriptor: CInt = -1, _ happened: @escaping () -> Void
     ) {
         self.happened = happened
         let kind = descriptor < 0 ? 0 : CShort(EV_READ | EV_PERSIST)
-        // The event is freed with this object, and tells nothing afterwards.
+        // The event is freed with this object, so the callback can't outlive it.
         unsafe handle = event_new(
             base, descriptor, kind,
             { _, _, owner in
@@ -29,22 +29,22 @@ import Primitives
 
     deinit { unsafe event_free(handle) }
 
-    /// Happens once, after this time. Starting it again moves it.
+    /// Schedules the event to fire once after `interval`, replacing any earlier schedule.
     func start(after interval: Interval) {
         var time = timeval(interval)
-        // The structure is copied.
+        // libevent copies the structure.
         _ = unsafe event_add(handle, &time)
     }
 
     func stop() { _ = unsafe event_del(handle) }
 
-    /// Happens as soon as the loop has told what it tells now.
+    /// Fires the event after the loop's current callbacks finish.
     func activate() { unsafe event_active(handle, 0, 0) }
 }
 
 extension timeval {
     init(_ interval: Interval) {
-        // No wait is longer than some years.
+        // Clamp the interval to several years.
         let microseconds = Int(min(interval.microseconds, 1 << 48))
         self.init(tv_sec: microseconds / 1_000_000, tv_usec: microseconds % 1_000_000)
     }

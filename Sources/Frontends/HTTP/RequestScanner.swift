@@ -1,18 +1,18 @@
 public import Primitives
 
-/// The beginning of a request, before its body has come.
+/// The request line and headers of a request, available before its body arrives.
 public struct HTTPHead: Sendable {
     public var method: String
-    /// Without the query, percent signs decoded. Begins with one slash.
+    /// The percent-decoded path without the query. It starts with a single slash.
     public var path: String
-    /// What follows the question mark, as it came; nil where there is none.
+    /// The raw query string, or nil if there is none.
     public var query: String?
     public var headers: HTTPHeaders
-    /// The other end of the connection: the client, or the last proxy before us.
+    /// The remote address: the client or the nearest proxy.
     public var peer: PeerAddress
 }
 
-/// The whole answer to a request that isn't taken. The connection ends with it.
+/// A complete response that rejects a request and closes the connection.
 public struct HTTPRefusal: Error, Sendable {
     public var status: Int
     public var headers: [(String, String)]
@@ -24,7 +24,7 @@ public struct HTTPRefusal: Error, Sendable {
         self.body = body
     }
 
-    /// One sentence for people.
+    /// Creates a rejection with a plain-text message.
     init(_ status: Int, _ sentence: String) {
         self.init(
             status: status, headers: [("Content-Type", "text/plain; charset=utf-8")],
@@ -43,7 +43,7 @@ public struct HTTPRefusal: Error, Sendable {
                 + "bytes.")
     }
 
-    /// As it is sent.
+    /// The serialized response.
     var bytes: [UInt8] {
         let fields = headers + [("Content-Length", "\(body.utf8.count)"), ("Connection", "close")]
         let lines = fields.map { "\($0.0): \($0.1)\r\n" }.joined()
@@ -59,12 +59,13 @@ public struct HTTPRefusal: Error, Sendable {
     }
 }
 
-/// Reads along what a client sends, a step ahead of evhttp.
+/// A strict HTTP parser that scans a client's input ahead of evhttp.
 ///
-/// evhttp tells of a request only when its whole body is there, and forgives what RFC 9112 forbids.
-/// A proxy before us could then see other requests in the same bytes than we do. So everything that
-/// can be read in two ways is refused here, and a head is known before its body.
+/// evhttp delivers a request only after its whole body, and accepts input that RFC 9112 forbids. A
+/// proxy could then split the same bytes into different requests (request smuggling). This scanner
+/// rejects all ambiguous input and exposes each head before its body arrives.
 struct RequestScanner {
+    /// The part of a request that is being parsed.
     private enum Place {
         case requestLine, header, body, chunkSize, chunk, chunkEnd, trailer
     }
@@ -72,14 +73,14 @@ struct RequestScanner {
     private let settings: HTTPSettings
     private let peer: PeerAddress
     private var place = Place.requestLine
-    /// The line that is being read, and how much its head or trailer has without it.
+    /// The current line, and the size of the head or trailer before it.
     private var line: [UInt8] = []
     private var headByteCount = 0
     private var requestLine: [Substring] = []
     private var headers = HTTPHeaders()
-    /// Of the body, or of its chunk.
+    /// The number of bytes remaining in the body or the current chunk.
     private var missingByteCount = 0
-    /// What has come of a body that isn't whole.
+    /// The number of bytes received of an incomplete body.
     private(set) var bodyByteCount = 0
 
     init(_ settings: HTTPSettings, from peer: PeerAddress) {
@@ -87,11 +88,11 @@ struct RequestScanner {
         self.peer = peer
     }
 
-    /// Whether nothing has come of the next request.
+    /// Whether no bytes of the next request have arrived.
     var isBetweenRequests: Bool { place == .requestLine && line.isEmpty }
     var isInHead: Bool { place == .requestLine || place == .header }
 
-    /// Takes bytes that are only a part of a body, without a look at them; false for others.
+    /// Skips bytes that lie entirely inside a body. Returns false if they need to be parsed.
     mutating func skip(_ byteCount: Int) -> Bool {
         guard byteCount < missingByteCount else { return false }
         missingByteCount -= byteCount
@@ -99,7 +100,8 @@ struct RequestScanner {
         return true
     }
 
-    /// Tells of each head that has become whole. Nothing can be read any more when it throws.
+    /// Parses `bytes` and calls `found` for each complete head. The scanner is unusable after it
+    /// throws.
     mutating func read(_ bytes: [UInt8], found: (HTTPHead) -> Void) throws(HTTPRefusal) {
         var rest = bytes[...]
         while !rest.isEmpty {
@@ -126,7 +128,7 @@ struct RequestScanner {
         }
     }
 
-    /// The body is whole, or one of its chunks.
+    /// Handles the end of the body or of one chunk.
     private mutating func endPart() {
         if place == .chunk { place = .chunkEnd } else { beginRequest() }
     }
@@ -169,7 +171,7 @@ struct RequestScanner {
     private mutating func readHeader(_ line: String) throws(HTTPRefusal) {
         let name = line.prefix { $0 != ":" }
         let value = line.dropFirst(name.count + 1)
-        // A line that begins with a blank would go on with the header before it.
+        // This also rejects folded headers, whose lines start with a space.
         guard !name.isEmpty, name.count < line.count, name.allSatisfy(isOfName) else {
             throw HTTPRefusal(
                 400, "A header must have the form 'Name: value', with no space before the colon.")
@@ -180,7 +182,7 @@ struct RequestScanner {
         headers.append(String(name), String(value.trimmingSpaces))
     }
 
-    /// Where the body ends (RFC 9112 section 6.3).
+    /// Determines the body's length (RFC 9112 section 6.3).
     private mutating func beginBody() throws(HTTPRefusal) {
         headByteCount = 0
         let lengths = Set(headers.all("Content-Length"))
@@ -199,14 +201,14 @@ struct RequestScanner {
         guard lengths.count == 1, !length.isEmpty, length.utf8.allSatisfy(isDigit) else {
             throw HTTPRefusal(400, "'Content-Length' must be a single decimal number.")
         }
-        // More digits than an Int has are too long as well.
+        // A length that overflows `Int` is too large as well.
         try expect(Int(length) ?? .max)
         place = .body
         if missingByteCount == 0 { beginRequest() }
     }
 
     private mutating func beginChunk(_ line: String) throws(HTTPRefusal) {
-        // Extensions, which may follow the size, are unknown to evhttp and to clients.
+        // Chunk extensions are rejected, because neither evhttp nor clients use them.
         guard !line.isEmpty, line.allSatisfy({ $0.isASCII && $0.isHexDigit }) else {
             throw HTTPRefusal(400, "A chunk size must be a hexadecimal number.")
         }
@@ -224,7 +226,7 @@ struct RequestScanner {
     }
 }
 
-/// What names of headers and methods are made of (RFC 9110 section 5.6.2).
+/// Whether a character is allowed in header names and methods (RFC 9110 section 5.6.2).
 private func isOfName(_ character: Character) -> Bool {
     character.isASCII
         && (character.isLetter || character.isNumber || "!#$%&'*+-.^_`|~".contains(character))

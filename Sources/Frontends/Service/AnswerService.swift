@@ -9,19 +9,20 @@ import Tokenizers
 import Transformers
 import Wire
 
-/// Answers many prompts at once over one connection to the mesh, or by itself.
+/// Runs many generation requests concurrently, over one connection to the mesh or locally.
 ///
-/// A thread of its own has the node's loop; a second one opens models and turns texts into tokens.
-/// Any thread may call it. Whoever asks names the requests: no two under way have the same id.
+/// One thread runs the node's loop, and a worker thread opens models and tokenizes prompts. Methods
+/// can be called from any thread. Callers choose request IDs, which must be unique among active
+/// requests.
 public final class AnswerService: Sendable {
-    /// What becomes of a request. It is called on the service's thread: it must be quick and never
-    /// wait.
+    /// A handler for a request's events. It runs on the service's thread, so it must be fast and
+    /// must not block.
     public typealias Tell = @Sendable (AnswerEvent) -> Void
 
     private let messages: Mailbox<AnswerLoop.Message>
     private let thread: PlainThread
 
-    /// Binds the socket and starts the threads. Throws if the machine has no more of either.
+    /// Binds the socket and starts the threads. Throws if the system can't provide them.
     public init(_ settings: ServiceSettings) throws(SystemError) {
         var loop = try NodeLoop(
             keys: settings.keys, settings: settings.loop, store: settings.store)
@@ -40,12 +41,12 @@ public final class AnswerService: Sendable {
         self.messages = messages
     }
 
-    /// Begins to answer; the events end with `ended` for each answer, or with `failed`.
+    /// Starts a request. Its events end with one `ended` per response, or with `failed`.
     public func ask(_ request: AnswerRequest, id: ClientRequestID, tell: @escaping Tell) {
         begin(RunningRequest(id, request, .answer(tell)))
     }
 
-    /// Counts a prompt's tokens, as the model would read it. `tell` is called once.
+    /// Counts the prompt's tokens as the model would see them. `tell` is called once.
     public func countTokens(
         _ request: AnswerRequest, id: ClientRequestID,
         tell: @escaping @Sendable (Result<Int, GatewayError>) -> Void
@@ -59,37 +60,36 @@ public final class AnswerService: Sendable {
         if !isTaken { request.fail(.tooManyRequests) }
     }
 
-    /// Gives a request up, and frees what was computed for it. No event follows but those on their
-    /// way.
+    /// Cancels a request and frees its state. Events already in flight may still arrive.
     public func cancel(_ id: ClientRequestID) { messages.require { $0.remove(id) } }
 
-    /// Computes nothing more for a request while its reader is behind.
+    /// Pauses or resumes generation for a request, to apply backpressure from a slow client.
     public func hold(_ id: ClientRequestID, _ isHeld: Bool) {
         messages.require { $0.hold(id, isHeld) }
     }
 
-    /// What the mesh has now, as far as this service sees. `tell` is called once.
+    /// Takes a snapshot of the mesh as this service sees it. `tell` is called once.
     public func look(tell: @escaping @Sendable (MeshView) -> Void) {
         messages.require { $0.look(tell) }
     }
 
-    /// Ends what runs, and leaves the mesh in order.
+    /// Fails all active requests and leaves the mesh gracefully.
     public func finish() {
         messages.require { $0.leave() }
         thread.join()
     }
 }
 
-/// What a service sees of the mesh and of the models that it can ask.
+/// A snapshot of the mesh's health and of the models that a service can use.
 public struct MeshView: Sendable {
     public var health: HealthReport
-    /// Models that can be asked now.
+    /// The models that are currently available.
     public var models: [ModelTraits]
-    /// The names of those that this computer can answer with alone.
+    /// The names of the models that this computer can run by itself.
     public var ownModels: [String] = []
 }
 
-/// Carries a loop to the thread that will own it.
+/// Transfers a node loop to the thread that will own it.
 private final class LoopHandover: Sendable {
     private let loop: Mutex<NodeLoop?>
 
@@ -98,18 +98,19 @@ private final class LoopHandover: Sendable {
     func take() -> NodeLoop? { loop.withLock { $0.take() } }
 }
 
-/// The thread behind `AnswerService`: it owns the node's loop, and moves every answer on as its
-/// effects come.
+/// The event loop behind `AnswerService`. It owns the node's loop and advances each response as the
+/// node's effects arrive.
 struct AnswerLoop: ~Copyable {
-    /// What another thread wants done here.
+    /// Work that another thread posts to this loop.
     typealias Message = @Sendable (inout AnswerLoop) -> Void
 
+    /// Identifies one response within a client request.
     private struct Place: Hashable {
         var request: ClientRequestID
         var answer: Int
     }
 
-    /// Rows of an answer that wait for their logits.
+    /// A response's final activations, waiting for the output head to compute their logits.
     private struct Returned {
         var place: Place
         var rows: DistributedGeneration.ReturnedRows
@@ -119,17 +120,17 @@ struct AnswerLoop: ~Copyable {
     private let messages: Mailbox<Message>
     private let settings: ServiceSettings
     private var models: ModelCache
-    /// Reads long prompts, one client after the other, while short ones are read at once.
+    /// Tokenizes long prompts, taking turns between clients, so that short prompts are not delayed.
     private let longReader: CallReader
     private var requests: [ClientRequestID: RunningRequest] = [:]
-    /// Which answer each request of the node belongs to.
+    /// Maps each of the node's requests to its response.
     private var places: [RequestID: Place] = [:]
-    /// Answers that wait until fewer are under way, in order of arrival.
+    /// The queue of responses waiting for a free slot, in order of arrival.
     private var line: [Place] = []
-    /// Whether one of them may begin, since a place is free or one has come.
+    /// Whether to check the queue, because a slot was freed or a response was added.
     private var isLineDue = false
     private var observers = Observers()
-    /// When to look for peers, if there are none by then; without a mesh nobody does.
+    /// The next time to search for peers if there are none. Never, when running without a mesh.
     private var nextPeerLook: Instant
     private var peerLookCount = 0
     private var isLeaving = false
@@ -146,9 +147,9 @@ struct AnswerLoop: ~Copyable {
         self.loop = loop
     }
 
-    /// Serves until it is told to finish.
+    /// Runs until `leave` is called.
     mutating func run() {
-        // The usual model is ready before somebody asks for it.
+        // Preload the default model.
         want(settings.modelName, for: nil)
         while !isLeaving {
             var effects: [NodeEffect] = []
@@ -174,12 +175,13 @@ struct AnswerLoop: ~Copyable {
         for id in Array(requests.keys) { fail(id, leaving) }
         longReader.finish()
         models.finish()
-        // Peers notice by themselves what they are not told.
+        // If the goodbye fails, peers detect the departure themselves.
         try? loop.leave()
         loop.finish()
     }
 
-    /// The node of this machine may start later than this service, and again at another port.
+    /// Retries bootstrapping while there are no peers. The local node may start after this service,
+    /// or restart on another port.
     private mutating func lookForPeers() {
         let now = SystemClock.now()
         guard nextPeerLook <= now else { return }
@@ -208,13 +210,13 @@ struct AnswerLoop: ~Copyable {
         want(name.isEmpty ? settings.modelName : name, for: request.id)
     }
 
-    /// Looks for the model of a request; where nobody has named it, the second thread finds out
-    /// which one is meant.
+    /// Resolves the model for a request. If `name` is nil, the worker thread determines the default
+    /// model.
     private mutating func want(_ name: String?, for id: ClientRequestID?) {
         guard let name else {
             let around = settings.isAlone ? [] : loop.node.answeringModels
             return models.reader.require { [messages, settings] in
-                // Whoever names a mesh, or none, has nothing to do with this computer's node.
+                // With explicit peers or without a mesh, the local node is irrelevant.
                 let isHere = settings.loop.node.runsOwnLayers
                 var usual =
                     isHere
@@ -228,7 +230,7 @@ struct AnswerLoop: ~Copyable {
         if let id, let outcome { read(id, outcome) }
     }
 
-    /// Computes nothing more for a request, or goes on.
+    /// Pauses or resumes generation for a request.
     mutating func hold(_ id: ClientRequestID, _ isHeld: Bool) {
         guard let request = requests[id] else { return }
         for index in request.answers.indices where request.answers[index].isUnderWay {
@@ -241,16 +243,16 @@ struct AnswerLoop: ~Copyable {
         observers.add(tell, on: &loop)
     }
 
-    /// The second thread has looked for a model in the store.
+    /// Handles the worker thread's attempt to open a model from the store.
     mutating func opened(_ name: String, _ result: Result<OpenedModel, OpenFailure>) {
         for (id, outcome) in models.take(result, for: name, &loop) { read(id, outcome) }
     }
 
     mutating func leave() { isLeaving = true }
 
-    // MARK: requests that wait
+    // MARK: queued requests
 
-    /// With its model ready, the second thread turns a request into tokens.
+    /// Hands a request to a worker thread for tokenization once its model is ready.
     private mutating func read(_ id: ClientRequestID, _ outcome: ModelCache.Outcome) {
         guard let request = requests[id] else { return }
         switch outcome {
@@ -311,8 +313,8 @@ struct AnswerLoop: ~Copyable {
         }
     }
 
-    /// An MTP layer runs on this thread, for one answer after the other: with many it would cost
-    /// more than it saves.
+    /// Chooses the drafter for speculative decoding. The MTP layer runs on this thread, one
+    /// response at a time, so under load it costs more than it saves.
     private func drafter(for prompt: TokenPrompt, _ model: OpenedModel) -> any Drafter {
         guard places.count + line.count < Limits.mtpAnswerCount else { return PromptLookup() }
         return model.text.drafter(
@@ -320,8 +322,8 @@ struct AnswerLoop: ~Copyable {
             kernels: loop.engine.kernels, pool: loop.engine.pool)
     }
 
-    /// Begins answers in order of arrival. The last places are kept for clients that have few: of
-    /// these, nobody gets more than it leaves free.
+    /// Starts queued responses in order of arrival. The last slots are reserved for light users: a
+    /// client gets one only while it holds fewer slots than remain free.
     private mutating func startWaiting() {
         guard isLineDue else { return }
         isLineDue = false
@@ -345,15 +347,15 @@ struct AnswerLoop: ~Copyable {
         line = waiting
     }
 
-    // MARK: answers under way
+    // MARK: running responses
 
-    /// Passes effects to the answers they belong to. The logits of all rows that came back are
-    /// computed together.
+    /// Dispatches effects to their responses, then computes the logits for all returned activations
+    /// in batches.
     private mutating func advance(_ effects: [NodeEffect]) {
         var returned: [Returned] = []
         for effect in effects {
             for (id, outcome) in models.take(effect, &loop) { read(id, outcome) }
-            // What comes next for an answer counts from the tokens before.
+            // A later effect for the same response depends on the tokens before it.
             if let id = effect.request, let place = places[id],
                 let index = returned.firstIndex(where: { $0.place == place })
             {
@@ -378,8 +380,8 @@ struct AnswerLoop: ~Copyable {
             let digest = requests[first.place.request]?.model?.digest
             let same = returned.filter { requests[$0.place.request]?.model?.digest == digest }
             returned.removeAll { requests[$0.place.request]?.model?.digest == digest }
-            // Where all answers have come at once, the stages have nothing to do: they get one half
-            // back before the logits of the other are computed.
+            // If all responses return at once, the stages sit idle. Sending half back before
+            // computing the other half's logits keeps them busy.
             let isInStep = same.count >= places.count && same.count >= Limits.halvedAnswerCount
             let firstCount = isInStep ? same.count / 2 : same.count
             choose(Array(same[..<firstCount]))
@@ -387,7 +389,8 @@ struct AnswerLoop: ~Copyable {
         }
     }
 
-    /// An answer whose text outgrew its caches has a new request; one that ended there has none.
+    /// Updates the request mapping. A response that outgrew its KV caches has a new request, or
+    /// none if it ended at that point.
     private mutating func note(_ place: Place, _ old: RequestID) {
         let now = requests[place.request]?.answers[place.answer].generation.request
         guard now != old else { return }
@@ -395,8 +398,8 @@ struct AnswerLoop: ~Copyable {
         if let now { places[now] = place }
     }
 
-    /// Chooses the next tokens of answers by one model. Requests that have ended meanwhile are
-    /// passed over.
+    /// Samples the next tokens for responses that share a model, skipping requests that have
+    /// already ended.
     private mutating func choose(_ returned: [Returned]) {
         let returned = returned.filter { requests[$0.place.request] != nil }
         guard let first = returned.first, let model = requests[first.place.request]?.model else {
@@ -452,7 +455,7 @@ struct AnswerLoop: ~Copyable {
         release(request)
     }
 
-    /// Ends a request, and frees what stages hold for it.
+    /// Removes a request and frees its state on the stages.
     @discardableResult
     mutating func remove(_ id: ClientRequestID) -> RunningRequest? {
         guard let request = requests.removeValue(forKey: id) else { return nil }
@@ -471,8 +474,8 @@ struct AnswerLoop: ~Copyable {
         release(request)
     }
 
-    /// Lets go of a request. The tools of a long one are a hundred thousand parts, and to free them
-    /// takes a while: the thread that read them does so.
+    /// Deallocates a large request on the thread that tokenized it. Its tools can consist of a
+    /// hundred thousand objects, which are slow to free.
     private func release(_ request: RunningRequest) {
         guard request.asked.byteCount > Limits.briefBodyByteCount else { return }
         _ = longReader.submit(request.id, of: request.client, byteCount: 0) { _ = request }
@@ -485,7 +488,7 @@ extension GatewayError {
 }
 
 extension NodeEffect {
-    /// The node's request that it belongs to.
+    /// The ID of the request that the effect concerns.
     fileprivate var request: RequestID? {
         switch self {
         case .requestOpened(let id, _), .requestRepaired(let id, _), .requestRewound(let id),

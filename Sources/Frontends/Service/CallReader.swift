@@ -3,9 +3,10 @@ import Primitives
 import Runtime
 import Synchronization
 
-/// Reads long requests on a thread of its own, so that the one with the connections goes on. Each
-/// client gets an equal part of it.
+/// A worker thread that parses large requests, so that they don't block the HTTP thread. Each
+/// client gets an equal share of its time.
 final class CallReader: Sendable {
+    /// A queued piece of work and the size of its request.
     private struct Job: Sendable {
         var id: ClientRequestID
         var byteCount: Int
@@ -19,7 +20,7 @@ final class CallReader: Sendable {
         thread = try WorkerThread(name: "bored-calls", capacity: Limits.httpConnectionCount)
     }
 
-    /// False where too much waits already.
+    /// Queues a job. Returns false if the queue is full.
     func submit(
         _ id: ClientRequestID, of client: String, byteCount: Int,
         _ run: @escaping @Sendable () -> Void
@@ -34,7 +35,7 @@ final class CallReader: Sendable {
             && thread.submit { [self] in queue.withLock { $0.next() }?.run() }
     }
 
-    /// The client has gone.
+    /// Drops the queued jobs of a request whose client has disconnected.
     func forget(_ id: ClientRequestID) {
         queue.withLock { $0.removeAll { $0.id == id } }
     }

@@ -2,28 +2,28 @@ public import MeshNode
 public import Runtime
 import Wire
 
-/// The model that answers where nobody names one: the first that this computer's node serves.
-/// Where none runs, it is the newest that somebody brought here, or else the only one of the mesh,
-/// and the small one that is built in where that says nothing.
+/// Chooses the model for requests that don't name one. In order of preference: the first model that
+/// the local node serves; if no node runs, the newest model that the user added; the mesh's only
+/// model; the small built-in model.
 public struct DefaultModel: Sendable {
-    /// What this computer's node serves, in its owner's order.
+    /// The models that the local node serves, in the configured order.
     public var served: [String] = []
-    /// What somebody brought to this computer, the newest first.
+    /// The models that the user added to this computer, newest first.
     public var stored: [String] = []
-    /// What nodes around answer with.
+    /// The models that neighboring nodes can run.
     public var around: [String] = []
 
     public init() {}
 
-    /// What is known without asking anybody.
+    /// Collects the candidates that are known without querying peers.
     ///
-    /// - Parameter node: the one that runs on this computer.
+    /// - Parameter node: the node running on this computer, if any.
     public init(here store: ModelStore, node: RunningNode?) {
         served = node?.models ?? []
         if node == nil { stored = store.broughtTextModels }
     }
 
-    /// Whether the names of models around make no difference.
+    /// Whether the choice is independent of the neighbors' models.
     public var isSettled: Bool { !served.isEmpty || !stored.isEmpty }
 
     public var name: String {
@@ -32,7 +32,7 @@ public struct DefaultModel: Sendable {
 }
 
 extension ModelStore {
-    /// The whole models that write text and that somebody brought here, the newest first.
+    /// The complete text generation models that the user added, newest first.
     var broughtTextModels: [String] {
         models().filter { $0.isKept && $0.writesText && $0.manifest.name != EmbeddedModel.name }
             .sorted { ($0.storedAt, $0.manifest.name) > ($1.storedAt, $1.manifest.name) }
@@ -41,17 +41,17 @@ extension ModelStore {
 }
 
 extension StoredModel {
-    /// Whether all of it is here, and makes text.
+    /// Whether the model is complete and generates text.
     public var writesText: Bool { hasAllPieces && isReadable && !isEncoder }
 }
 
 extension Node {
-    /// The names of all models that nodes around serve, also while these are not idle.
+    /// The names of all models that neighboring nodes serve, whether or not those nodes are idle.
     public var namedModels: [String] {
         HealthReport(self).models.compactMap { manifest($0.digest)?.manifest.name }
     }
 
-    /// Whether nodes around have said what they serve, and how it is called.
+    /// Whether neighbors have announced models and all their manifests are known.
     public var knowsItsModels: Bool {
         let models = HealthReport(self).models
         return !models.isEmpty && models.allSatisfy { manifest($0.digest) != nil }

@@ -7,11 +7,12 @@ import Tokenizers
 import Transformers
 import Wire
 
-/// Turns texts into vectors by encoder models of the store, in this process: they are small. One
-/// text after another, on a thread of its own.
+/// Computes embeddings with models from the local store. Embedding models are small, so they run in
+/// this process, one input at a time on a dedicated thread.
 public final class Embedder: Sendable {
     public typealias Outcome = Result<Embeddings, GatewayError>
 
+    /// A loaded embedding model with its tokenizer and thread pool.
     private struct Loaded {
         var digest: Digest
         var name: String
@@ -24,7 +25,7 @@ public final class Embedder: Sendable {
     private let kernels: Kernels
     private let threadCount: Int
     private let thread: WorkerThread
-    /// The model that was asked last.
+    /// The most recently used model.
     private let loaded = Mutex<Loaded?>(nil)
 
     public init(
@@ -38,7 +39,8 @@ public final class Embedder: Sendable {
 
     public func finish() { thread.finish() }
 
-    /// `tell` is called once, on the embedder's thread.
+    /// Queues a request. `tell` is called once: on the embedder's thread, or immediately if the
+    /// queue is full.
     public func embed(_ request: EmbeddingRequest, tell: @escaping @Sendable (Outcome) -> Void) {
         let isTaken = thread.submit {
             tell(Result { () throws(GatewayError) in try self.vectors(for: request) })
@@ -48,7 +50,7 @@ public final class Embedder: Sendable {
             .failure(GatewayError(.busy(retryAfter: 5), "Too many embedding requests are queued.")))
     }
 
-    /// The same on the thread of the caller, of whom there is one at a time.
+    /// Computes embeddings on the calling thread. Calls must not overlap.
     public func vectors(for request: EmbeddingRequest) throws(GatewayError) -> Embeddings {
         let model = try load(request.model)
         var vectors: [[Float]] = []
@@ -111,7 +113,7 @@ public final class Embedder: Sendable {
         store.models().filter { $0.hasAllPieces && $0.givesVectors }.map(\.manifest.name)
     }
 
-    /// The first numbers, brought back to length 1.
+    /// Truncates a vector to `count` dimensions and renormalizes it.
     private func shortened(_ vector: [Float], to count: Int) -> [Float] {
         let part = vector.prefix(count)
         let length = part.reduce(Float(0)) { $0 + $1 * $1 }.squareRoot()

@@ -4,13 +4,13 @@ public import Pipelines
 import Primitives
 import Wire
 
-/// Sentences about failed requests.
+/// Error messages for failed requests.
 public enum FailureText {
-    /// What somebody can do who waited in vain.
+    /// The advice to give after a request times out.
     public enum Patience: String {
-        /// In a terminal.
+        /// For command-line users.
         case option = "wait longer with --wait SECONDS"
-        /// A client, whose server waits as long as it was told.
+        /// For API clients, which can't change the server's timeout.
         case later = "try again later"
     }
 
@@ -94,8 +94,8 @@ public enum FailureText {
         return "\(model) is too large by \(size(shortage.missingByteCount)) for the \(nodes) it"
     }
 
-    /// `1.5 GiB`, or mebibytes where that is less than one. Who lends as much as is said to be
-    /// missing has enough.
+    /// Formats a size as `1.5 GiB`, or in MiB below 1 GiB. It rounds up by default, so that adding
+    /// the reported shortfall is always enough.
     static func size(
         _ byteCount: UInt64, _ rule: FloatingPointRoundingRule = .up
     ) -> String {
@@ -109,7 +109,7 @@ public enum FailureText {
         count == 1 ? "One node has" : "\(count) nodes have"
     }
 
-    /// A stage that was lost and could not be replaced.
+    /// The message for a lost stage that could not be replaced.
     private static func sentence(for loss: StageLoss, _ patience: Patience) -> String {
         let part = "node \(loss.node.short) (layers \(loss.layers))"
         return switch loss.cause {
@@ -145,7 +145,7 @@ public enum FailureText {
     }
 }
 
-/// What a prompt waits for, in a few words.
+/// Short status messages that say what a request is waiting for.
 public enum WaitText {
     public static func words(for obstacle: RequestEnd, model: String) -> String {
         switch obstacle {

@@ -1,9 +1,10 @@
 public import Primitives
 public import Wire
 
-/// How a piece comes in: patience is for silence, not for its size.
+/// Tracks the download of one piece. The timeout measures inactivity, so it does not depend on the
+/// piece's size.
 public struct FetchProgress: Sendable {
-    /// When waiting ends if nothing comes.
+    /// The time at which the download counts as stalled.
     public private(set) var deadline: Instant
     private let piece: PieceEntry
     private let patience: Interval
@@ -29,12 +30,12 @@ public struct FetchProgress: Sendable {
         return sizes.joined(separator: " of ")
     }
 
-    /// Returns a line for the person now and then, as long as something comes. `nil` chunks are
-    /// missing where nothing is under way.
+    /// Records progress and periodically returns a status line while data arrives. `count` is nil
+    /// if no download is active.
     public mutating func note(missingChunkCount count: Int?, at now: Instant) -> String? {
         guard let count, count < missingChunkCount else { return nil }
         missingChunkCount = count
-        // Once all of it is here, the disk has to take the last chunks.
+        // After the last chunk arrives, allow time for writing it to disk.
         deadline = now + (count == 0 ? max(patience, .seconds(30)) : patience)
         guard now >= nextLine else { return nil }
         nextLine = now + Self.lineInterval

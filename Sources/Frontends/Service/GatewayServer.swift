@@ -8,15 +8,15 @@ import Tensors
 import Tokenizers
 import Wire
 
-/// What `bored serve` is told.
+/// The configuration of the API server, `bored serve`.
 public struct GatewaySettings: Sendable {
     public var listen: [PeerAddress]
     public var access = AccessRules()
-    /// What the work of this machine's node took; it may wait a moment for the node.
+    /// Returns the local node's energy counters. It may block briefly on the node.
     public var findEnergy: @Sendable () -> EnergyCounters? = { nil }
-    /// Of a kilowatt hour, in any money.
+    /// The price of a kilowatt-hour, in any currency.
     public var price: Double?
-    /// Gets status lines about requests, such as that one waits for a node.
+    /// Receives status lines about requests, such as one that is waiting for a node.
     public var log: @Sendable (String) -> Void = { _ in }
     public var service: ServiceSettings
 
@@ -26,10 +26,11 @@ public struct GatewaySettings: Sendable {
     }
 }
 
-/// Joins HTTP, the dialects of the gateway and the answers of the mesh. The thread that calls `run`
-/// owns the connections; answers come from the service's thread through a mailbox.
+/// The API server, which connects the HTTP server, the gateway's APIs and the `AnswerService`. The
+/// thread that calls `run` owns the connections, and receives responses from the service's thread
+/// through a mailbox.
 public struct GatewayServer: ~Copyable {
-    /// What another thread wants done here.
+    /// Work that another thread posts to this server.
     private typealias Message = @Sendable (inout GatewayServer) -> Void
 
     private var http: HTTPServer
@@ -41,16 +42,16 @@ public struct GatewayServer: ~Copyable {
     private var exchanges: [ClientRequestID: Exchange] = [:]
     private var metrics = ServiceMetrics()
     private var notices = ServiceSettings.noticeRate
-    /// When those that still run are ended, after a signal.
+    /// The end of the grace period that a signal starts.
     private var stopAt = Instant.never
 
     public var addresses: [PeerAddress] { http.addresses }
 
-    /// Binds the addresses, and starts the threads behind.
+    /// Binds the addresses and starts the worker threads.
     public init(_ settings: GatewaySettings) throws {
-        // Everything that can throw comes before the first property is set.
+        // Everything that can throw must come before the first property is set.
         let http = try HTTPServer(listen: settings.listen) { [access = settings.access] head in
-            // Whoever may not ask sends no body either.
+            // Reject unauthorized requests before their body is received.
             guard case .refused(let error, let headers) = access.verdict(for: head) else {
                 return nil
             }
@@ -71,7 +72,7 @@ public struct GatewayServer: ~Copyable {
         self.settings = settings
     }
 
-    /// Serves until a signal comes; then answers that run may end, for a while.
+    /// Serves until a signal arrives, then gives running responses a grace period to finish.
     public consuming func run() {
         while stopAt == .never || (!exchanges.isEmpty && SystemClock.now() < stopAt) {
             let events = http.turn(until: nextDeadline, now: SystemClock.now())
@@ -81,7 +82,7 @@ public struct GatewayServer: ~Copyable {
         }
         let leaving = GatewayError(.unavailable, "The server is shutting down. Try again shortly.")
         for id in Array(exchanges.keys) { fail(id, leaving) }
-        // What was written last goes out.
+        // Flush the remaining output.
         let end = SystemClock.now() + ServiceSettings.gatewayFarewellTime
         while SystemClock.now() < end { _ = http.turn(until: end, now: SystemClock.now()) }
         reader.finish()
@@ -93,7 +94,7 @@ public struct GatewayServer: ~Copyable {
         exchanges.values.reduce(stopAt) { min($0, $1.nextDeadline) }
     }
 
-    // MARK: what comes
+    // MARK: requests
 
     private mutating func handle(_ event: HTTPEvent) {
         switch event {
@@ -110,7 +111,7 @@ public struct GatewayServer: ~Copyable {
         }
     }
 
-    /// A signal has come. A second one ends what still runs.
+    /// Handles a signal. A second signal ends the grace period.
     private mutating func stop() {
         stopAt = stopAt == .never ? SystemClock.now() + ServiceSettings.gatewayStopTime : .origin
         http.stopListening()
@@ -162,7 +163,8 @@ public struct GatewayServer: ~Copyable {
         }
     }
 
-    /// A long body is read on another thread: meanwhile others are answered.
+    /// Parses an API request. Large bodies are parsed on another thread, so that they don't delay
+    /// other clients.
     private mutating func read(_ request: HTTPRequest) throws(GatewayError) {
         let (id, call) = (request.id, GatewayCall(request))
         let byteCount = call.body.count
@@ -186,7 +188,7 @@ public struct GatewayServer: ~Copyable {
     private mutating func perform(
         _ action: GatewayAction, _ id: ClientRequestID, byteCount: Int
     ) throws(GatewayError) {
-        // The client may have left while its request was read.
+        // The client may have disconnected while its request was being parsed.
         guard let client = exchanges[id]?.client else { return }
         let tell = teller(for: id)
         switch action {
@@ -220,7 +222,7 @@ public struct GatewayServer: ~Copyable {
         }
     }
 
-    /// What other threads call with the whole answer to a request.
+    /// Returns a callback through which another thread can complete the request.
     private func teller(
         for id: ClientRequestID
     ) -> @Sendable (Result<GatewayReply, GatewayError>) -> Void {
@@ -234,7 +236,7 @@ public struct GatewayServer: ~Copyable {
         }
     }
 
-    // MARK: answers
+    // MARK: responses
 
     private mutating func pass(_ event: AnswerEvent, to id: ClientRequestID) {
         let now = SystemClock.now()
@@ -252,13 +254,13 @@ public struct GatewayServer: ~Copyable {
         if exchange.hasEnded {
             conclude(id)
         } else if !exchange.isHeld, http.unsentByteCount(of: id) > Limits.httpUnsentByteCount {
-            // Only its own answer waits for a slow reader.
+            // A slow client pauses only its own request.
             exchanges[id]?.isHeld = true
             service.hold(id, true)
         }
     }
 
-    /// Every answer has ended, or an error has ended them all.
+    /// Completes a request after all its responses have ended or one has failed.
     private mutating func conclude(_ id: ClientRequestID) {
         guard var exchange = exchanges.removeValue(forKey: id) else { return }
         let rest = exchange.finish()
@@ -297,8 +299,8 @@ public struct GatewayServer: ~Copyable {
             body: Array(reply.body.utf8))
     }
 
-    /// Streams that were silent for a while get a word, so that proxies don't close them; and those
-    /// whose chain takes long begin without it.
+    /// Sends a keepalive comment on idle streams, so that proxies don't close them. Also sends the
+    /// headers of streams whose chain is slow to form.
     private mutating func keepAlive(at now: Instant) {
         for id in Array(exchanges.keys) {
             guard var exchange = exchanges[id], exchange.nextDeadline <= now else { continue }
@@ -310,7 +312,7 @@ public struct GatewayServer: ~Copyable {
     }
 }
 
-/// A request over HTTP and its answer on the way.
+/// An HTTP request and the state of its response.
 private struct Exchange {
     let path: String
     let client: String
@@ -328,14 +330,14 @@ private struct Exchange {
         spokeAt = now
     }
 
-    /// Whether the service computes answers for it.
+    /// Whether the service is generating responses for this request.
     var isAnswered: Bool { writer != nil }
     var isStream: Bool { writer?.isStream ?? false }
     var contentType: String { writer?.contentType ?? "application/json" }
     var isEventStream: Bool { contentType.hasPrefix("text/event-stream") }
     var hasEnded: Bool { openCount == 0 || hasFailed }
 
-    /// When the stream needs a word, or its headers.
+    /// The time at which the stream needs its headers or a keepalive.
     var nextDeadline: Instant {
         guard isStream else { return .never }
         return spokeAt
@@ -352,15 +354,15 @@ private struct Exchange {
         var all = headers
         all["Content-Type"] = contentType
         all["Cache-Control"] = "no-cache"
-        // nginx would gather the parts otherwise.
+        // Stop nginx from buffering the stream.
         all["X-Accel-Buffering"] = "no"
         http.begin(id, status: 200, headers: all.sorted { $0.key < $1.key })
     }
 
-    /// The rest of the body; an error has ended it already.
+    /// Returns the rest of the body, which is empty after an error.
     mutating func finish() -> String { hasFailed ? "" : writer?.finish() ?? "" }
 
-    /// What the event adds to the body.
+    /// Returns the text that `event` adds to the body.
     mutating func write(_ event: AnswerEvent, at now: Instant) -> String {
         switch event {
         case .ended: openCount -= 1
@@ -391,8 +393,8 @@ extension HTTPRefusal {
 }
 
 extension HTTPHead {
-    /// Whose request it is, as far as headers tell: programs of one computer differ by their names
-    /// and keys. Who changes them gets no more than who opens more connections.
+    /// The client's identity for fair scheduling. Programs on one computer differ by user agent and
+    /// key. Forging these headers gains no more than opening extra connections does.
     fileprivate var client: String {
         let names = ["X-Forwarded-For", "User-Agent", "Authorization", "X-Api-Key"]
         return ([peer.host] + names.map { String((headers[$0] ?? "").prefix(100)) })
@@ -401,7 +403,7 @@ extension HTTPHead {
 }
 
 extension ModelStore {
-    /// The model with its chat template, if a client may call it so and its ends are here.
+    /// Adds the chat template to `model`, if `name` refers to it and its tokenizer is in the store.
     fileprivate func described(_ model: ModelTraits, if name: String) -> ModelTraits {
         guard ModelName.find(name, among: [model.name]) != nil,
             let stored = models(matching: model.digest).first(where: { $0.isComplete[0] }),

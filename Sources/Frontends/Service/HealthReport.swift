@@ -4,22 +4,25 @@ public import MeshNode
 public import Primitives
 public import Wire
 
-/// The known nodes, and for each model how many nodes have each layer.
+/// A summary of the mesh: the known nodes, and the number of holders of each layer of each model.
 public struct HealthReport: Sendable {
+    /// One node's state and connectivity.
     public struct NodeLine: Sendable {
         public var state: NodeState
         public var region: String
-        /// Whether strangers can call it; nil where it does not know, or is too old to say so.
+        /// Whether the node is publicly reachable. Nil if it does not know, or if its version does
+        /// not report it.
         public var isOpen: Bool?
         public var roundTrip: Interval?
-        /// What it has measured of its own uplink.
+        /// The node's own measurement of its uplink.
         public var uplink: UplinkClaim?
     }
 
+    /// One model's replication across the mesh.
     public struct ModelLine: Sendable {
         public var digest: Digest
         public var name: String
-        /// By layer: the nodes that have it loaded.
+        /// The number of available holders of each layer.
         public var holderCounts: [Int]
 
         public var missing: [Int] { holderCounts.indices.filter { holderCounts[$0] == 0 } }
@@ -30,13 +33,13 @@ public struct HealthReport: Sendable {
     public private(set) var models: [ModelLine] = []
     public let nodeCountEstimate: Int
 
-    /// Of a mesh without nodes.
+    /// Creates the report for an empty mesh.
     public init() { nodeCountEstimate = 0 }
 
     /// - Parameter states: the nodes to count; by default those that `node` knows.
     public init(_ node: borrowing Node, states: [SignedState]? = nil) {
         let states = states ?? node.knownStates
-        // A node's estimate counts the node, and this one is the observer's own.
+        // The estimate includes the observer's own node, so subtract it.
         nodeCountEstimate = max(node.nodeCountEstimate - 1, states.count)
         var counts = OrderedTable<Digest, [Int]>()
         for holding in states.flatMap(\.state.holdings) where counts[holding.model] == nil {
@@ -69,7 +72,7 @@ public struct HealthReport: Sendable {
         }
     }
 
-    /// The number of layers of a model whose manifest is unknown: what most nodes say.
+    /// The layer count that most nodes claim, for a model whose manifest is unknown.
     private static func layerCount(of model: Digest, in states: [SignedState]) -> Int {
         let claims = states.flatMap(\.state.holdings).filter { $0.model == model }.map(\.layerCount)
         var (best, bestCount) = (0, 0)
@@ -84,7 +87,7 @@ public struct HealthReport: Sendable {
     public var isComplete: Bool { models.allSatisfy { $0.missing.isEmpty } }
     public var idleCount: Int { nodes.count { $0.state.isWorking } }
 
-    /// As `bored health --json` prints it.
+    /// The report as `bored health --json` prints it.
     public var json: JSONLine {
         var line = JSONLine()
         line.add("nodeCount", nodes.count)

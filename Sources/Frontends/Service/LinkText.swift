@@ -1,7 +1,7 @@
 import Primitives
 public import Runtime
 
-/// Rates, loss and advice about slow links, as people read them.
+/// Formats link rates, packet loss and advice about slow links.
 public enum LinkText {
     /// `9.6 Mbit/s`
     public static func rate(_ bytesPerSecond: Int) -> String {

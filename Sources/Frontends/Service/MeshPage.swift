@@ -2,10 +2,10 @@ import Gateway
 import JSON
 import Runtime
 
-/// What the page shows beside the chat: `GET /mesh`.
+/// The mesh status that the web UI shows next to the chat.
 extension MeshView {
-    /// With what the work of this machine's node took, and the price of a kilowatt hour, where
-    /// somebody said it.
+    /// Serializes the status. `energy` is the local node's energy use, and `price` is the
+    /// configured price per kilowatt-hour.
     func page(
         _ settings: ServiceSettings, energy: EnergyCounters?, price: Double?
     ) -> GatewayReply {
@@ -27,17 +27,18 @@ extension MeshView {
     }
 }
 
-/// Models that people often bring, by the names of their repositories on the public hub.
+/// A popular model on Hugging Face that the web UI can suggest.
 private struct KnownModel {
     var name: String
-    /// Of GGUF files, among them one in Q4_K_M.
+    /// A repository of GGUF files that includes a Q4_K_M quantization.
     var repository: String
-    /// Of that file.
+    /// The size of the Q4_K_M file.
     var megabyteCount: Int
-    /// What it is good for, in a few words.
+    /// A short description.
     var about: String
 
-    /// From the smallest to the largest. Those with experts answer as fast as much smaller ones.
+    /// The models from smallest to largest. Mixture-of-experts models run as fast as much smaller
+    /// ones.
     private static let all = [
         KnownModel(
             name: "Qwen3.5 0.8B", repository: "unsloth/Qwen3.5-0.8B-GGUF", megabyteCount: 533,
@@ -64,12 +65,12 @@ private struct KnownModel {
 
     private var byteCount: Int { megabyteCount * 1_000_000 }
 
-    /// The three largest that fit.
+    /// The three largest models that fit in `memory`.
     static func fitting(into memory: UInt64) -> [KnownModel] {
         all.filter { $0.byteCount <= memory }.suffix(3).reversed()
     }
 
-    /// - Parameter isInstalled: whether the model is for the service of this machine.
+    /// - Parameter isInstalled: whether the model is for the installed system service.
     func json(isInstalled: Bool) -> JSONLine {
         var line = JSONLine()
         line.add("name", name)

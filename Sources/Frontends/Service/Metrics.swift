@@ -1,39 +1,39 @@
 public import Gateway
 public import Primitives
 
-/// What the gateway's answers amount to, for those who watch it.
+/// Collects the API server's request metrics for Prometheus.
 ///
-/// It is told of each request, of the events of its answers, and of its end; the caller has the
-/// clock. The names are those of vLLM with another prefix, and so are the ranges of the histograms:
-/// a dashboard made for it needs only the prefix changed.
+/// The caller reports each request, its events and its end, and supplies the time. Metric names and
+/// histogram buckets match vLLM's, so a vLLM dashboard only needs the prefix changed.
 public struct ServiceMetrics: Sendable {
-    /// One answer of a request.
+    /// The state of one response.
     private enum Answer {
         case waiting
-        /// Pieces of text so far, and when the last one came.
+        /// The number of output chunks so far, and the time of the last one.
         case running(pieceCount: Int, last: Instant?)
         case ended
     }
 
+    /// An active request and the states of its responses.
     private struct Request {
         var askedAt: Instant
         var model = ""
         var answers: [Answer]
     }
 
-    /// The sums of one model.
+    /// The totals for one model.
     private struct Model {
         var runningCount: UInt64 = 0
         var promptTokenCount: UInt64 = 0
         var tokenCount: UInt64 = 0
-        /// By `reasons`.
+        /// Finished responses, indexed like `reasons`.
         var endCounts = Array(repeating: UInt64(0), count: ServiceMetrics.reasons.count)
         var firstToken = MetricsHistogram(bounds: ServiceMetrics.firstTokenBounds)
         var betweenTokens = MetricsHistogram(bounds: ServiceMetrics.betweenTokensBounds)
         var whole = MetricsHistogram(bounds: ServiceMetrics.wholeBounds)
     }
 
-    /// Why an answer ended: by itself, at its limit, because the client left, or by a failure.
+    /// The finish reasons: a natural stop, the token limit, a client disconnect and a failure.
     private static let reasons = ["stop", "length", "abort", "error"]
 
     private var requests = OrderedTable<ClientRequestID, Request>()
@@ -43,19 +43,19 @@ public struct ServiceMetrics: Sendable {
 
     public init() {}
 
-    // MARK: what happens
+    // MARK: recording
 
-    /// A request has come that asks for so many answers; `closed` follows in the end.
+    /// Records a new request. The caller must eventually call `closed`.
     public mutating func asked(_ id: ClientRequestID, answerCount: Int = 1, at now: Instant) {
         guard requests.count < Limits.metricsRequestCount else { return }
         let answers = Array(repeating: Answer.waiting, count: max(1, answerCount))
         requests[id] = Request(askedAt: now, answers: answers)
     }
 
-    /// A request was turned away, because too many are waiting.
+    /// Records a request that was rejected because a queue was full.
     public mutating func refused() { refusedCount += 1 }
 
-    /// Notes an event of a request's answers.
+    /// Records an event of a request.
     public mutating func note(_ event: AnswerEvent, of id: ClientRequestID, at now: Instant) {
         guard var request = requests[id] else { return }
         switch event {
@@ -71,7 +71,7 @@ public struct ServiceMetrics: Sendable {
         requests[id] = request
     }
 
-    /// The client has its answers, or has left. Does nothing when it is said again.
+    /// Records that a request completed or its client disconnected. Repeated calls have no effect.
     public mutating func closed(_ id: ClientRequestID, at now: Instant) {
         guard var request = requests[id] else { return }
         endAll(&request, 2, at: now)
@@ -85,7 +85,7 @@ public struct ServiceMetrics: Sendable {
         else { return }
         request.answers[answer] = .running(pieceCount: 0, last: nil)
         request.model = beginning.model.name
-        // So many models are never served at once: their sums are put together.
+        // Limit label cardinality by grouping further models together.
         if !models.contains(request.model), models.count >= Limits.metricsModelCount {
             request.model = "other"
         }
@@ -103,7 +103,7 @@ public struct ServiceMetrics: Sendable {
         request.answers[answer] = .running(pieceCount: count + 1, last: now)
         let askedAt = request.askedAt
         models.update(request.model) {
-            // A piece has one token at least; `ended` adds what is missing.
+            // A chunk has at least one token. `ended` adds the remainder.
             $0.tokenCount += 1
             if let last {
                 $0.betweenTokens.note(now.since(last).seconds)
@@ -136,9 +136,9 @@ public struct ServiceMetrics: Sendable {
         }
     }
 
-    // MARK: what observers read
+    // MARK: exposition
 
-    /// Adds every metric of the answers.
+    /// Appends all request metrics to `text`.
     public func write(to text: inout MetricsText) {
         let waitingCount = requests.values.reduce(0) { sum, request in
             sum + request.answers.count { if case .waiting = $0 { true } else { false } }
@@ -190,7 +190,7 @@ public struct ServiceMetrics: Sendable {
         }
     }
 
-    // Seconds, as vLLM has them.
+    // Bucket bounds in seconds, matching vLLM's.
     private static let firstTokenBounds = [
         0.001, 0.005, 0.01, 0.02, 0.04, 0.06, 0.08, 0.1, 0.25, 0.5, 0.75, 1, 2.5, 5, 7.5, 10, 20,
         40, 80, 160, 640, 2_560,

@@ -4,7 +4,7 @@ public import Runtime
 import Wire
 
 extension MetricsText {
-    /// The mesh in numbers, as one node sees its neighbourhood.
+    /// Appends the metrics for one node's neighborhood.
     public mutating func add(_ mesh: HealthReport) {
         add(
             "nodes", .gauge, "Nodes in the neighborhood, by presence.",
@@ -12,7 +12,7 @@ extension MetricsText {
                 let count = mesh.nodes.count { $0.state.presence == presence }
                 return .init(Double(count), [.init("presence", presence.word)])
             })
-        // Two models may have one name, and no two samples the same labels.
+        // Models can share a name, but samples need unique labels.
         var names: Set<String> = []
         let labels = mesh.models.map { model in
             let isFirst = names.insert(model.name).inserted
@@ -26,9 +26,9 @@ extension MetricsText {
             zip(mesh.models, labels).map { .init(Double($0.missing.count), $1) })
     }
 
-    /// What the work cost.
+    /// Appends the energy metrics.
     ///
-    /// - Parameter price: of a kilowatt hour; nil where the owner gave none.
+    /// - Parameter price: the price per kilowatt-hour, or nil if none is configured.
     public mutating func add(_ energy: EnergyCounters, price: Double?) {
         add(
             "energy_tokens_total", .counter, "Tokens processed by this node's layers.",
@@ -46,7 +46,7 @@ extension MetricsText {
         }
     }
 
-    /// A node's counters: `packetsReceived` of `sessions` is
+    /// Appends a node's counters. For example, `packetsReceived` in `sessions` becomes
     /// `bored_sessions_packets_received_total`.
     public mutating func add(_ modules: [ModuleCounters]) {
         for module in modules {
@@ -59,7 +59,7 @@ extension MetricsText {
         }
     }
 
-    /// `droppedWrongMAC` is `dropped_wrong_mac`.
+    /// Converts `droppedWrongMAC` to `dropped_wrong_mac`.
     static func snakeCase(_ name: String) -> String {
         var result = ""
         var follows = false

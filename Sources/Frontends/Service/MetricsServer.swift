@@ -6,15 +6,16 @@ public import Primitives
 public import Runtime
 import Synchronization
 
-/// Tells Prometheus how a node is, at an address of its own and on a thread of its own.
+/// Serves a node's Prometheus metrics, on its own address and thread.
 public final class MetricsServer: Sendable {
-    /// As bound: with the port that the system chose for 0.
+    /// The bound address, with port 0 replaced by the port that the system chose.
     public let address: PeerAddress
     private let shared: Shared
     private let thread: PlainThread
 
+    /// The state shared between the server's owner and its thread.
     fileprivate final class Shared: Sendable {
-        /// Only the thread uses it; the lock is there for the compiler.
+        /// Only the server's thread uses this. The lock satisfies the compiler.
         let server: Mutex<HTTPServer>
         let doorbell: Doorbell
         let isEnding = Atomic(false)
@@ -31,8 +32,8 @@ public final class MetricsServer: Sendable {
     }
 
     /// - Parameters:
-    ///   - node: has the counters.
-    ///   - price: of a kilowatt hour.
+    ///   - node: provides the counters.
+    ///   - price: the price of a kilowatt-hour.
     public init(at address: PeerAddress, of node: ControlClient, price: Double?) throws {
         var settings = HTTPSettings()
         settings.connectionCount = Limits.metricsConnectionCount
@@ -44,20 +45,20 @@ public final class MetricsServer: Sendable {
         thread = try PlainThread(name: "bored-metrics") { shared.serve() }
     }
 
-    /// What the owner has to know of this address; nil where only this machine reaches it.
+    /// A warning for the operator, or nil if the address is loopback.
     public var warning: String? {
         guard !address.isLoopback else { return nil }
         return "Anyone who can reach \(address) can read this node's metrics."
     }
 
-    /// Takes what the node knows of the mesh, if it is time for that.
+    /// Refreshes the mesh metrics from `node` if they are due.
     public func update(_ node: borrowing Node, at now: Instant) {
         guard shared.mesh.withLock({ $0.map { $0.next <= now } ?? true }) else { return }
         let health = HealthReport(node, states: node.workingStates)
         shared.mesh.withLock { $0 = (health, now + ServiceSettings.metricsMeshInterval) }
     }
 
-    /// Ends the thread. Called at most once.
+    /// Stops the thread. Call this at most once.
     public func finish() {
         shared.isEnding.store(true, ordering: .releasing)
         shared.doorbell.ring()
@@ -83,7 +84,7 @@ extension MetricsServer.Shared {
                 to: request.id, status: status, headers: headers + [("Content-Type", type)],
                 body: Array(text.utf8))
         }
-        // A page whose name has come to lead here is no program of this machine.
+        // Guard against DNS rebinding: a foreign page is not a local program.
         if request.peer.isLoopback,
             case .refused(let error, _) = AccessRules().verdict(for: request.head)
         {

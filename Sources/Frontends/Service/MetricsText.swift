@@ -1,17 +1,19 @@
-/// Metrics as Prometheus reads them: its text format, version 0.0.4.
+/// A builder for the Prometheus text exposition format, version 0.0.4.
 ///
-/// Every name begins with `bored_`. Samples of one metric stand together, in the order in which
-/// they are added.
+/// Every name starts with `bored_`. A metric's samples are grouped together, in the order they were
+/// added.
 public struct MetricsText: Sendable {
     public static let contentType = "text/plain; version=0.0.4; charset=utf-8"
 
+    /// A Prometheus metric type.
     public enum Kind: String, Sendable {
-        /// Only grows, from the start of the process.
+        /// A value that only increases during the life of the process.
         case counter
         case gauge
         case histogram
     }
 
+    /// A label name and its value.
     public struct Label: Hashable, Sendable {
         public var name: String
         public var value: String
@@ -22,8 +24,9 @@ public struct MetricsText: Sendable {
         }
     }
 
+    /// One line of a metric: a value and its labels.
     public struct Sample: Hashable, Sendable {
-        /// Behind the metric's name: a histogram has `_bucket`, `_sum` and `_count`.
+        /// The suffix of the metric's name. Histograms use `_bucket`, `_sum` and `_count`.
         public var suffix = ""
         public var labels: [Label]
         public var value: Double
@@ -49,7 +52,7 @@ public struct MetricsText: Sendable {
         }
     }
 
-    /// Without a fraction where there is none, so that counts are easy to read.
+    /// Formats a value, omitting the fraction from whole numbers.
     static func number(_ value: Double) -> String {
         if value == .infinity { return "+Inf" }
         return Int64(exactly: value).map(String.init) ?? "\(value)"
@@ -61,9 +64,9 @@ public struct MetricsText: Sendable {
     }
 }
 
-/// How often a value was how large: the counts of some ranges, and the sum.
+/// A Prometheus histogram: a count per bucket and the sum of all observations.
 public struct MetricsHistogram: Hashable, Sendable {
-    /// The highest value of each range; one more range has all that is above.
+    /// The upper bound of each bucket. One extra bucket holds all larger values.
     let bounds: [Double]
     private var counts: [UInt64]
     private var sum = 0.0

@@ -7,11 +7,11 @@ import Tensors
 import Transformers
 import Wire
 
-/// The models that a service can ask, by the names that clients use, and those that it looks for.
+/// The models that a service has opened or is searching for, keyed by the names that clients use.
 struct ModelCache {
     typealias Outcome = Result<OpenedModel, GatewayError>
 
-    /// The buffers of a model's ends; a class, since they can't be copied.
+    /// The buffers for a model's embedding and output head, boxed because they are noncopyable.
     final class Buffers {
         var ends: HeadBuffers
 
@@ -21,14 +21,17 @@ struct ModelCache {
         }
     }
 
+    /// The state of a model: being searched for, or ready to use.
     private enum State {
         case searching(ModelSearch)
         case ready(OpenedModel, Buffers?)
     }
 
+    /// A cached model and the requests that wait for it.
     private struct Entry {
         var state: State
-        /// Requests that want it, and when they are told that its ends take longer.
+        /// The requests waiting for the model. They fail at `patienceEnd` if it is still
+        /// downloading.
         var waiting: [ClientRequestID] = []
         var patienceEnd: Instant
         var usedAt: Instant
@@ -37,7 +40,7 @@ struct ModelCache {
 
     private let settings: ServiceSettings
     private let messages: Mailbox<AnswerLoop.Message>
-    /// Reads the store, and turns requests into tokens.
+    /// The worker thread that reads the store and tokenizes requests.
     let reader: WorkerThread
     private var entries: [String: Entry] = [:]
 
@@ -51,7 +54,7 @@ struct ModelCache {
 
     func finish() { reader.finish() }
 
-    /// When `advance` has something to say.
+    /// The next time `advance` has work to do.
     var nextDeadline: Instant {
         entries.values.reduce(.never) { earliest, entry in
             guard case .searching(let search) = entry.state else { return earliest }
@@ -60,10 +63,10 @@ struct ModelCache {
         }
     }
 
-    // MARK: what is asked for
+    // MARK: lookups
 
-    /// The model of this name if it is ready; otherwise it is looked for, and `id` comes back from
-    /// one of the other functions. Nil only wants it ready.
+    /// Returns the model if it is ready. Otherwise starts a search, and `take` or `advance` later
+    /// returns the outcome for `id`. A nil `id` only preloads the model.
     mutating func want(
         _ name: String, for id: ClientRequestID?, isInUse: (Digest) -> Bool, _ loop: inout NodeLoop
     ) -> Outcome? {
@@ -90,7 +93,7 @@ struct ModelCache {
             open(name)
         }
         if let id {
-            // Who comes later doesn't make the first wait longer.
+            // Later requests don't extend the first one's timeout.
             if entries[name]?.waiting.isEmpty == true {
                 let end = now + settings.patience
                 entries[name]?.patienceEnd = end
@@ -104,7 +107,7 @@ struct ModelCache {
         return nil
     }
 
-    /// The buffers for a model's ends, made when they are first needed.
+    /// The buffers for a model's embedding and output head, allocated on first use.
     mutating func buffers(for model: OpenedModel, _ kernels: Kernels) -> Buffers {
         for (name, entry) in entries {
             guard case .ready(let ready, let buffers) = entry.state, ready.digest == model.digest
@@ -117,8 +120,8 @@ struct ModelCache {
         return Buffers(model, kernels)
     }
 
-    /// Forgets the model that was not asked for the longest time, where there are as many as a node
-    /// knows.
+    /// Evicts the least recently used idle model if the cache is full. Returns false if none can be
+    /// evicted.
     private mutating func makeRoom(
         _ isInUse: (Digest) -> Bool, _ loop: inout NodeLoop
     ) -> Bool {
@@ -146,9 +149,9 @@ struct ModelCache {
         }
     }
 
-    // MARK: what comes
+    // MARK: events
 
-    /// The second thread has looked into the store.
+    /// Handles the worker thread's attempt to open a model from the store.
     mutating func take(
         _ result: Result<OpenedModel, OpenFailure>, for name: String, _ loop: inout NodeLoop
     ) -> [(ClientRequestID, Outcome)] {
@@ -168,7 +171,7 @@ struct ModelCache {
         }
     }
 
-    /// Peers have answered.
+    /// Handles an effect of the node, such as a peer's reply.
     mutating func take(
         _ effect: NodeEffect, _ loop: inout NodeLoop
     ) -> [(ClientRequestID, Outcome)] {
@@ -186,8 +189,8 @@ struct ModelCache {
         return told
     }
 
-    /// What the passing of time brings. Those whose patience is over are told so, while the ends
-    /// of their model still come.
+    /// Handles timeouts. Requests that have waited too long fail, but their model's download
+    /// continues.
     mutating func advance(_ loop: inout NodeLoop) -> [(ClientRequestID, Outcome)] {
         var told: [(ClientRequestID, Outcome)] = []
         for (name, entry) in entries {
@@ -205,7 +208,7 @@ struct ModelCache {
         return told
     }
 
-    /// Does what a search wants.
+    /// Performs the next step of a search.
     private mutating func take(
         _ step: ModelSearch.Step, of search: ModelSearch, for name: String, _ loop: inout NodeLoop
     ) -> [(ClientRequestID, Outcome)] {
@@ -235,7 +238,8 @@ struct ModelCache {
         return waiting
     }
 
-    /// Answers don't wait for it; later ones are quicker by it.
+    /// Downloads the MTP layer in the background. Requests don't wait for it, but later ones run
+    /// faster.
     private mutating func fetchMTPLayer(
         of model: OpenedModel, _ name: String, _ loop: inout NodeLoop
     ) {
@@ -276,10 +280,10 @@ struct ModelCache {
         }
     }
 
-    // MARK: what there is
+    // MARK: listing
 
-    /// Tells what can be asked now, on the second thread, which adds what this service computes
-    /// itself. The small model that is built in comes last.
+    /// Reports the available models from the worker thread, which adds those that this service can
+    /// run locally. The built-in model comes last.
     func look(_ loop: inout NodeLoop, _ tell: @escaping @Sendable (MeshView) -> Void) {
         let view = MeshView(
             health: HealthReport(loop.node, states: loop.node.workingStates),
@@ -300,7 +304,7 @@ struct ModelCache {
 }
 
 extension Node {
-    /// The models whose layers all have somebody who computes them.
+    /// The models whose layers all have an available holder.
     fileprivate var askableModels: [ModelTraits] {
         HealthReport(self, states: workingStates).models.compactMap { line in
             guard line.missing.isEmpty, let manifest = manifest(line.digest)?.manifest else {

@@ -5,25 +5,26 @@ import Runtime
 import Synchronization
 import Tokenizers
 
-/// What a model's answers were held to lately. A grammar's states are learnt on the way, so who
-/// comes with the same schema again is served at once.
+/// Caches one model's recent grammars and matchers. Matchers learn a grammar's states lazily, so a
+/// repeated schema starts without delay.
 final class ModelGrammars: Sendable {
     private let model: TextModel
-    /// Of the schemas and tools that came lately.
+    /// The grammars of recently seen schemas and tools.
     private let cache = Mutex(GrammarCache())
-    /// Made for the first grammar: most models never get one.
+    /// Built with the first grammar, because most models never need one.
     private let vocabulary = Mutex<GrammarVocabulary?>(nil)
-    /// The latest last. Held for a moment only, since the thread of the mesh waits for it.
+    /// The matchers, most recent last. The lock must be held briefly, because the mesh thread waits
+    /// for it.
     private let matchers = Mutex<[GrammarMatcher]>([])
 
-    /// Makes the grammars of all models, as long as the process lives. Nil where the machine has no
-    /// more threads.
+    /// The process-wide thread that builds grammars for all models. Nil if the thread could not be
+    /// created.
     private static let maker = try? WorkerThread(name: "bored-grammars")
 
     init(_ model: TextModel) { self.model = model }
 
-    /// Runs `job` when the request's grammar is there: at once, or on the thread that makes it, so
-    /// that nobody else waits for a long list of tools.
+    /// Runs `job` once the request's grammar is ready: immediately, or on the grammar thread, so
+    /// that a long tool list does not delay other requests.
     func whenReady(
         for request: AnswerRequest, _ traits: ModelTraits, _ job: @escaping @Sendable () -> Void
     ) {
@@ -32,14 +33,14 @@ final class ModelGrammars: Sendable {
         let isTaken =
             !isReady
             && Self.maker?.submit { [self] in
-                // `prepare` tells why one can't be made.
+                // `prepare` reports any error.
                 if let grammar = try? grammar(for: plan) { keep(matcher(for: grammar)) }
                 job()
             } == true
         if !isTaken { job() }
     }
 
-    /// The request as the model gets it.
+    /// Adapts the request to the model, using cached grammars.
     func prepare(
         _ request: AnswerRequest, for traits: ModelTraits
     ) throws(GatewayError) -> PreparedRequest {
@@ -53,7 +54,7 @@ final class ModelGrammars: Sendable {
         return try outcome.get()
     }
 
-    /// A matcher at the beginning of a text.
+    /// Returns a matcher in its initial state.
     func matcher(for grammar: Grammar) -> GrammarMatcher {
         let known = matchers.withLock { $0.first { $0.grammar == grammar } }
         if let known { return known }
@@ -65,7 +66,7 @@ final class ModelGrammars: Sendable {
         return GrammarMatcher(grammar, vocabulary)
     }
 
-    /// Keeps what an answer's matcher has learnt.
+    /// Caches a matcher with the states it has learned.
     func keep(_ matcher: GrammarMatcher) {
         var matcher = matcher
         matcher.restart()

@@ -4,47 +4,50 @@ public import Primitives
 public import Runtime
 public import Wire
 
-/// The way from a model's name to its ends in the store: they are there, or peers know the model
-/// and give them away.
+/// A state machine that resolves a model name and gets the model's embedding and output head into
+/// the store, downloading them from peers if necessary.
 ///
-/// A search has no clock, disk or socket. It begins with `open`; each call returns the next step,
-/// which its owner takes, and tells it what came of it.
+/// It has no clock, disk or socket. The first step is `open`. Each call returns the next step,
+/// which the owner performs and reports back.
 public struct ModelSearch: Sendable {
+    /// An action for the search's owner to perform.
     public enum Step: Hashable, Sendable {
-        /// Nothing before `deadline`, unless peers tell something.
+        /// Wait until `deadline` or until a peer replies.
         case wait
-        /// Open the model in the store, or tell `missed` why that can't be.
+        /// Open the model from the store, and call `missed` on failure.
         case open
-        /// Ask peers who knows the name.
+        /// Query peers for the name.
         case ask
-        /// Fetch the ends. Where the store knows the model, it has these parts of it.
+        /// Download the embedding and output head. `stored` lists the pieces of a model that the
+        /// store already knows.
         case fetch(SignedManifest, stored: [PieceStatus]?)
-        /// Tell a person how far it is.
+        /// Show a progress line to the user.
         case report(String)
         case fail(Failure)
     }
 
+    /// The reason why a search failed.
     public enum Failure: Hashable, Sendable {
-        /// Neither the store nor any peer has a model of this name. The store has these others.
+        /// Neither the store nor any peer has the model. `stored` lists the models in the store.
         case unknown(stored: [String])
-        /// There is nobody to ask.
+        /// There are no peers to query.
         case noPeers
-        /// Nobody who has the ends of this model answers.
+        /// No peer that has the embedding and output head responds.
         case noSource(model: String)
-        /// Nothing more came of them, after so much.
+        /// The download stalled at the progress in `summary`.
         case stalled(model: String, summary: String)
-        /// The model is here, and makes no text.
+        /// The model only produces embeddings.
         case encoder(model: String)
         case unusable(String)
     }
 
-    /// How long to wait, and for what.
+    /// The timeouts of a search.
     public struct Patience: Hashable, Sendable {
-        /// For a peer who knows the name, before the name counts as wrong.
+        /// The time to wait for a peer that knows the name, before the name counts as unknown.
         public var name: Interval
-        /// For a first peer.
+        /// The time to wait for the first peer.
         public var peer: Interval
-        /// For the next part of the ends.
+        /// The time to wait for the next chunk of a download.
         public var part: Interval
 
         public init(name: Interval, peer: Interval, part: Interval) {
@@ -54,6 +57,7 @@ public struct ModelSearch: Sendable {
         }
     }
 
+    /// The current phase of a search.
     private enum State: Sendable {
         case opening
         case asking
@@ -61,16 +65,16 @@ public struct ModelSearch: Sendable {
     }
 
     public let name: String
-    /// When `look` has something to say.
+    /// The next time `look` has work to do.
     public private(set) var deadline = Instant.never
     private let isAlone: Bool
     private let patience: Patience
     private var wantedAt: Instant
     private var state = State.opening
-    /// What the store has instead.
+    /// The names of the other models in the store.
     private var stored: [String] = []
 
-    /// - Parameter isAlone: there are no peers to ask.
+    /// - Parameter isAlone: whether the service runs without peers.
     public init(_ name: String, isAlone: Bool = false, patience: Patience, at now: Instant) {
         self.name = name
         self.isAlone = isAlone
@@ -78,19 +82,19 @@ public struct ModelSearch: Sendable {
         wantedAt = now
     }
 
-    /// What is on its way: the model, and how much of its ends has come.
+    /// The model being downloaded and its progress, if a download is active.
     public var fetched: (model: ModelManifest, summary: String)? {
         guard case .fetching(let model, let progress) = state else { return nil }
         return (model, progress.summary)
     }
 
-    /// Somebody waits for it from now on: peers have their time once more.
+    /// Restarts the timeouts, because a request is now waiting for the model.
     public mutating func hurry(at now: Instant) {
         wantedAt = now
         if case .asking = state { deadline = now + patience.name }
     }
 
-    /// The store can't open the model.
+    /// Handles a failure to open the model from the store.
     public mutating func missed(_ reason: OpenFailure, at now: Instant) -> Step {
         switch reason {
         case .encoder(let model): return .fail(.encoder(model: model))
@@ -106,7 +110,7 @@ public struct ModelSearch: Sendable {
         }
     }
 
-    /// The node has told something.
+    /// Handles an effect of the node.
     public mutating func take(_ effect: NodeEffect, at now: Instant) -> Step {
         switch (state, effect) {
         case (.asking, .manifestFound(let signed))
@@ -124,9 +128,10 @@ public struct ModelSearch: Sendable {
         }
     }
 
-    /// Time has passed, or parts have come.
+    /// Checks timeouts and download progress.
     ///
-    /// - Parameter missingPartCount: of the ends that are fetched; nil where nothing is under way.
+    /// - Parameter missingPartCount: the number of chunks still missing, or nil if no download is
+    ///   active.
     public mutating func look(
         peerCount: Int, missingPartCount: Int?, at now: Instant
     ) -> Step {
@@ -135,7 +140,7 @@ public struct ModelSearch: Sendable {
         case .asking:
             guard deadline <= now else { return .wait }
             guard peerCount == 0 else { return .fail(.unknown(stored: stored)) }
-            // Somebody who could know it may still be found.
+            // A peer that knows the name may still appear.
             deadline = wantedAt + patience.peer
             return deadline <= now ? .fail(.noPeers) : .wait
         case .fetching(let model, var progress):
@@ -160,7 +165,7 @@ public struct ModelSearch: Sendable {
 }
 
 extension NodeLoop {
-    /// Does what a search wants of the mesh; all else is left to the search's owner.
+    /// Performs a step's network actions. The search's owner performs the rest.
     public mutating func take(_ step: ModelSearch.Step, of search: ModelSearch) {
         let query = ManifestQuery(search.name)
         with { node, now, outbox in
@@ -178,7 +183,7 @@ extension NodeLoop {
         }
     }
 
-    /// Tells a search how things are in the mesh.
+    /// Reports the peer count and download progress to a search.
     public func look(after search: inout ModelSearch) -> ModelSearch.Step {
         let parts = search.fetched.flatMap { node.missingChunkCount(ofPiece: $0.model.pieces[0]) }
         return search.look(

@@ -4,19 +4,19 @@ import Runtime
 import Wire
 
 extension ServiceSettings {
-    /// So long after its start a service waits for its first peer before it says what there is.
+    /// How long a new service waits for its first peer before it reports on the mesh.
     fileprivate static let firstLookTime = Interval.seconds(2)
 }
 
-/// Those who want to know what the mesh has. A visitor knows only what it was told, so it asks its
-/// peers first, unless it did so a moment ago.
+/// The callers waiting for a mesh snapshot. An ephemeral client only knows what peers tell it, so
+/// it queries them first, unless it just did.
 struct Observers {
     private var waiting: [@Sendable (MeshView) -> Void] = []
     private var askedAt: Instant?
     private var hasAnswer = false
-    /// A service that has just begun waits longer for its first peer.
+    /// The end of the startup period, during which the service waits longer for its first peer.
     private let startEnd = SystemClock.now() + ServiceSettings.firstLookTime
-    /// When they are told what is known, whoever has answered.
+    /// The time at which callers get a snapshot even if peers have not replied.
     private(set) var deadline = Instant.never
 
     mutating func add(_ tell: @escaping @Sendable (MeshView) -> Void, on loop: inout NodeLoop) {
@@ -32,7 +32,7 @@ struct Observers {
         loop.with { node, now, outbox in node.askStates(at: now, into: &outbox) }
     }
 
-    /// Those who can be told now.
+    /// Removes and returns the callers whose snapshot is ready.
     mutating func takeReady(
         _ effects: [NodeEffect], _ node: borrowing Node
     ) -> [@Sendable (MeshView) -> Void] {

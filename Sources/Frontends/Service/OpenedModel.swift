@@ -7,7 +7,8 @@ import Tokenizers
 import Transformers
 public import Wire
 
-/// A model that can be asked: its ends are here, its layers are in the mesh.
+/// A model that is ready for requests: its embedding and output head are local, and its layers run
+/// in the mesh.
 public struct OpenedModel: Sendable {
     public let signed: SignedManifest
     public let pieces: [PieceStatus]
@@ -28,13 +29,13 @@ public struct OpenedModel: Sendable {
     }
 }
 
-/// Why the store can't open a model.
+/// The reason why the store can't open a model.
 public enum OpenFailure: Error, Hashable, Sendable {
-    /// It has no model of this name, but these others.
+    /// The store has no model with this name. `others` lists the models it has.
     case notStored(others: [String])
-    /// Its manifest is here, and its ends are not.
+    /// The store has the manifest, but not the embedding and output head.
     case endsMissing(SignedManifest, [PieceStatus])
-    /// This model makes vectors and no text.
+    /// The named model only produces embeddings.
     case encoder(String)
     case unusable(String)
 }
@@ -52,7 +53,7 @@ extension ModelTraits {
 }
 
 extension ModelStore {
-    /// Opens the model that a client names: by name or digest, or by the file that it came from.
+    /// Opens a model by name, digest or source file.
     public func open(_ name: String, keys: NodeKeys) throws(OpenFailure) -> OpenedModel {
         var found = models(meantBy: name)
         guard found.count < 2 else {
@@ -76,22 +77,22 @@ extension ModelStore {
         throw .endsMissing(stored.signed, statuses(of: stored.manifest))
     }
 
-    /// The models that a client may mean: by name or digest, or by the file that they came from.
+    /// The models that match a name, digest or source file.
     func models(meantBy name: String) -> [StoredModel] {
         let found = models(matching: name)
         return found.isEmpty ? models(fromFile: name) : found
     }
 
-    /// The whole models that write text.
+    /// The names of the complete text generation models.
     public var textModelNames: [String] {
         models().filter(\.writesText).map(\.manifest.name)
     }
 }
 
 extension StoredModel {
-    /// Whether it makes vectors and no text.
+    /// Whether the model only produces embeddings.
     var isEncoder: Bool { (try? ModelShape(decoding: manifest.shape))?.isEncoder ?? false }
 
-    /// Whether it makes vectors, be it alone or beside text.
+    /// Whether the model can produce embeddings, whether or not it also generates text.
     var givesVectors: Bool { (try? ModelShape(decoding: manifest.shape))?.pooling != nil }
 }

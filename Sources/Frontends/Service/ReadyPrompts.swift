@@ -5,12 +5,13 @@ import Runtime
 import Tokenizers
 
 extension OpenedModel {
-    /// The prompts of a request, as long as they may be, and up to where the answer goes on.
+    /// Tokenizes a request's prompts, dropping old messages from an overlong chat if the request
+    /// allows it.
     func readyPrompts(of request: AnswerRequest) throws(GatewayError) -> [TokenPrompt] {
         guard request.cutsLongChats, case .chat(var chat) = request.prompts.first else {
             return try continuedPrompts(of: request)
         }
-        // A quarter of the context is left for the answer, unless it is to be shorter.
+        // Reserve a quarter of the context for the response, or its token limit if that is less.
         let quarter = traits.contextLength / 4
         let limit = traits.contextLength - min(request.maximumTokenCount ?? quarter, quarter)
         let excess = chat.textByteCount - limit * Limits.meanTokenByteCount
@@ -20,7 +21,7 @@ extension OpenedModel {
             request.prompts = [.chat(chat)]
             let prompts = try continuedPrompts(of: request)
             let count = prompts.first?.ids.count ?? 0
-            // The part of the text that is too much, as far as tokens are equally long.
+            // Estimate the excess in bytes, assuming tokens of equal length.
             let excess = chat.textByteCount * (count - limit) / max(1, count)
             guard count > limit, let shorter = chat.withoutOldest(byteCount: excess) else {
                 return prompts
@@ -29,7 +30,8 @@ extension OpenedModel {
         }
     }
 
-    /// The prompts, without what ends the last message where the answer goes on with it.
+    /// Tokenizes the prompts. If the response continues the last message, that message's terminator
+    /// is removed.
     private func continuedPrompts(
         of request: AnswerRequest
     ) throws(GatewayError) -> [TokenPrompt] {
@@ -41,8 +43,8 @@ extension OpenedModel {
         var request = request
         request.prompts = [.chat(chat)]
         let before = try self.prompts(of: request).first?.ids ?? []
-        // Both are the same up to where the answer begins. Behind that its end has a mark, as a
-        // rule; other templates get the words as the model would write them.
+        // Both renderings match up to the start of the response, which usually ends with a stop
+        // token. If the template has none, append the text as the model would have written it.
         let start = zip(whole, before).prefix { $0 == $1 }.count
         let end = whole[start...].lastIndex(where: text.stopIDs.contains)
         let ids =

@@ -7,9 +7,10 @@ import Templates
 import Tokenizers
 import Transformers
 
-/// A client's request at the service, and its answers. It belongs to the service's thread as soon
-/// as that has it.
+/// An active client request and its responses. After it is posted, only the service's thread
+/// accesses it.
 final class RunningRequest: @unchecked Sendable {
+    /// The work requested: generating responses or counting tokens.
     enum Task {
         case answer(AnswerService.Tell)
         case count(@Sendable (Result<Int, GatewayError>) -> Void)
@@ -27,7 +28,7 @@ final class RunningRequest: @unchecked Sendable {
         self.task = task
     }
 
-    /// Who shares places with whom; whoever has no name stands for itself.
+    /// The key for fair scheduling. An anonymous request counts as its own client.
     var client: String { asked.client.isEmpty ? "\(id)" : asked.client }
 
     func tell(_ event: AnswerEvent) {
@@ -45,7 +46,7 @@ final class RunningRequest: @unchecked Sendable {
         guard !answers[index].hasBegun else { return }
         answers[index].hasBegun = true
         let answer = answers[index].generation.answer
-        // Enough for the mark with which some chat templates begin the thoughts.
+        // Enough tokens to include the delimiter with which some chat templates open reasoning.
         let promptEnd = self.model?.text.tokenizer
             .decode(answer.promptIDs.suffix(16), skipSpecial: false)
         tell(
@@ -56,7 +57,7 @@ final class RunningRequest: @unchecked Sendable {
                     promptEnd: promptEnd ?? "")))
     }
 
-    /// How likely the prompt was is known before the first text.
+    /// Emits the prompt's logprobs, which are known before the first output.
     private func tellPrompt(of index: Int) {
         guard asked.wantsPromptLikelihoods, !answers[index].hasToldPrompt else { return }
         answers[index].hasToldPrompt = true
@@ -97,10 +98,10 @@ final class RunningRequest: @unchecked Sendable {
     }
 }
 
-/// One answer on its way. The loop's thread has it, but while tokens are chosen: then each answer
-/// is with one thread of a pool.
+/// One response being generated. The loop's thread owns it, except during sampling, when one thread
+/// of the pool does.
 final class RunningAnswer: @unchecked Sendable {
-    /// Text that the client has not been told yet.
+    /// Buffers text that has not been sent to the client yet.
     final class Collector {
         private var text = ""
 
@@ -115,12 +116,12 @@ final class RunningAnswer: @unchecked Sendable {
     var generation: DistributedGeneration
     let collector: Collector
     private let model: TextModel
-    /// Tokens whose likelihood the client has been told.
+    /// The number of tokens whose logprobs have been sent.
     private var reportedCount = 0
     var hasBegun = false
     var hasToldPrompt = false
     var hasEnded = false
-    /// Whether the node has a request for it.
+    /// Whether the response has an active request on the node.
     var isUnderWay: Bool { generation.request != nil && !hasEnded }
 
     init(
@@ -152,14 +153,14 @@ final class RunningAnswer: @unchecked Sendable {
     }
 }
 
-/// A prompt as the model reads it, and how to answer it.
+/// A tokenized prompt and its generation settings.
 struct TokenPrompt: Sendable {
     var ids: [Int]
     var settings: GenerationSettings
 }
 
 extension OpenedModel {
-    /// Turns a request into tokens: a prompt for each answer.
+    /// Tokenizes a request, producing one prompt per response.
     func prompts(of request: AnswerRequest) throws(GatewayError) -> [TokenPrompt] {
         let prepared = try grammars.prepare(request, for: traits)
         let matcher = prepared.grammar.map { grammars.matcher(for: $0) }
@@ -167,12 +168,12 @@ extension OpenedModel {
         for prompt in prepared.prompts {
             let ids = try ids(of: prompt, tools: prepared.tools)
             for number in 0..<request.answerCount {
-                // Answers to one prompt differ by their seeds, which follow each other.
+                // Responses to the same prompt use consecutive seeds.
                 var sampling = request.sampling(for: traits)
                 sampling.seed &+= UInt64(number)
                 var settings = GenerationSettings(
                     sampling: sampling,
-                    // An answer has one token at least; who wants none is not told of it.
+                    // At least one token is generated. It is withheld if the client wanted none.
                     maximumTokenCount: max(1, request.maximumTokenCount ?? Limits.positionCount),
                     stopIDs: text.stopIDs, stopStrings: request.stopStrings,
                     likelihoodCount: request.likelihoodCount)
@@ -191,7 +192,7 @@ extension OpenedModel {
         switch prompt {
         case .tokens(let ids): return ids
         case .text(let words):
-            // Editors mark by control tokens what is to be filled in.
+            // Parse control tokens, which editors use for fill-in-the-middle.
             return text.tokenizer.encode(words, addSpecial: true, parseSpecial: true)
         case .chat(let chat):
             do throws(TemplateError) {

@@ -3,31 +3,31 @@ import MeshNode
 public import Primitives
 public import Runtime
 
-/// What an `AnswerService` needs to begin.
+/// The configuration of an `AnswerService`.
 public struct ServiceSettings: Sendable {
     public var keys: NodeKeys
     public var loop: NodeLoopSettings
     public var store: ModelStore
-    /// Whether this process computes everything itself: it is a node that nobody else knows then.
+    /// Whether this process computes everything itself, as a node without peers.
     public var isAlone = false
-    /// Whether it runs as the service of this machine, whose models only an administrator changes.
+    /// Whether this is the installed system service, whose models only an administrator can change.
     public var isInstalled = false
-    /// Whom to ask first. It is called again and again while no peer answers, on a thread that may
-    /// wait for names.
+    /// Returns the bootstrap peers. It is called repeatedly while no peer responds, on a thread
+    /// that may block on DNS.
     public var findContacts: @Sendable () -> [PeerAddress] = { [] }
-    /// What a request gets that names no model; nil for the usual one (`DefaultModel`).
+    /// The model for requests that name none. If nil, `DefaultModel` chooses.
     public var modelName: String?
-    /// The node that runs on this computer now. It may read a file.
+    /// Returns the node currently running on this computer. It may read a file.
     public var findNode: @Sendable () -> RunningNode? = { nil }
-    /// How long a request waits for nodes that are busy, and for layers that none has.
+    /// How long a request waits for busy nodes and missing layers.
     public var patience = Interval.seconds(15)
     /// For requests that name no activation format.
     public var activations = ActivationFormat.f32
 
-    /// Is called for each SIGTERM and SIGINT; where it is nil, they end the process.
+    /// The handler for SIGTERM and SIGINT. If nil, those signals end the process.
     public var signalled: (@Sendable () -> Void)?
 
-    /// Whether this process itself can write text with a model that its store has.
+    /// Whether this process can generate text with models from its own store.
     var computesText: Bool { isAlone || loop.node.runsOwnLayers }
 
     public init(keys: NodeKeys, loop: NodeLoopSettings, store: ModelStore) {
@@ -37,33 +37,35 @@ public struct ServiceSettings: Sendable {
     }
 }
 
-/// The pace of every service.
+/// Timeouts and limits shared by all services.
 extension ServiceSettings {
-    /// How often a service without peers looks for some: ever more rarely, up to ten times this.
+    /// How often a service without peers searches for them. It backs off to ten times this
+    /// interval.
     static let peerLookInterval = Interval.seconds(1)
-    /// How long a stream's headers wait for its chain: a mesh that can't answer says so by status.
+    /// How long a stream's headers wait for its chain, so that an early failure gets an HTTP
+    /// status.
     static let streamHeaderTime = Interval.seconds(10)
-    /// After so much silence a stream gets a comment, before a proxy closes it.
+    /// The idle time after which a stream gets a keepalive comment, so that proxies don't close it.
     static let streamSilenceTime = Interval.seconds(15)
-    /// How long answers may go on after a signal.
+    /// The grace period for running responses after a signal.
     static let gatewayStopTime = Interval.seconds(20)
-    /// How long the last bytes may take to go out.
+    /// The time allowed for flushing output at shutdown.
     static let gatewayFarewellTime = Interval.milliseconds(200)
-    /// How often a node's metrics of the mesh are counted anew.
+    /// How often a node's mesh metrics are refreshed.
     static let metricsMeshInterval = Interval.seconds(1)
-    /// How long peers are asked for a model before its name counts as wrong.
+    /// How long peers are queried for a model before its name counts as unknown.
     static let modelSearchTime = Interval.seconds(3)
-    /// How long nothing may come of a model's ends before the search ends; a node gives up a piece
-    /// that nobody has before that.
+    /// The inactivity timeout for downloading a model's embedding and output head. A node gives up
+    /// sooner on a piece that no peer has.
     static let modelPartTime = Interval.seconds(60)
-    /// Of the answers that are computed at once, so many are kept for clients that have few.
+    /// The number of concurrent response slots reserved for clients that hold few.
     static let keptPlaceCount = 8
-    /// Many requests have the same status at once: a log shows a few of them.
+    /// Rate-limits status lines in the log, because many requests share the same status.
     public static let noticeRate = TokenBucket(burst: 2, each: .minutes(1), at: .origin)
     /// A first token that takes this long is worth advice about its cause.
     static let slowPromptTime = Interval.seconds(3)
-    /// How long an observer waits for the peers' answers.
+    /// How long a mesh snapshot waits for peers' replies.
     static let lookTime = Interval.milliseconds(500)
-    /// Peers are asked for news at most so often.
+    /// The minimum interval between queries for peers' states.
     static let lookInterval = Interval.seconds(1)
 }

@@ -8,7 +8,7 @@
 #error "The web UI needs libjs-markdown-it, libjs-highlight.js and libjs-katex: make deps"
 #endif
 
-// The compiler reads the files itself, so a change of one builds again on its own.
+// With #embed, changing one of these files triggers a rebuild.
 static const unsigned char page_html[] = {
 #embed "page/page.html"
 };

@@ -1,7 +1,8 @@
 import JSON
 import Primitives
 
-/// Anthropic's dialect, which its packages speak and the coding agents that are built on them.
+/// The Anthropic-compatible Messages API, used by Anthropic's SDKs and the coding agents built on
+/// them.
 enum Anthropic {
     static func messages(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
         let fields = try RequestFields(call.body)
@@ -25,7 +26,7 @@ enum Anthropic {
     static func body(of error: GatewayError) -> String {
         var detail = JSONLine()
         detail.add("type", name(of: error.kind))
-        // Coding agents know a chat that became too long by these words, and shorten it.
+        // Coding agents detect this phrase and shorten the conversation.
         let isTooLong = error.code == "context_length_exceeded"
         detail.add("message", (isTooLong ? "prompt is too long: " : "") + error.message)
         var line = JSONLine()
@@ -71,7 +72,7 @@ enum Anthropic {
         return (request, chat)
     }
 
-    /// `output_config.format`; older packages send it as `output_format`.
+    /// Parses `output_config.format`, which older SDKs send as `output_format`.
     private static func form(_ fields: RequestFields) throws(GatewayError) -> ResponseFormat {
         let older = try fields.object("output_format")
         guard let format = try fields.object("output_config")?.object("format") ?? older else {
@@ -83,7 +84,8 @@ enum Anthropic {
         return .schema(.object(try format.required("schema", format.object("schema")).object))
     }
 
-    /// What some chat templates read. Where the client says nothing, the model's habit stays.
+    /// Sets the chat template's reasoning variables. The model's default applies if the request has
+    /// none.
     private static func readThinking(
         _ fields: RequestFields, into chat: inout Chat
     ) throws(GatewayError) {

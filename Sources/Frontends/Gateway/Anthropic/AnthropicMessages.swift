@@ -1,6 +1,6 @@
 import JSON
 
-/// Reads `system` and `messages`, whose contents are texts or lists of blocks.
+/// Parses `system` and `messages`, whose content is a string or a list of blocks.
 enum AnthropicMessages {
     static func read(_ fields: RequestFields) throws(GatewayError) -> [JSONValue] {
         var turns = Turns()
@@ -40,7 +40,7 @@ enum AnthropicMessages {
         switch type {
         case "text": turns.add(try block.required("text", block.string("text")), by: role)
         case "thinking": turns.add(thoughts: try block.string("thinking"))
-        // Nobody here could read it.
+        // Encrypted reasoning is unreadable to this server.
         case "redacted_thinking": break
         case "tool_use":
             turns.add(

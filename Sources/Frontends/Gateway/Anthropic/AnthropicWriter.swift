@@ -1,12 +1,12 @@
 import JSON
 
-/// Writes an answer as a message, or as a stream of named events that build one.
+/// Serializes a response as an Anthropic message, or as the stream of named events that builds one.
 struct AnthropicWriter: AnswerWriter {
     let isStream: Bool
     private let chat: Chat
     private let form: ResponseFormat
-    /// Whether the client wants to know what the model thinks. Programs that don't ask for it read
-    /// the first block as the answer.
+    /// Whether the client requested reasoning. Clients that did not treat the first block as the
+    /// response.
     private let tellsThoughts: Bool
     private let identifier: String
     private var reader: AnswerReader?
@@ -16,8 +16,9 @@ struct AnthropicWriter: AnswerWriter {
     private var end: AnswerEnd?
     private var hasFailed = false
 
+    /// A content block: text, reasoning or a tool call.
     private struct Block: Sendable {
-        /// The called tool's; nil for a text.
+        /// The name of the called tool, or nil for text and reasoning.
         var toolName: String?
         var isThoughts = false
         /// The text, or the arguments as JSON.
@@ -63,7 +64,7 @@ struct AnthropicWriter: AnswerWriter {
     }
 
     mutating func finish() -> String {
-        // Programs read the first text without looking, also of an answer that says nothing.
+        // Clients read the first text block unconditionally, even if the response is empty.
         let empty = blocks.allSatisfy(\.isThoughts) ? begin(Block()) : ""
         guard isStream else { return whole }
         guard !hasFailed else { return "" }
@@ -99,7 +100,7 @@ struct AnthropicWriter: AnswerWriter {
         return body
     }
 
-    /// Ends the block before it, too.
+    /// Starts a block and closes the previous one.
     private mutating func begin(_ block: Block) -> String {
         let end = endOfBlock
         blocks.append(block)
@@ -138,7 +139,7 @@ struct AnthropicWriter: AnswerWriter {
         } else if blocks[index].isThoughts {
             line.add("type", "thinking")
             line.add("thinking", blocks[index].text)
-            // Nobody signs here, but clients' types want the member.
+            // Reasoning is not signed, but client types require the field.
             line.add("signature", "")
         } else {
             line.add("type", "text")
@@ -150,7 +151,7 @@ struct AnthropicWriter: AnswerWriter {
     // MARK: the message
 
     private var whole: String {
-        // Arguments that broke off are no object. The reason for the end tells of it.
+        // Omit tool calls with truncated arguments. The stop reason reports the truncation.
         let indices = blocks.indices.filter { index in
             blocks[index].toolName == nil || JSONText.isObject(blocks[index].text)
         }
@@ -200,7 +201,7 @@ struct AnthropicWriter: AnswerWriter {
 }
 
 extension JSONText {
-    /// Whether the text is one whole JSON object.
+    /// Whether `text` is exactly one complete JSON object.
     static func isObject(_ text: String) -> Bool {
         (try? JSONValue(parsing: Array(text.utf8)))?.object != nil
     }

@@ -1,12 +1,12 @@
-/// Splits the text of an answer, as it grows, into what the model thinks, what it says, and calls
-/// of tools.
+/// Splits a model's streaming output into reasoning, text and tool calls.
 struct AnswerReader: Sendable {
+    /// A classified fragment of the output.
     enum Piece: Hashable, Sendable {
         case thoughts(String)
         case text(String)
-        /// A call begins; calls count from 0.
+        /// The start of a tool call. Indices are zero-based.
         case call(index: Int, name: String)
-        /// More of the call's arguments, which are a JSON object when all is there.
+        /// A fragment of a call's arguments. The fragments concatenate to a JSON object.
         case arguments(index: Int, String)
     }
 
@@ -14,15 +14,15 @@ struct AnswerReader: Sendable {
     private var tools: ToolReader
 
     /// - Parameters:
-    ///   - form: an answer that is held to one from its first character has no thoughts.
-    ///   - beginning: tells how the model writes, and how its prompt ends.
+    ///   - form: the response format. Constrained output has no reasoning.
+    ///   - beginning: provides the model's output format and the end of the prompt.
     init(_ chat: Chat, _ form: ResponseFormat, _ beginning: AnswerBeginning) {
         let traits = beginning.model.template
         let toolForm = chat.tools.isEmpty ? .tagged : traits.toolForm ?? .tagged
         let isHeld = form != .text || chat.mustCall
         let isOpen = traits.thoughts?.isOpen(behind: beginning.promptEnd) ?? false
         let canCall = !chat.tools.isEmpty && chat.toolChoice != .never
-        // A text that goes on begins neither a message nor thoughts.
+        // A continued message starts with neither a header nor reasoning.
         thoughts = ReasoningParser(
             chat.continuesAnswer ? nil : traits.thoughts, isOpen: isOpen && !isHeld,
             callOpenings: canCall ? toolForm.openingsInThoughts : [])
@@ -31,7 +31,7 @@ struct AnswerReader: Sendable {
 
     mutating func read(_ text: String) -> [Piece] { pieces(thoughts.read(text)) }
 
-    /// What was held back, when the answer has ended.
+    /// Flushes buffered output at the end of the response.
     mutating func finish() -> [Piece] { pieces(thoughts.finish()) + tools.finish() }
 
     private mutating func pieces(_ parts: [ReasoningParser.Part]) -> [Piece] {

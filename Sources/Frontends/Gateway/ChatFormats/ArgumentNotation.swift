@@ -1,4 +1,4 @@
-/// Arguments that a model writes in a notation of its own, which become JSON as they come.
+/// A streaming converter from a model-specific notation for tool arguments to JSON.
 enum ArgumentNotation: Hashable, Sendable {
     case gemma(GemmaArguments)
     case python(PythonArguments)
@@ -10,7 +10,8 @@ enum ArgumentNotation: Hashable, Sendable {
         }
     }
 
-    /// Takes what can be told from the buffer, up to the end of the arguments.
+    /// Consumes as much of `buffer` as is unambiguous, up to the end of the arguments, and returns
+    /// it as JSON.
     mutating func read(_ buffer: inout [UInt8]) -> String {
         switch self {
         case .gemma(var arguments):

@@ -1,5 +1,5 @@
 extension [UInt8] {
-    /// How many bytes at the end may be the beginning of `text`.
+    /// The length of the longest suffix that is a proper prefix of `text`.
     func heldCount(of text: [UInt8]) -> Int {
         for length in stride(from: Swift.min(count, text.count - 1), to: 0, by: -1)
         where suffix(length).elementsEqual(text.prefix(length)) {
@@ -10,7 +10,7 @@ extension [UInt8] {
 }
 
 extension RandomAccessCollection<UInt8> where Index == Int {
-    /// The first place where these bytes stand.
+    /// The first occurrence of `part`.
     func firstRange(of part: [UInt8]) -> Range<Int>? {
         guard let first = part.first, count >= part.count else { return nil }
         for index in startIndex...(endIndex - part.count) where self[index] == first {

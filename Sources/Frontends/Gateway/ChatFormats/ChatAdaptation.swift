@@ -1,6 +1,6 @@
 import JSON
 
-/// Makes of a chat's messages what a model's template takes.
+/// Rewrites a chat's messages into a form that the model's chat template accepts.
 struct ChatAdaptation {
     let traits: ChatTemplateTraits
 
@@ -19,7 +19,7 @@ struct ChatAdaptation {
         return traits.wantsAlternation || joinsResults ? joined(messages) : messages
     }
 
-    /// The messages, and this said by the system.
+    /// Appends `text` to the leading system message, creating one if needed.
     static func adding(_ text: String, to messages: [JSONValue]) -> [JSONValue] {
         guard let first = messages.first, first.role == "system" else {
             return [.message("system", text)] + messages
@@ -28,7 +28,7 @@ struct ChatAdaptation {
         return [first.with("content", .string(whole))] + messages.dropFirst()
     }
 
-    /// Clients send arguments as a text, and templates want the object.
+    /// Parses tool arguments: clients send a string, but templates expect an object.
     private func withArgumentsAsObjects(_ message: JSONValue) -> JSONValue {
         guard let calls = message["tool_calls"]?.array else { return message }
         let changed = calls.map { call in
@@ -44,7 +44,7 @@ struct ChatAdaptation {
         return message.with("tool_calls", .array(changed))
     }
 
-    /// Results in the order of the calls that they belong to.
+    /// Sorts tool results into the order of their calls.
     private func withResultsInOrder(_ messages: [JSONValue]) -> [JSONValue] {
         var messages = messages
         for (index, message) in messages.enumerated() {
@@ -64,7 +64,7 @@ struct ChatAdaptation {
 
     // MARK: templates without tools
 
-    /// Calls and results as texts, in the form that `ToolPrompt` tells the model of.
+    /// Converts tool calls and results to plain text, in the format that `ToolPrompt` describes.
     private func withoutTools(_ message: JSONValue) -> JSONValue {
         if message.role == "tool" {
             return .message("user", "<tool_response>\n\(message.content)\n</tool_response>")
@@ -80,7 +80,7 @@ struct ChatAdaptation {
         return .message("assistant", parts.joined(separator: "\n"))
     }
 
-    /// Calls behind what the model said, in Python's notation.
+    /// Appends tool calls to the message's content, in Python notation.
     private func withCallsAsText(_ message: JSONValue) -> JSONValue {
         guard let calls = message["tool_calls"]?.array else { return message }
         let texts = calls.map { call in
@@ -94,9 +94,9 @@ struct ChatAdaptation {
         return message.with("content", .string(content))
     }
 
-    // MARK: templates with wishes
+    // MARK: templates with restrictions
 
-    /// Each call in a message of its own, with its result behind it.
+    /// Gives each tool call its own message, followed by its result.
     private func withSingleCalls(_ messages: [JSONValue]) -> [JSONValue] {
         var result: [JSONValue] = []
         var rest = messages[...]
@@ -111,13 +111,13 @@ struct ChatAdaptation {
                 rest.removeFirst()
             }
             for (index, call) in calls.enumerated() {
-                // What was said and thought before the calls stands before the first one.
+                // Text and reasoning stay with the first call.
                 let first = index == 0 ? message : message.withoutWords
                 result.append(first.with("tool_calls", .array([call])))
                 let place =
                     answers.firstIndex { $0["tool_call_id"] == call["id"] }
                     ?? (answers.isEmpty ? nil : 0)
-                // The last call takes what is left.
+                // The last call takes the remaining results.
                 if index == calls.count - 1 {
                     result += answers
                 } else if let place {
@@ -135,7 +135,7 @@ struct ChatAdaptation {
         return message.with("content", .null)
     }
 
-    /// Ids of nine digits, by the order in which they come.
+    /// Renumbers tool call IDs as nine digits, in order of appearance.
     private func withShortIDs(_ messages: [JSONValue]) -> [JSONValue] {
         var known: [String] = []
         func short(_ id: String) -> JSONValue {
@@ -153,7 +153,7 @@ struct ChatAdaptation {
         }
     }
 
-    /// What the system says anywhere, in one message before all others.
+    /// Merges all system messages into one at the start.
     private func withSystemFirst(_ messages: [JSONValue]) -> [JSONValue] {
         let texts = messages.filter { $0.role == "system" }.map(\.content)
         guard texts.count > 1 || !texts.isEmpty && messages.first?.role != "system" else {
@@ -163,12 +163,12 @@ struct ChatAdaptation {
             + messages.filter { $0.role != "system" }
     }
 
-    /// What the system says, at the beginning of what the user says.
+    /// Turns system messages into user messages.
     private func withoutSystem(_ messages: [JSONValue]) -> [JSONValue] {
         messages.map { $0.role == "system" ? $0.with("role", .string("user")) : $0 }
     }
 
-    /// Texts of one role in a row as one message.
+    /// Merges consecutive text messages of the same role.
     private func joined(_ messages: [JSONValue]) -> [JSONValue] {
         var result: [JSONValue] = []
         for message in messages {
@@ -198,13 +198,13 @@ extension JSONValue {
     /// A message's text.
     fileprivate var content: String { self["content"]?.string ?? "" }
 
-    /// A message's calls alone.
+    /// The message without its text and reasoning, leaving only tool calls.
     fileprivate var withoutWords: JSONValue {
         let message = with("content", .null)
         return self["reasoning_content"] == nil ? message : message.with("reasoning_content", .null)
     }
 
-    /// The object with this member changed or added.
+    /// A copy of the object with one member replaced or added.
     func with(_ name: String, _ value: JSONValue) -> JSONValue {
         var result = JSONObject()
         for (key, old) in zip(object?.keys ?? [], object?.values ?? []) {

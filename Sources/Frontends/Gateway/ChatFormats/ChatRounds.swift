@@ -2,11 +2,11 @@ import JSON
 import Primitives
 
 extension Chat {
-    /// Parts that can be left out of a chat that is too long, the oldest first.
+    /// The ranges of messages that can be dropped from an overlong chat, oldest first.
     ///
-    /// What the system says stays, the user's last message, and all from the last answer on. A part
-    /// is what was said from one message of the user to the next, or behind the last one a call
-    /// with its results: many chat templates refuse anything else.
+    /// System messages, the last user message and everything from the last assistant message on are
+    /// kept. A range runs from one user message to the next. After the last user message, a range
+    /// is a tool call with its results. Many chat templates reject any other cut.
     private var oldParts: [Range<Int>] {
         let roles = messages.map { $0["role"]?.string }
         let lastQuestion = roles.lastIndex(of: "user") ?? 0
@@ -23,8 +23,8 @@ extension Chat {
         }
     }
 
-    /// The chat without its oldest parts, so many that this number of bytes goes with them, and one
-    /// at least. Nil where none can go.
+    /// Drops the oldest ranges, at least one, until `byteCount` bytes are gone. Returns nil if
+    /// nothing can be dropped.
     public func withoutOldest(byteCount: Int) -> Chat? {
         var dropped: Set<Int> = []
         var droppedByteCount = 0
@@ -40,14 +40,14 @@ extension Chat {
         return chat
     }
 
-    /// The bytes of all that the model reads of it, without what its template adds.
+    /// The size of the chat's text and tools, excluding what the template adds.
     public var textByteCount: Int {
         let tools = toolChoice == .never ? [] : tools
         return messages.reduce(0) { $0 + $1.textByteCount }
             + tools.reduce(0) { $0 + $1.parameters.textByteCount }
     }
 
-    /// Whether the client has begun the answer: the last message is the assistant's, with a text.
+    /// Whether the last message is a partial response: an assistant message with text.
     var hasBegunAnswer: Bool {
         guard messages.count > 1, let last = messages.last, last["role"]?.string == "assistant"
         else { return false }
@@ -56,8 +56,8 @@ extension Chat {
 }
 
 extension AnswerRequest {
-    /// Why this model can't read the prompt, if its bytes tell that already: turning millions of
-    /// them into tokens takes seconds.
+    /// Returns an error if the prompt's size alone shows that it exceeds the context. This avoids
+    /// tokenizing megabytes, which takes seconds.
     func lengthError(for model: ModelTraits) -> GatewayError? {
         let limit = model.contextLength
         guard !cutsLongChats, byteCount / Limits.meanTokenByteCount > limit else { return nil }
@@ -70,7 +70,7 @@ extension AnswerRequest {
 }
 
 extension JSONValue {
-    /// The bytes of all texts and names in it.
+    /// The total size of all strings and keys in the value.
     fileprivate var textByteCount: Int {
         switch self {
         case .string(let text): text.utf8.count

@@ -1,32 +1,33 @@
-/// What the source of a chat template tells about the chats that it takes.
+/// The capabilities and restrictions of a chat template, detected by searching its source.
 struct ChatTemplateTraits: Hashable, Sendable {
-    /// Nil where it knows no tools, or writes calls in a way that is not known here.
+    /// The tool call format. Nil if the template has no tools or uses an unknown format.
     var toolForm: ToolCallFormat?
-    /// Whether it refuses a message of the system.
+    /// Whether the template rejects system messages.
     var refusesSystem = false
-    /// Whether only the first message may be the system's: others cause an error, or vanish.
+    /// Whether a system message must come first. Later ones cause an error or are dropped.
     var hasSystemOnlyFirst = false
-    /// Whether it refuses two messages of one role in a row.
+    /// Whether the template rejects consecutive messages of one role.
     var wantsAlternation = false
-    /// Whether ids of calls must have nine letters or digits.
+    /// Whether tool call IDs must be nine letters or digits.
     var wantsShortIDs = false
-    /// Whether it refuses messages with several calls, or takes the first one only.
+    /// Whether the template rejects several tool calls in one message, or renders only the first.
     var wantsSingleCalls = false
-    /// Whether it refuses a text beside thoughts in a message with calls.
+    /// Whether the template rejects a tool call message that has both text and reasoning.
     var wantsThoughtsAlone = false
-    /// Whether it leaves out the calls of earlier answers, which Python's notation puts into texts.
+    /// Whether the template omits earlier tool calls, which must then go into the text in Python
+    /// notation.
     var leavesOutCalls = false
-    /// Whether it writes with each result which call it belongs to. Otherwise their order tells.
+    /// Whether the template renders each result's call ID. Otherwise results are matched by order.
     var writesCallIDs = false
-    /// Whether it knows three words for how long a model thinks: `no_think`, `low` and `high`.
+    /// Whether the reasoning effort levels are `no_think`, `low` and `high`.
     var hasThreeEfforts = false
-    /// Whether control tokens part an answer, which a grammar would forbid.
+    /// Whether control tokens divide the output into channels, which a grammar would forbid.
     var hasChannels = false
-    /// Nil where all that the model writes is its answer.
+    /// The reasoning format, or nil if the model does not reason.
     var thoughts: ReasoningFormat?
 
-    /// Without a template the usual one of the model's family is used, which takes everything but
-    /// tools.
+    /// A nil `source` stands for the model family's default template, which accepts everything
+    /// except tools.
     init(_ source: String?) {
         guard let source else { return }
         let text = Array(source.utf8)
@@ -49,13 +50,13 @@ struct ChatTemplateTraits: Hashable, Sendable {
         thoughts = ReasoningFormat(has)
     }
 
-    /// Whether it writes each message under its role, and leaves none out.
+    /// Whether the template renders every message under its role and drops none.
     private static func takesEveryRole(_ has: (String) -> Bool) -> Bool {
         let asksForRole = has("'user'") || has("\"user\"")
         return writes("role", has) && (!asksForRole || has("not loop.first)"))
     }
 
-    /// Whether a member of messages is part of the text.
+    /// Whether the template renders the message field `member`.
     private static func writes(_ member: String, _ has: (String) -> Bool) -> Bool {
         let names = [
             "message.\(member)", "message['\(member)']", "message[\"\(member)\"]", "m.\(member)",
@@ -73,7 +74,7 @@ struct ChatTemplateTraits: Hashable, Sendable {
         if has("<function_calls>"), has(" ~ '=' ~ ") { return .python(ToolCallDelimiters.olmo) }
         if has("\"parameters\": dictionary of argument name") { return .bare }
         guard has("<tool_call>"), !has("<tool_calls>") else { return nil }
-        // As in an example for the model, whose quotation marks may be escaped.
+        // Look for an example call in the template. Its quotes may be escaped.
         let examples = ["\"arguments\": ", "\\\"arguments\\\": ", "'arguments': "]
         return examples.contains(where: has) ? .tagged : nil
     }

@@ -1,13 +1,14 @@
 import JSON
 
-/// Turns the arguments of Gemma's calls into JSON, as they come:
-/// `{city:<|"|>Rome<|"|>,days:3}`. What is JSON already stays as it is.
+/// A streaming converter from Gemma's tool arguments, such as `{city:<|"|>Rome<|"|>,days:3}`, to
+/// JSON. Input that is already JSON passes through.
 struct GemmaArguments: Hashable, Sendable {
+    /// The lexer's state.
     private enum Place: Hashable, Sendable {
         case outside
-        /// In a text between Gemma's marks.
+        /// Inside a string delimited by Gemma's quote token.
         case text
-        /// In a text of JSON, perhaps behind a backslash.
+        /// Inside a JSON string, possibly after a backslash.
         case string(isEscaped: Bool)
     }
 
@@ -17,7 +18,8 @@ struct GemmaArguments: Hashable, Sendable {
     private var depth = 0
     private(set) var isWhole = false
 
-    /// Takes what can be told from the buffer, up to the end of the arguments.
+    /// Consumes as much of `buffer` as is unambiguous, up to the end of the arguments, and returns
+    /// it as JSON.
     mutating func read(_ buffer: inout [UInt8]) -> String {
         var json = ""
         while !isWhole, !buffer.isEmpty {
@@ -59,7 +61,7 @@ struct GemmaArguments: Hashable, Sendable {
         return take(1, &buffer)
     }
 
-    /// Up to the mark that ends it, or as far as it can't be part of that.
+    /// Reads a string up to its closing delimiter, holding back a partial delimiter.
     private mutating func readText(_ buffer: inout [UInt8]) -> String {
         guard let end = buffer.firstRange(of: Self.mark) else {
             let count = buffer.count - buffer.heldCount(of: Self.mark)
@@ -71,7 +73,7 @@ struct GemmaArguments: Hashable, Sendable {
         return text + "\""
     }
 
-    /// A name, a number, or a text without marks.
+    /// Reads a key, a number or an unquoted string.
     private func readWord(_ buffer: inout [UInt8]) -> String {
         guard let end = buffer.firstIndex(where: { ",:{}[]".utf8.contains($0) }) else { return "" }
         let isName = buffer[end] == UInt8(ascii: ":")

@@ -1,25 +1,26 @@
 import JSON
 
-/// Turns the arguments of a call in Python's notation into JSON, as they come:
-/// `city="Rome", days=3, exact=True)`, up to the bracket that ends the call.
+/// A streaming converter from Python call arguments, such as `city="Rome", days=3, exact=True)`, to
+/// JSON. It reads through the closing parenthesis.
 struct PythonArguments: Hashable, Sendable {
-    /// The function's parameters, for arguments without a name.
+    /// The function's parameter names, for positional arguments.
     private let names: [String]
-    /// How many arguments have begun.
+    /// The number of arguments started so far.
     private var count = 0
-    /// The quotation marks of the text that it is in.
+    /// The quotes that opened the current string. Empty outside strings.
     private var quote: [UInt8] = []
     /// Brackets that are open within an argument.
     private var open: [UInt8] = []
     private var needsName = true
-    /// Whether the argument that it is in has a name: then the next one has, too.
+    /// Whether the current argument is a keyword argument. If so, the next one must be too.
     private var isNamed = false
     private var needsComma = false
     private(set) var isWhole = false
 
     init(names: [String]) { self.names = names }
 
-    /// Takes what can be told from the buffer, up to the end of the arguments.
+    /// Consumes as much of `buffer` as is unambiguous, up to the end of the arguments, and returns
+    /// it as JSON.
     mutating func read(_ buffer: inout [UInt8]) -> String {
         var json = ""
         while !isWhole, !buffer.isEmpty {
@@ -30,7 +31,7 @@ struct PythonArguments: Hashable, Sendable {
         return json
     }
 
-    // MARK: outside of texts; nil where more has to come first
+    // MARK: outside strings (nil means that more input is needed)
 
     private mutating func readOutside(_ buffer: inout [UInt8]) -> String? {
         switch buffer[0] {
@@ -70,7 +71,7 @@ struct PythonArguments: Hashable, Sendable {
         let json: String
         switch buffer[0] {
         case UInt8(ascii: "\""), UInt8(ascii: "'"):
-            // Three of them begin a text, two are an empty one.
+            // Three quotes open a long string, and two are an empty string.
             guard buffer.count > 2 || buffer.count == 2 && buffer[1] != buffer[0] else {
                 return nil
             }
@@ -99,7 +100,7 @@ struct PythonArguments: Hashable, Sendable {
         return isValue ? value : JSONText.quoted(word)
     }
 
-    // MARK: texts
+    // MARK: strings
 
     private mutating func readText(_ buffer: inout [UInt8]) -> String? {
         let backslash = UInt8(ascii: "\\")
@@ -113,8 +114,8 @@ struct PythonArguments: Hashable, Sendable {
         return "\""
     }
 
-    /// Whether the mark at the beginning ends the text; nil where that can't be told yet. Some
-    /// models write the same mark within it as it is, so that what follows has to decide.
+    /// Whether the quote at the start of `buffer` closes the string, or nil if more input is
+    /// needed. Some models don't escape inner quotes, so this looks ahead.
     private func endsText(_ buffer: [UInt8]) -> Bool? {
         var scanner = ToolScanner(buffer)
         do throws(ToolScanner.Stop) {
@@ -144,7 +145,7 @@ struct PythonArguments: Hashable, Sendable {
             let digits = String(decoding: buffer[2..<2 + count], as: UTF8.self)
             if let value = UInt32(digits, radix: 16) {
                 buffer.removeFirst(2 + count)
-                // JSON has the same escape, also for halves of a pair.
+                // JSON has the same escape, including for surrogates.
                 if count == 4 { return "\\u" + digits }
                 return ToolParameter.escaped(Unicode.Scalar(value).map { String($0) } ?? "\u{FFFD}")
             }
@@ -155,7 +156,7 @@ struct PythonArguments: Hashable, Sendable {
             UInt8(ascii: "a"): "\u{7}", UInt8(ascii: "0"): "\0", UInt8(ascii: "\\"): "\\",
             UInt8(ascii: "\""): "\"", UInt8(ascii: "'"): "'", 0x0A: "",
         ]
-        // Python keeps the backslash of what is no escape.
+        // Python keeps the backslash of an unknown escape.
         let text = letters[buffer[1]]
         buffer.removeFirst(text == nil ? 1 : 2)
         return ToolParameter.escaped(text ?? "\\")
@@ -168,7 +169,7 @@ struct PythonArguments: Hashable, Sendable {
 }
 
 extension ToolScanner {
-    /// Goes behind `name =`; the name is empty where something else comes.
+    /// Consumes `name =` and returns the name. Returns an empty string if something else follows.
     fileprivate mutating func argumentName() throws(Stop) -> String {
         let start = index
         while true {
@@ -188,7 +189,7 @@ extension ToolScanner {
 }
 
 extension JSONValue {
-    /// As Python writes it.
+    /// The value as a Python literal.
     var pythonText: String {
         switch self {
         case .null: "None"

@@ -1,36 +1,38 @@
 import Primitives
 
-/// Parts what a model thinks from the rest of its answer, as the text grows.
+/// Separates a model's reasoning from the rest of its streaming output.
 ///
-/// However the text is cut into pieces, the parts are the same. Space around thoughts is dropped.
+/// The result does not depend on how the input is chunked. Whitespace around reasoning is dropped.
 public struct ReasoningParser: Sendable {
+    /// A fragment of the output, classified as reasoning or not.
     public enum Part: Hashable, Sendable {
         case thoughts(String)
-        /// What the model says, and its calls.
+        /// Response text, including tool calls.
         case text(String)
     }
 
+    /// The section of the output that is being parsed.
     private enum State: Hashable, Sendable {
-        /// Thoughts may begin here; or a message does.
+        /// A position where reasoning or a new message may start.
         case beginning
         case thoughts
         case text
     }
 
     private let form: ReasoningFormat?
-    /// What ends thoughts besides their own end: some models call tools without it.
+    /// Tool call openers that also end reasoning, for models that omit the closing delimiter.
     private let callOpenings: [String]
     private var state: State
-    /// What can't be told yet.
+    /// Input that can't be classified yet.
     private var buffer: [UInt8] = []
-    /// Whether space is dropped until something else comes.
+    /// Whether leading whitespace is being skipped.
     private var dropsSpace: Bool
-    /// What stands before the next text of a kind that was told before.
+    /// The separator to emit before a second section of the same kind.
     private var separator = ""
     private var hasThoughts = false
     private var hasText = false
 
-    /// - Parameter isOpen: whether the prompt ends within thoughts.
+    /// - Parameter isOpen: whether the prompt ends inside a reasoning block.
     init(_ form: ReasoningFormat?, isOpen: Bool, callOpenings: [String]) {
         self.form = form
         self.callOpenings = callOpenings
@@ -38,7 +40,7 @@ public struct ReasoningParser: Sendable {
         dropsSpace = isOpen
     }
 
-    /// For an answer to a prompt that ends with `promptEnd`, by a model with this chat template.
+    /// Creates a parser for the response to a prompt that ends with `promptEnd`.
     public init(chatTemplate: String?, promptEnd: String) {
         let form = ChatTemplateTraits(chatTemplate).thoughts
         self.init(form, isOpen: form?.isOpen(behind: promptEnd) ?? false, callOpenings: [])
@@ -52,14 +54,14 @@ public struct ReasoningParser: Sendable {
         return parts
     }
 
-    /// What was held back, when the answer has ended.
+    /// Flushes buffered output at the end of the response.
     public mutating func finish() -> [Part] {
         var parts: [Part] = []
         if state == .thoughts {
             while buffer.last?.isSpace ?? false { buffer.removeLast() }
             tell(take(buffer.count), &parts)
         } else if !dropsSpace || !buffer.allSatisfy(\.isSpace) {
-            // A header without a message says nothing.
+            // Drop a header that has no message.
             let isHeader = state == .beginning && buffer.starts(with: "<|".utf8)
             if isHeader { buffer = [] }
             state = .text
@@ -69,7 +71,7 @@ public struct ReasoningParser: Sendable {
         return parts
     }
 
-    /// Goes on by what the buffer begins with; false where that can't be told yet.
+    /// Parses the start of the buffer. Returns false if more input is needed.
     private mutating func step(_ form: ReasoningFormat, _ parts: inout [Part]) -> Bool {
         if dropsSpace {
             buffer.removeFirst(buffer.firstIndex { !$0.isSpace } ?? buffer.count)
@@ -90,7 +92,7 @@ public struct ReasoningParser: Sendable {
             state = .text
             dropsSpace = end == marks.end
         case (.text, .between(let marks)):
-            // Where the marks are control tokens, a model may think again later.
+            // A model whose delimiters are control tokens may resume reasoning later.
             let isLater = marks.start != "<think>"
             let ends = isLater ? [marks.start, marks.end] : []
             guard let end = readBody(upTo: ends, &parts) else { return false }
@@ -105,7 +107,7 @@ public struct ReasoningParser: Sendable {
         separator = hasThoughts ? "\n\n" : ""
     }
 
-    /// Thoughts come first, or not at all.
+    /// Checks whether the output starts with a reasoning block.
     private mutating func begin(_ marks: ToolCallDelimiters.Pair) -> Bool {
         let start = Array(marks.start.utf8)
         let rest = buffer.drop(while: \.isSpace)
@@ -122,8 +124,8 @@ public struct ReasoningParser: Sendable {
 
     // MARK: messages
 
-    /// `<|channel|>analysis<|message|>`, ` to=user<|message|>` and the like, perhaps behind what
-    /// begins a message.
+    /// Reads a message header such as `<|channel|>analysis<|message|>` or ` to=user<|message|>`,
+    /// optionally preceded by the start-of-message marker.
     private mutating func readHeader(_ parts: inout [Part]) -> Bool {
         var scanner = ToolScanner(buffer)
         let header: String
@@ -164,8 +166,8 @@ public struct ReasoningParser: Sendable {
 
     // MARK: bodies
 
-    /// Tells what comes before the first of these marks, and goes behind it, unless it is one to
-    /// keep. Nil where none is there yet.
+    /// Emits the text before the first delimiter in `ends`, and consumes the delimiter unless it is
+    /// in `kept`. Returns the delimiter, or nil if none has arrived.
     private mutating func readBody(
         upTo ends: [String], keeping kept: [String] = [], _ parts: inout [Part]
     ) -> String? {
@@ -203,14 +205,14 @@ public struct ReasoningParser: Sendable {
     }
 }
 
-/// How a model parts what it thinks from what it says.
+/// The way a model delimits reasoning in its output.
 enum ReasoningFormat: Hashable, Sendable {
-    /// Thoughts stand between two marks, of which the first may end the prompt already.
+    /// Reasoning is between two delimiters. The prompt may already end with the first.
     case between(ToolCallDelimiters.Pair)
-    /// An answer is several messages: thoughts, calls, and what the model says.
+    /// The output is a series of messages: reasoning, tool calls and the final response.
     case messages(MessageMarks)
 
-    /// Nil where a chat template has no thoughts: then all is text.
+    /// Detects the format from a chat template. Returns nil if the template has no reasoning.
     init?(_ has: (String) -> Bool) {
         let tags = [
             ("<|channel>thought", "<channel|>"), ("[THINK]", "[/THINK]"),
@@ -229,23 +231,23 @@ enum ReasoningFormat: Hashable, Sendable {
         }
     }
 
-    /// Whether a prompt with this end has begun the thoughts.
+    /// Whether a prompt that ends with `promptEnd` has opened a reasoning block.
     func isOpen(behind promptEnd: String) -> Bool {
         guard case .between(let marks) = self else { return false }
         return promptEnd.trimmed.hasSuffix(marks.start)
     }
 }
 
-/// What stands around the messages of an answer.
+/// The headers and terminator of an output format that consists of several messages.
 struct MessageMarks: Hashable, Sendable {
-    /// The whole header of thoughts, and of what the model says.
+    /// The full headers of a reasoning message and of the final response.
     var thoughts: String
     var answer: String
     var end: String
 
-    /// What ends a header.
+    /// The token that ends a header.
     static let body = "<|message|>"
-    /// What begins the next message.
+    /// The tokens that start the next message.
     static let next = "<|start|>assistant"
 
     /// gpt-oss.

@@ -1,13 +1,14 @@
 public import Transformers
 
-/// Finds stop strings in what a model says, not in what it thinks before. The text stays as it is,
-/// with all marks.
+/// Matches stop strings in a model's response but not in its reasoning. The text passes through
+/// unchanged, including delimiters.
 public struct ResponseStops: TextStops {
+    /// The section of the output that is being scanned.
     private enum Place: Hashable, Sendable {
-        /// Thoughts may begin here; or a message does.
+        /// A position where reasoning or a new message may start.
         case beginning
         case thoughts
-        /// Space behind thoughts, which is no part of the answer.
+        /// Whitespace after reasoning, which is not part of the response.
         case space
         case speech
     }
@@ -15,17 +16,17 @@ public struct ResponseStops: TextStops {
     private let form: ReasoningFormat?
     private var stops: StopStrings
     private var place: Place
-    /// What can't be told yet.
+    /// Input that can't be classified yet.
     private var buffer: [UInt8] = []
 
     public var found: String? { stops.found }
 
-    /// For an answer of this model to a prompt that ends with `promptEnd`.
+    /// Creates a matcher for the response of `model` to a prompt that ends with `promptEnd`.
     public init(_ texts: [String], _ model: ModelTraits, promptEnd: String) {
         self.init(texts, model.template.thoughts, promptEnd: promptEnd)
     }
 
-    /// For an answer to a prompt that ends with `promptEnd`, by a model with this chat template.
+    /// Creates a matcher from a chat template, for a prompt that ends with `promptEnd`.
     public init(_ texts: [String], chatTemplate: String?, promptEnd: String) {
         self.init(texts, ChatTemplateTraits(chatTemplate).thoughts, promptEnd: promptEnd)
     }
@@ -51,7 +52,7 @@ public struct ResponseStops: TextStops {
         return (place == .speech ? stops.append(rest) : rest) + stops.finish()
     }
 
-    /// Goes on by what the buffer begins with; nil where that can't be told yet.
+    /// Scans the start of the buffer. Returns nil if more input is needed.
     private mutating func step(_ form: ReasoningFormat) -> String? {
         switch (place, form) {
         case (.space, _):
@@ -78,13 +79,13 @@ public struct ResponseStops: TextStops {
         case (.thoughts, .messages(let marks)): return read(upTo: marks.end, then: .beginning)
         case (.speech, .messages(let marks)): return speak(upTo: marks.end, then: .beginning)
         case (.speech, .between(let marks)):
-            // Where the marks are control tokens, a model may think again later.
+            // A model whose delimiters are control tokens may resume reasoning later.
             guard marks.start != "<think>" else { return stops.append(take(buffer.count)) }
             return speak(upTo: marks.start, then: .thoughts)
         }
     }
 
-    /// Up to the mark and with it; without one, what can't be part of it.
+    /// Passes text through, up to and including `mark`, holding back a partial delimiter.
     private mutating func read(upTo mark: String, then next: Place) -> String? {
         let mark = Array(mark.utf8)
         if let range = buffer.firstRange(of: mark) {
@@ -95,7 +96,7 @@ public struct ResponseStops: TextStops {
         return count == 0 ? nil : take(count)
     }
 
-    /// The same, but stop strings end it.
+    /// Like `read(upTo:then:)`, but also matches stop strings.
     private mutating func speak(upTo mark: String, then next: Place) -> String? {
         let bytes = Array(mark.utf8)
         guard let range = buffer.firstRange(of: bytes) else {

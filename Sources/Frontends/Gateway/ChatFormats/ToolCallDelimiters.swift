@@ -1,9 +1,9 @@
-/// The marks between which a model writes calls of tools: tags, or control tokens.
+/// The tags or control tokens that a model family writes around tool calls.
 ///
-/// Line feeds stand where models write them; when calls are read, they may be missing, or others
-/// may be there.
+/// The delimiters include the newlines that models usually write. The parser tolerates missing or
+/// extra ones.
 struct ToolCallDelimiters: Hashable, Sendable {
-    /// What stands before and behind something.
+    /// An opening and a closing delimiter.
     struct Pair: Hashable, Sendable {
         var start: String
         var end: String
@@ -11,21 +11,22 @@ struct ToolCallDelimiters: Hashable, Sendable {
         init(_ start: String, _ end: String) { (self.start, self.end) = (start, end) }
     }
 
+    /// The notation of a tool call's arguments.
     enum Arguments: Hashable, Sendable {
         case json
-        /// As JSON, but names stand without quotation marks, and texts between marks of their own.
+        /// Like JSON, but with unquoted keys and a special quote token around strings.
         case gemma
-        /// Each argument has a name and a value between marks.
+        /// Each argument's name and value are wrapped in delimiters.
         case parameters(ParameterMarks)
     }
 
-    /// Around all calls of an answer.
+    /// The delimiters around all the calls of a response.
     var section = Pair("", "")
-    /// Before the name of a function, and behind its arguments.
+    /// The delimiters before a function's name and after its arguments.
     var call: Pair
-    /// Between the name and the arguments.
+    /// The delimiter between the name and the arguments.
     var nameEnd: String
-    /// Between two calls.
+    /// The separator between two calls.
     var separator = ""
     var arguments = Arguments.json
 
@@ -33,14 +34,14 @@ struct ToolCallDelimiters: Hashable, Sendable {
         if case .parameters(let marks) = arguments { marks } else { nil }
     }
 
-    // MARK: as they are read
+    // MARK: parsing
 
-    /// Each of them may come first; the last one stands before the name.
+    /// The delimiters that can start a call. The last one precedes the name.
     var openings: [String] { Self.lines([section.start, call.start]) }
-    /// What may follow the arguments.
+    /// The delimiters that can follow the arguments.
     var closings: [String] { Self.lines([call.end, section.end]) }
 
-    /// What the arguments follow; nil where that is the name itself.
+    /// The delimiter before the arguments, or nil if they directly follow the name.
     var argumentsMark: String? {
         guard let last = Self.lines([nameEnd]).last else { return nil }
         return last.lastIndex(of: "<").map { String(last[$0...]) } ?? last
@@ -51,13 +52,13 @@ struct ToolCallDelimiters: Hashable, Sendable {
     }
 }
 
-/// The marks around the name of an argument, and around its value.
+/// The delimiters around the name and the value of one tool argument.
 struct ParameterMarks: Hashable, Sendable {
     var name: ToolCallDelimiters.Pair
     var value: ToolCallDelimiters.Pair
-    /// Whether the value stands on lines of its own.
+    /// Whether the value is on its own lines.
     var hasOwnLines = false
-    /// Whether an attribute says that the value is a text.
+    /// Whether an attribute marks string values.
     var isTyped = false
 
     static let functions = ParameterMarks(
@@ -66,7 +67,7 @@ struct ParameterMarks: Hashable, Sendable {
         hasOwnLines: true)
 }
 
-// MARK: the forms
+// MARK: model families
 
 extension ToolCallDelimiters {
     /// Qwen3-Coder, Qwen 3.5 and 3.6, Nemotron 3, Step.
@@ -75,7 +76,7 @@ extension ToolCallDelimiters {
         separator: "\n",
         arguments: .parameters(.functions))
 
-    /// GLM from 4.5, Laguna. Before 4.7 a line feed follows each mark.
+    /// GLM 4.5 and later, and Laguna. Before GLM 4.7, a newline follows each delimiter.
     static func keys(lineFeed: String) -> ToolCallDelimiters {
         ToolCallDelimiters(
             call: Pair("<tool_call>", "</tool_call>"), nameEnd: lineFeed, separator: lineFeed,
@@ -85,7 +86,7 @@ extension ToolCallDelimiters {
                     value: Pair("<arg_value>", "</arg_value>" + lineFeed))))
     }
 
-    /// Hy3, whose tags have an ending such as `:opensource`.
+    /// Hy3, whose tags have a suffix such as `:opensource`.
     static func endingKeys(_ ending: String) -> ToolCallDelimiters {
         func pair(_ name: String, _ lineFeed: String = "\n") -> Pair {
             Pair("<\(name)\(ending)>", "</\(name)\(ending)>" + lineFeed)
@@ -98,7 +99,7 @@ extension ToolCallDelimiters {
                 ParameterMarks(name: pair("arg_key"), value: pair("arg_value"))))
     }
 
-    /// MiniMax, DeepSeek from 3.2 and Muse, which differ in what begins the names of their tags.
+    /// MiniMax, DeepSeek 3.2 and later, and Muse, which differ in the prefix of their tags.
     static func invocations(
         _ prefix: String, section: String, isTyped: Bool = false
     ) -> ToolCallDelimiters {
@@ -129,13 +130,13 @@ extension ToolCallDelimiters {
         call: Pair("<｜tool▁call▁begin｜>function<｜tool▁sep｜>", "\n```<｜tool▁call▁end｜>"),
         nameEnd: "\n```json\n", separator: "\n")
 
-    /// gpt-oss, whose calls are messages to a function.
+    /// gpt-oss, whose calls are messages addressed to a function.
     static let messages = ToolCallDelimiters(
         call: Pair("<|channel|>commentary to=functions.", ""),
         nameEnd: " <|constrain|>json<|message|>")
 
-    /// Around calls in Python's notation. LFM2's are control tokens, which an answer's text may
-    /// lack.
+    /// The delimiters around calls in Python notation. LFM2's are control tokens, which may be
+    /// missing from the decoded text.
     static let liquid = Pair("<|tool_call_start|>", "<|tool_call_end|>")
     static let olmo = Pair("<function_calls>", "</function_calls>")
 

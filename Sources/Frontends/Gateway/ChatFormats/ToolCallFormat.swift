@@ -1,19 +1,19 @@
-/// How a model writes calls of tools.
+/// The syntax in which a model writes tool calls.
 enum ToolCallFormat: Hashable, Sendable {
-    /// `<tool_call>{"name": …, "arguments": …}</tool_call>`: Hermes, Qwen 2.5 and 3, and whatever
-    /// has no form of its own.
+    /// `<tool_call>{"name": …, "arguments": …}</tool_call>`: Hermes, Qwen 2.5 and 3, and models
+    /// without a format of their own.
     case tagged
-    /// `{"name": …, "parameters": …}` as the whole answer: Llama 3.
+    /// `{"name": …, "parameters": …}` as the whole response: Llama 3.
     case bare
     /// `[TOOL_CALLS][{"name": …, "arguments": …}]`, and later `[TOOL_CALLS]name[ARGS]{…}`: Mistral.
-    /// The marks are control tokens, which an answer's text may lack.
+    /// The delimiters are control tokens, which may be missing from the decoded text.
     case listed
-    /// `[name(argument="value")]` between marks, as Python has calls: LFM2, OLMo 3.
+    /// Python calls such as `[name(argument="value")]` between delimiters: LFM2, OLMo 3.
     case python(ToolCallDelimiters.Pair)
-    /// Between marks of its own: most families since 2025.
+    /// Family-specific delimiters: most families since 2025.
     case marked(ToolCallDelimiters)
 
-    /// Where a call begins, unless it begins the answer.
+    /// The delimiters that start a call in the middle of a response.
     var openings: [String] {
         switch self {
         case .tagged: ["<tool_call>"]
@@ -24,7 +24,7 @@ enum ToolCallFormat: Hashable, Sendable {
         }
     }
 
-    /// What begins a call even where thoughts have no end yet.
+    /// The delimiters that start a call even inside an unclosed reasoning block.
     var openingsInThoughts: [String] {
         switch self {
         case .tagged: ["<tool_call>\n{"]
@@ -35,15 +35,16 @@ enum ToolCallFormat: Hashable, Sendable {
         }
     }
 
-    /// Whether an answer that begins with a call needs no opening.
+    /// Whether a call at the start of a response needs no opening delimiter.
     var needsNoOpening: Bool {
         self == .bare || self == .listed || self == .python(ToolCallDelimiters.liquid)
     }
 
-    /// The member that has the arguments.
+    /// The JSON key that holds the arguments.
     var argumentsName: String { self == .bare ? "parameters" : "arguments" }
 
-    /// Those that some models write whatever their template says.
+    /// The format's delimiters. The fallback is `<function=…>`, which some models write regardless
+    /// of their template.
     var marks: ToolCallDelimiters {
         if case .marked(let marks) = self { marks } else { .functions }
     }

@@ -2,23 +2,23 @@ import Grammars
 import JSON
 import Primitives
 
-/// What holds calls to their form.
+/// Builds the grammars that constrain tool calls to a model's format and the tools' schemas.
 struct ToolGrammar {
     let form: ToolCallFormat
     let thoughts: ReasoningFormat?
     let tools: [Tool]
 
-    /// Calls and nothing else: one, or up to so many.
+    /// A grammar of one to `maximum` calls and no other text.
     func calls(maximum: Int) throws(GatewayError) -> Grammar {
         switch form {
-        // The form has one call only.
+        // This format allows only one call.
         case .bare: return try choice { tool throws(GatewayError) in try call(tool) }
         case .listed, .python(ToolCallDelimiters.liquid):
             return try list("[", ", ", "]", maximum: maximum)
         case .python(let marks): return try list(marks.start, "\n", marks.end, maximum: maximum)
         case .tagged: return try list("", "\n", "", maximum: maximum)
         case .marked(let marks):
-            // Each message is for one function.
+            // Each message is addressed to one function.
             guard thoughts != .messages(.recipients) else {
                 return try choice { tool throws(GatewayError) in
                     .sequence([
@@ -43,8 +43,8 @@ struct ToolGrammar {
         return .sequence([.literal(start), first, more, .literal(end)])
     }
 
-    /// Free text, in which an opening begins a call; nil where the model's calls have no opening
-    /// that a grammar could see.
+    /// A grammar of free text in which an opening delimiter starts a call. Returns nil if the
+    /// format has no opener that a grammar can match.
     func textWithCalls(allowsSeveral: Bool) throws(GatewayError) -> Grammar? {
         guard let opening = form.openings.first, !form.needsNoOpening else { return nil }
         if case .python = form { return nil }
@@ -72,9 +72,8 @@ struct ToolGrammar {
         return grammars.count == 1 ? grammars[0] : .choice(grammars)
     }
 
-    /// One call, or what follows its `opening`. Where it is forced, arguments are held to their
-    /// schema, and a schema that can't be is refused; where the model is free to call, any object
-    /// will do then.
+    /// A grammar of one call, or of the part after `opening`. An unsupported schema throws if
+    /// `isStrict` (a forced call), and otherwise falls back to any JSON object.
     private func call(
         _ tool: Tool, isStrict: Bool = true, behind opening: String = ""
     ) throws(GatewayError) -> Grammar {
@@ -118,15 +117,16 @@ struct ToolGrammar {
             parameter: "tools")
     }
 
-    // MARK: arguments between marks
+    // MARK: delimited arguments
 
-    /// Whether a call has to be JSON within the marks of all calls, which only one can be.
+    /// Whether a call must fall back to JSON inside the section delimiters, which allows only one
+    /// call.
     private func writesJSON(in marks: ToolCallDelimiters) -> Bool {
         guard let parameters = marks.parameters, !marks.section.start.isEmpty else { return false }
         return tools.contains { self.parameters($0, parameters, isStrict: true) == nil }
     }
 
-    /// Nil where marks can't hold the arguments to their schema, as JSON can.
+    /// A grammar of delimited arguments. Returns nil if only JSON can enforce the schema.
     private func parameters(_ tool: Tool, _ marks: ParameterMarks, isStrict: Bool) -> Grammar? {
         let schema = tool.parameters
         guard schema["properties"] != nil || schema.object?.keys == ["type"] else { return nil }
@@ -149,7 +149,8 @@ struct ToolGrammar {
         return .sequence(parts)
     }
 
-    /// A value and what closes it; nil where this can't be told from a text.
+    /// A grammar of a value and its closing delimiter. Returns nil if the schema can't be enforced
+    /// on an unquoted value.
     private func value(_ schema: JSONValue, _ root: JSONValue, _ end: String) -> Grammar? {
         let texts = schema["enum"]?.array?.compactMap(\.string) ?? []
         let parameter = ToolParameter(schema: schema)
@@ -161,7 +162,7 @@ struct ToolGrammar {
             return rules.allSatisfy { schema[$0] == nil } ? .text(upTo: end) : nil
         }
         guard !parameter.types.contains("string"), let object = schema.object else { return nil }
-        // Definitions stand in the schema around this one.
+        // References resolve against the enclosing schema's definitions.
         var whole = object
         for name in ["$defs", "definitions"] {
             if let definitions = root[name] { whole.add(definitions, for: name) }

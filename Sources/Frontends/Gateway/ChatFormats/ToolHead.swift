@@ -1,23 +1,24 @@
 import JSON
 import Primitives
 
-/// The beginning of a call: up to its arguments.
+/// The parsed start of a tool call, up to its arguments.
 struct ToolHead {
+    /// The form of the arguments that remain to be parsed.
     enum Rest {
-        /// JSON, perhaps within the object of the call.
+        /// JSON, possibly nested in the call's own object.
         case arguments(isInObject: Bool)
         case parameters
-        /// In a notation of the model's own.
+        /// A model-specific notation.
         case notation(ArgumentNotation)
-        /// The call was read as a whole.
+        /// The whole call has already been parsed.
         case nothing(arguments: String)
     }
 
     var name: String
     var rest: Rest
 
-    /// Reads from an opening, or from where a call may begin without one, and leaves the scanner
-    /// where the arguments begin.
+    /// Parses from an opening delimiter, or from a position where a call needs none. Leaves the
+    /// scanner at the start of the arguments.
     init(
         _ scanner: inout ToolScanner, _ form: ToolCallFormat, _ tools: [String: Tool],
         needsOpening: Bool
@@ -45,13 +46,13 @@ struct ToolHead {
         guard tools[name] != nil else { throw .mismatch }
     }
 
-    /// From the name to where the arguments begin.
+    /// Parses from the function's name to the start of its arguments.
     private static func marked(
         _ scanner: inout ToolScanner, _ marks: ToolCallDelimiters, _ tools: [String: Tool]
     ) throws(ToolScanner.Stop) -> ToolHead {
         let name = try knownName(&scanner, tools)
         let next = try scanner.next
-        // Part of another name.
+        // The match is only a prefix of a longer, unknown name.
         guard next != UInt8(ascii: "_"), next != UInt8(ascii: "-"), !next.isLetterOrDigit else {
             throw .mismatch
         }
@@ -67,12 +68,12 @@ struct ToolHead {
                 ? .notation(.gemma(GemmaArguments())) : .arguments(isInObject: false))
     }
 
-    /// The longest of the tools' names that comes next.
+    /// Consumes the longest tool name that matches.
     private static func knownName(
         _ scanner: inout ToolScanner, _ tools: [String: Tool]
     ) throws(ToolScanner.Stop) -> String {
         let rest = scanner.bytes[scanner.index...]
-        // One name may begin another.
+        // One name may be a prefix of another.
         let isBegun = tools.keys.contains {
             $0.utf8.count > rest.count && $0.utf8.starts(with: rest)
         }
@@ -110,12 +111,12 @@ struct ToolHead {
                 }
             }
         }
-        // In another order, or with arguments that are no object: read as a whole.
+        // The keys are in another order, or the arguments are not an object: parse the whole call.
         scanner = start
         return try whole(&scanner)
     }
 
-    /// A member's name; the scanner goes on to its value.
+    /// Consumes an object key and advances to its value.
     private static func key(_ scanner: inout ToolScanner) throws(ToolScanner.Stop) -> String {
         guard let key = try string(&scanner) else { throw .mismatch }
         scanner.skipSpace()
@@ -137,7 +138,7 @@ struct ToolHead {
             let name = call["name"]?.string
         else { throw .mismatch }
         var arguments = call["arguments"] ?? call["parameters"] ?? .object(JSONObject())
-        // Some write the object as a text.
+        // Some models write the object as a string.
         if let text = arguments.string {
             arguments = (try? JSONValue(parsing: Array(text.utf8))) ?? .null
         }
@@ -145,7 +146,7 @@ struct ToolHead {
         return ToolHead(name: name, rest: .nothing(arguments: arguments.text))
     }
 
-    // MARK: `[{…}, {…}]`, or `name{…}` with marks between
+    // MARK: `[{…}, {…}]`, or `name{…}` with delimiters in between
 
     private static func listed(
         _ scanner: inout ToolScanner, _ tools: [String: Tool]

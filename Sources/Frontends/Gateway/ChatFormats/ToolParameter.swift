@@ -1,8 +1,8 @@
 import JSON
 
-/// An argument that stands between tags as plain text, and what its schema makes of it.
+/// Converts a tool argument written as plain text between tags to JSON, according to its schema.
 struct ToolParameter: Hashable, Sendable {
-    /// Names of JSON Schema's types; none where anything may come.
+    /// The allowed JSON Schema types. Empty allows any type.
     let types: Set<String>
 
     init(_ name: String, of tool: Tool?) {
@@ -11,10 +11,10 @@ struct ToolParameter: Hashable, Sendable {
 
     init(schema: JSONValue?) { types = schema.map(Self.types) ?? [] }
 
-    /// Where the model says that it is one, whatever the schema says.
+    /// A parameter that the model marked as a string, regardless of the schema.
     static let text = ToolParameter(schema: .members(["type": .string("string")]))
 
-    /// A text and nothing else, which can be told while it grows.
+    /// Whether the value can only be a string, and so can be streamed.
     var isText: Bool { types == ["string"] }
 
     /// The value as JSON.
@@ -30,7 +30,7 @@ struct ToolParameter: Hashable, Sendable {
         return parsed.text
     }
 
-    /// A part of a text as it stands within quotation marks.
+    /// Escapes a fragment for use inside a JSON string.
     static func escaped(_ text: String) -> String {
         String(JSONText.quoted(text).unicodeScalars.dropFirst().dropLast())
     }
@@ -47,7 +47,7 @@ struct ToolParameter: Hashable, Sendable {
 }
 
 extension String {
-    /// Without space around it.
+    /// The string without leading and trailing whitespace.
     var trimmed: String {
         let scalars = unicodeScalars
         guard let first = scalars.firstIndex(where: { !$0.properties.isWhitespace }),
@@ -58,6 +58,6 @@ extension String {
 }
 
 extension JSONValue {
-    /// As models have read most JSON.
+    /// The value as JSON with spaces, the style that models have seen most.
     var text: String { JSONText.of(self, isSpaced: true) }
 }

@@ -1,30 +1,31 @@
 import JSON
 
-/// Splits the text of an answer, as it grows, into what the client reads and calls of tools.
+/// Splits a model's streaming output into text and tool calls.
 ///
-/// However the text is cut into pieces, the calls are the same. Text that only looks like a call,
-/// or calls what is not there, stays text. Space around calls is dropped.
+/// The calls do not depend on how the input is chunked. Text that only resembles a call, or that
+/// calls an unknown tool, stays text. Whitespace around calls is dropped.
 struct ToolReader: Sendable {
     typealias Piece = AnswerReader.Piece
 
+    /// The part of the output that is being parsed.
     private enum State: Hashable, Sendable {
-        /// There are no tools, and all text is the client's.
+        /// There are no tools, so all output is text.
         case plain
-        /// A call may begin here without an opening.
+        /// A call may start here without an opening delimiter.
         case beginning
         case text
-        /// An opening comes next, perhaps behind space.
+        /// An opening delimiter is next, possibly after whitespace.
         case opened
-        /// The arguments come as JSON, perhaps within the object of the call.
+        /// Inside JSON arguments, possibly nested in the call's own object.
         case arguments(JSONSpan, isInObject: Bool)
-        /// The arguments are whole, and the object around them ends.
+        /// The arguments are complete, and the enclosing object is closing.
         case ending(JSONSpan)
-        /// Arguments come in tags; `count` of them are there.
+        /// Inside tagged arguments, of which `count` have been parsed.
         case parameters(count: Int)
         case parameter(ToolParameter, count: Int)
         case notation(ArgumentNotation)
         case between
-        /// Nothing may follow the only call.
+        /// The only allowed call has ended, and further output is dropped.
         case over
     }
 
@@ -32,14 +33,14 @@ struct ToolReader: Sendable {
     private let tools: [String: Tool]
     private let allowsSeveralCalls: Bool
     private var state: State
-    /// What can't be told yet.
+    /// Input that can't be classified yet.
     private var buffer: [UInt8] = []
     private var callCount = 0
     private var name = ""
 
     /// - Parameters:
-    ///   - chat: has the tools that may be called.
-    ///   - form: how the model writes calls.
+    ///   - chat: provides the tools that may be called.
+    ///   - form: the model's tool call syntax.
     init(_ chat: Chat, form: ToolCallFormat) {
         self.form = form
         tools = Dictionary(chat.tools.map { ($0.name, $0) }) { first, _ in first }
@@ -58,7 +59,7 @@ struct ToolReader: Sendable {
         return pieces
     }
 
-    /// What was held back, when the answer has ended.
+    /// Flushes buffered output at the end of the response.
     mutating func finish() -> [Piece] {
         defer { buffer = [] }
         switch state {
@@ -71,7 +72,7 @@ struct ToolReader: Sendable {
         }
     }
 
-    /// Goes on by what the buffer begins with; throws `incomplete` where that can't be told yet.
+    /// Parses the start of the buffer. Throws `incomplete` if more input is needed.
     private mutating func step(_ pieces: inout [Piece]) throws(ToolScanner.Stop) {
         switch state {
         case .plain: return
@@ -105,7 +106,7 @@ struct ToolReader: Sendable {
         return String(decoding: buffer[..<count], as: UTF8.self)
     }
 
-    // MARK: the beginning of a call
+    // MARK: the start of a call
 
     private mutating func readHead(_ pieces: inout [Piece]) throws(ToolScanner.Stop) {
         var scanner = ToolScanner(buffer)
@@ -120,7 +121,7 @@ struct ToolReader: Sendable {
         }
     }
 
-    /// Where the first character of the opening ends: what follows it may be a call after all.
+    /// The index after the first character of a false opener. A real call may still follow it.
     private var openingEnd: Int { 1 + (buffer.firstIndex { !$0.isSpace } ?? 0) }
 
     private mutating func begin(_ head: ToolHead, _ pieces: inout [Piece]) {
@@ -162,7 +163,7 @@ struct ToolReader: Sendable {
         if span.isWhole { endCall() } else { state = .ending(span) }
     }
 
-    /// Up to the end of the span, or of the buffer.
+    /// Advances to the end of the span or of the buffer, whichever comes first.
     private func advance(_ span: JSONSpan) -> (JSONSpan, count: Int) {
         var span = span
         for (index, byte) in buffer.enumerated() {
@@ -186,7 +187,7 @@ struct ToolReader: Sendable {
         }
     }
 
-    // MARK: arguments between marks
+    // MARK: delimited arguments
 
     private var marks: ParameterMarks {
         form.marks.parameters ?? .functions
@@ -204,7 +205,7 @@ struct ToolReader: Sendable {
         let written = try scanner.text(upTo: marks.name.end.trimmed)
         let attributes =
             marks.value.start.isEmpty ? "" : try scanner.text(upTo: marks.value.start)
-        // One line feed belongs to the tag.
+        // The first newline belongs to the tag.
         if marks.hasOwnLines, try scanner.next == UInt8(ascii: "\n") { scanner.index += 1 }
         let parameter =
             attributes.contains("string=\"true\"")
@@ -234,7 +235,7 @@ struct ToolReader: Sendable {
         state = .parameters(count: count + 1)
     }
 
-    // MARK: behind a call
+    // MARK: after a call
 
     private mutating func readBetween() throws(ToolScanner.Stop) {
         var scanner = ToolScanner(buffer)
@@ -243,7 +244,7 @@ struct ToolReader: Sendable {
         buffer.removeFirst(scanner.index)
     }
 
-    /// Goes behind what belongs to the last call, and says what may follow.
+    /// Consumes the last call's closing delimiters and returns the next state.
     private func next(_ scanner: inout ToolScanner) throws(ToolScanner.Stop) -> State {
         switch form {
         case .tagged, .marked:
@@ -258,14 +259,14 @@ struct ToolReader: Sendable {
             _ = try scanner.skip("]")
             return .text
         case .python(let marks):
-            // Another call may follow with and without these.
+            // Each of these is optional before the next call.
             for closing in [",", "]", marks.end] {
                 scanner.skipSpace()
                 _ = try scanner.skip(closing)
             }
             return .beginning
         case .bare:
-            // Some write several calls, though the form has one only.
+            // Some models write several calls, although the format allows only one.
             var other = scanner
             if try !other.skip(";") { _ = try other.skip(",") }
             other.skipSpace()

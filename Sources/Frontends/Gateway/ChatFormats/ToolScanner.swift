@@ -1,9 +1,10 @@
-/// Reads the beginning of a call, of which the rest may still come.
+/// A cursor over the bytes of a tool call that may still be incomplete.
 struct ToolScanner {
+    /// The reason why scanning can't continue.
     enum Stop: Error {
-        /// The text ends too early to tell.
+        /// More input is needed.
         case incomplete
-        /// It is no call.
+        /// The input is not a tool call.
         case mismatch
     }
 
@@ -23,7 +24,7 @@ struct ToolScanner {
         while index < bytes.count, bytes[index].isSpace { index += 1 }
     }
 
-    /// Goes behind `text` where it comes next.
+    /// Consumes `text` if it is next.
     mutating func skip(_ text: String) throws(Stop) -> Bool {
         var place = index
         for byte in text.utf8 {
@@ -39,7 +40,8 @@ struct ToolScanner {
         guard try skip(text) else { throw .mismatch }
     }
 
-    /// What stands before `end`, of at most `limit` bytes; goes behind that.
+    /// Consumes the input through `end` and returns the text before it. Gives up if `end` is
+    /// missing after `limit` bytes.
     mutating func text(upTo end: String, limit: Int = .max) throws(Stop) -> String {
         let rest = bytes[index...]
         guard let range = rest.firstRange(of: Array(end.utf8)) else {
@@ -49,7 +51,7 @@ struct ToolScanner {
         return String(decoding: bytes[index..<range.lowerBound], as: UTF8.self)
     }
 
-    /// A JSON value from here to its end, as it is written.
+    /// Consumes one JSON value and returns its raw bytes.
     mutating func value() throws(Stop) -> [UInt8] {
         let start = index
         var span = JSONSpan()
@@ -68,7 +70,7 @@ struct JSONSpan: Hashable, Sendable {
     private var isEscaped = false
     private(set) var isWhole = false
 
-    /// - Parameter depth: how many objects and arrays are open already.
+    /// - Parameter depth: the number of objects and arrays that are already open.
     init(depth: Int = 0) { self.depth = depth }
 
     mutating func advance(_ byte: UInt8) {
@@ -93,10 +95,10 @@ struct JSONSpan: Hashable, Sendable {
 }
 
 extension UInt8 {
-    /// As JSON knows it.
+    /// Whether the byte is JSON whitespace.
     var isSpace: Bool { self == 0x20 || self == 0x0A || self == 0x0D || self == 0x09 }
 
-    /// In ASCII.
+    /// Whether the byte is an ASCII letter or digit.
     var isLetterOrDigit: Bool {
         (0x30...0x39).contains(self) || (0x41...0x5A).contains(self) || (0x61...0x7A).contains(self)
     }

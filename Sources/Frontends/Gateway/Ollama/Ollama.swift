@@ -1,7 +1,7 @@
 import JSON
 import Primitives
 
-/// Ollama's dialect, which many small tools speak. Streams unless told not to.
+/// The Ollama-compatible API, used by many small tools. Responses stream by default.
 enum Ollama {
     static func body(of error: GatewayError) -> String {
         var line = JSONLine()
@@ -63,8 +63,8 @@ enum Ollama {
         return .answer(request, OllamaWriter(call, chat, request.form, kind, isStream: isStream))
     }
 
-    /// A request without a prompt loads the model, or with `keep_alive` 0 lets it go. The mesh does
-    /// both by itself, so that it is enough to say whether the model is there.
+    /// In Ollama, a request without a prompt loads the model, or unloads it if `keep_alive` is 0.
+    /// The mesh does both automatically, so this only checks that the model exists.
     private static func load(
         _ fields: RequestFields, _ call: GatewayCall, _ kind: OllamaWriter.Kind
     ) throws(GatewayError) -> GatewayAction {
@@ -80,7 +80,8 @@ enum Ollama {
         }
     }
 
-    /// Clients fetch a model that they don't find. One that is there is fetched already.
+    /// Handles a pull, which clients send when they can't find a model. It downloads nothing, and
+    /// succeeds only if the model is already available.
     static func pull(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
         let name = try OllamaRequest.modelName(try RequestFields(call.body))
         return .models { models throws(GatewayError) in
@@ -116,7 +117,7 @@ enum Ollama {
         }
     }
 
-    /// `/api/embeddings`, the older route for one text.
+    /// The legacy embeddings endpoint, which takes a single string.
     static func embeddings(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
         let fields = try RequestFields(call.body)
         let prompt = try fields.required("prompt", fields.string("prompt"))

@@ -1,8 +1,8 @@
 import JSON
 
-/// `/api/version`, `/api/tags`, `/api/show` and `/api/ps`.
+/// The endpoints for the version and for listing and describing models.
 extension Ollama {
-    /// The release of Ollama whose routes these are. Clients ask for a least one.
+    /// The Ollama version whose API is implemented. Clients check for a minimum version.
     private static let release = "0.14.0"
 
     static func version(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
@@ -18,7 +18,7 @@ extension Ollama {
         }
     }
 
-    /// The models that are loaded: the mesh holds all of them ready.
+    /// Lists loaded models. Every model that the mesh serves counts as loaded.
     static func running(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
         let time = date(call.secondsSince1970 + 86_400)
         return .models { models throws(GatewayError) in
@@ -35,7 +35,7 @@ extension Ollama {
         return .models(describing: name) { models throws(GatewayError) in
             let model = try ModelTraits.named(name, in: models)
             var information = JSONLine()
-            // Clients look for the length under the architecture's name.
+            // Clients look up the context length under the architecture's name.
             information.add("general.architecture", "bored")
             information.add("bored.context_length", model.contextLength)
             var line = JSONLine()
@@ -71,8 +71,9 @@ extension Ollama {
     }
 }
 
+/// Constant parts of a model description in Ollama's format.
 enum OllamaModels {
-    /// Clients' types want these members; what isn't known stays empty.
+    /// The `details` object. Client types require every field, so unknown values are empty.
     static var details: JSONLine {
         var line = JSONLine()
         line.add("parent_model", "")

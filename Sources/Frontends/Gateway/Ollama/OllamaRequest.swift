@@ -2,7 +2,7 @@ import JSON
 import Primitives
 import Transformers
 
-/// What requests for chats and for completions have in common.
+/// Parsing shared by Ollama's chat and generate requests.
 enum OllamaRequest {
     static func read(
         _ fields: RequestFields, _ prompt: AnswerRequest.Prompt, _ call: GatewayCall
@@ -11,7 +11,7 @@ enum OllamaRequest {
         var request = try options.request(
             model: try modelName(fields), [prompt], drawnSeed: call.drawnSeed)
         request.cutsLongChats = try fields.bool("truncate") ?? true
-        // -1 stands for no limit, -2 for the context's.
+        // -1 means no limit, and -2 means until the context is full.
         if let count = try options.integer("num_predict", in: -2 ... .max), count > 0 {
             request.maximumTokenCount = count
         }
@@ -24,14 +24,14 @@ enum OllamaRequest {
         return request
     }
 
-    /// Some clients add the tag that Ollama gives to a model without one.
+    /// The requested model, without the default tag `:latest` that some clients append.
     static func modelName(_ fields: RequestFields) throws(GatewayError) -> String {
         let older = try fields.string("name")
         let name = try fields.required("model", fields.string("model") ?? older)
         return name.hasSuffix(":latest") ? String(name.dropLast(7)) : name
     }
 
-    /// `format`: empty, `json` or a schema.
+    /// Parses `format`: empty, `json` or a schema.
     private static func form(_ fields: RequestFields) throws(GatewayError) -> ResponseFormat {
         guard let format = fields["format"] else { return .text }
         switch format {
@@ -44,7 +44,7 @@ enum OllamaRequest {
         }
     }
 
-    /// `think` is true, false or an effort; some chat templates read it.
+    /// Converts `think` (a Boolean or an effort level) to chat template variables.
     static func variables(_ fields: RequestFields) -> JSONObject {
         var variables = JSONObject()
         guard let think = fields["think"] else { return variables }
@@ -91,13 +91,13 @@ enum OllamaRequest {
             "images", "'\(fields.fullName("images"))' must be empty: only text input is supported.")
     }
 
-    /// 0, or a duration such as `0s`.
+    /// Whether `value` is a zero duration, such as `0` or `"0s"`.
     static func isNoTime(_ value: JSONValue?) -> Bool {
         guard let text = value?.string else { return value?.number == 0 }
         return text.first == "0" && !text.contains { ("1"..."9").contains($0) }
     }
 
-    /// Clients send empty texts and lists for "none".
+    /// Whether `value` is set. Clients send empty strings and arrays to mean "none".
     static func isFilled(_ value: JSONValue?) -> Bool {
         guard let value else { return false }
         return value.string != "" && value.array != []

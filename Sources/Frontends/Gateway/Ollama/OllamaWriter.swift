@@ -1,11 +1,13 @@
 import JSON
 
-/// Writes an answer as one JSON object, or as a stream of them, one a line.
+/// Serializes a response in Ollama's format: one JSON object, or a stream of newline-delimited
+/// objects.
 struct OllamaWriter: AnswerWriter {
+    /// The endpoint, which determines the field that carries the output.
     enum Kind: Sendable {
-        /// With `message`.
+        /// Output goes in `message`.
         case chat
-        /// With `response`.
+        /// Output goes in `response`.
         case completion
     }
 
@@ -23,17 +25,18 @@ struct OllamaWriter: AnswerWriter {
     private var calls: [Call] = []
     /// How many calls have been sent.
     private var sentCallCount = 0
-    /// Of tokens whose text hasn't been sent yet.
+    /// Reports for tokens whose text has not been sent yet.
     private var reports: [TokenReport] = []
     private var end: AnswerEnd?
     private var hasFailed = false
 
+    /// A tool call and the arguments received so far.
     private struct Call: Sendable {
         var name: String
         var arguments = ""
     }
 
-    /// `chat` is nil where a prompt is continued as it stands.
+    /// `chat` is nil for a raw prompt.
     init(
         _ call: GatewayCall, _ chat: Chat?, _ form: ResponseFormat, _ kind: Kind, isStream: Bool
     ) {
@@ -79,7 +82,7 @@ struct OllamaWriter: AnswerWriter {
         }
         thoughts += newThoughts
         text += new
-        // The last call may go on.
+        // The last tool call may be incomplete.
         let ready = takeCalls(before: calls.count - 1)
         guard isStream, !new.isEmpty || !newThoughts.isEmpty || !ready.isEmpty else { return "" }
         return line(newThoughts, text: new, calls: ready, isDone: false) + "\n"
@@ -97,8 +100,8 @@ struct OllamaWriter: AnswerWriter {
         return last + line(text: "", calls: [], isDone: true) + "\n"
     }
 
-    /// Calls that haven't been sent yet. One whose arguments broke off is no object, and is left
-    /// out; the reason for the end tells of it.
+    /// Takes the tool calls that have not been sent yet. Calls with truncated arguments are
+    /// omitted, and `done_reason` reports the truncation.
     private mutating func takeCalls(before end: Int) -> [JSONLine] {
         guard sentCallCount < end else { return [] }
         defer { sentCallCount = end }
@@ -129,7 +132,7 @@ struct OllamaWriter: AnswerWriter {
         return line.text
     }
 
-    /// What every line begins with.
+    /// The fields that every line starts with.
     static func line(
         _ kind: Kind, model: String, createdAt: String, _ thoughts: String = "", text: String,
         calls: [JSONLine] = []
@@ -152,7 +155,8 @@ struct OllamaWriter: AnswerWriter {
         return line
     }
 
-    /// Durations are in nanoseconds, and never 0: programs divide by them.
+    /// Adds the final statistics. Durations are in nanoseconds and at least 1, because clients
+    /// divide by them.
     private func addEnd(_ end: AnswerEnd, to line: inout JSONLine) {
         let prompt = max(1, Int(end.firstTokenMicroseconds) * 1_000)
         let answer = max(1, Int(end.decodeMicroseconds) * 1_000)

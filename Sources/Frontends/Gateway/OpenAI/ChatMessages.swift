@@ -1,6 +1,6 @@
 import JSON
 
-/// Reads the messages of a chat as OpenAI's clients write them.
+/// Parses chat messages in OpenAI's format.
 enum ChatMessages {
     static func read(_ fields: RequestFields) throws(GatewayError) -> [JSONValue] {
         let all = try fields.required("messages", fields.messages("messages"))
@@ -24,7 +24,7 @@ enum ChatMessages {
         result.add(.string(role), for: "role")
         let text = try text(message, "content")
         let calls = role == "assistant" ? try calls(message) : []
-        // What a tool returns may be nothing.
+        // Only user and system messages require content: a tool may return nothing.
         guard text != nil || role != "user" && role != "system" else {
             throw message.wrong("content", "'\(message.fullName("content"))' is missing.")
         }
@@ -34,7 +34,7 @@ enum ChatMessages {
         for name in ["name", "tool_call_id"] {
             if let value = try message.string(name) { result.add(.string(value), for: name) }
         }
-        // Servers call it by either name, and clients send it back.
+        // Servers use either field name for reasoning, and clients echo it back.
         let thoughts = try message.string("reasoning")
         if let thoughts = try message.string("reasoning_content") ?? thoughts {
             result.add(.string(thoughts), for: "reasoning_content")
@@ -42,13 +42,14 @@ enum ChatMessages {
         return result
     }
 
-    /// As written by clients, and as templates know them.
+    /// Maps the roles that clients send to the roles that chat templates use.
     private static let roles = [
         "system": "system", "developer": "system", "user": "user", "assistant": "assistant",
         "tool": "tool", "function": "tool",
     ]
 
-    /// A text, or the texts of a list of parts, one below the other; nil where there is none.
+    /// Reads a string, or a list of text parts joined by newlines. Returns nil if the field is
+    /// absent.
     static func text(_ fields: RequestFields, _ name: String) throws(GatewayError) -> String? {
         guard let value = fields[name] else { return nil }
         if let text = value.string { return text }
@@ -79,7 +80,7 @@ enum ChatMessages {
         }
     }
 
-    /// The calls that an earlier answer made.
+    /// The tool calls of an earlier assistant message.
     private static func calls(_ message: RequestFields) throws(GatewayError) -> [JSONValue] {
         var calls: [JSONValue] = []
         for call in try message.objects("tool_calls") ?? [] {

@@ -1,6 +1,7 @@
 import JSON
 
-/// Writes the answers of `/v1/completions`, whole or streamed: both are `text_completion`.
+/// Serializes text completions. The whole body and the stream's chunks are both `text_completion`
+/// objects.
 struct CompletionWriter: AnswerWriter {
     private var body: OpenAIBody
     private let echoes: Bool
@@ -8,11 +9,11 @@ struct CompletionWriter: AnswerWriter {
     private let hasLikelihoods: Bool
     private let prompts: [AnswerRequest.Prompt]
     private let answersPerPrompt: Int
-    /// Whether the echo comes with the reports of the prompt's tokens.
+    /// Whether the echo waits for the prompt's token reports.
     private let waitsForPrompt: Bool
     private var answers: [Answer]
 
-    /// What hasn't been sent yet.
+    /// The part of one completion that has not been sent yet.
     private struct Answer: Sendable {
         var text = ""
         var likelihoods = CompletionLogprobs()
@@ -20,8 +21,8 @@ struct CompletionWriter: AnswerWriter {
     }
 
     /// - Parameters:
-    ///   - hasAnswer: false where only the echo is wanted.
-    ///   - hasLikelihoods: whether the client asks for log-probabilities.
+    ///   - hasAnswer: false if the client only wants the echo.
+    ///   - hasLikelihoods: whether the client requested logprobs.
     init(
         _ call: GatewayCall, _ request: AnswerRequest, isStream: Bool, includesUsage: Bool,
         echoes: Bool, hasAnswer: Bool, hasLikelihoods: Bool
@@ -73,7 +74,7 @@ struct CompletionWriter: AnswerWriter {
         ).text
     }
 
-    /// Nil where the prompt came as token ids.
+    /// The prompt's text, or nil if the prompt was sent as token IDs.
     private func promptText(of answer: Int) -> String? {
         if case .text(let text) = prompts[answer / answersPerPrompt] { text } else { nil }
     }
@@ -114,13 +115,13 @@ struct CompletionWriter: AnswerWriter {
     }
 }
 
-/// `logprobs` of a completion: four lists with an element for each token.
+/// A completion's `logprobs` object: four parallel lists with one element per token.
 struct CompletionLogprobs: Sendable {
     private var tokens: [String] = []
     private var own: [String] = []
     private var best: [String] = []
     private var offsets: [Int] = []
-    /// Characters of the text up to here.
+    /// The character offset of the next token.
     private var offset = 0
 
     mutating func add(_ reports: [TokenReport]) {
@@ -133,12 +134,13 @@ struct CompletionLogprobs: Sendable {
         }
     }
 
-    /// Forgets the tokens, but not where the next one begins.
+    /// Clears the lists but keeps the running offset.
     mutating func removeAll() {
         (tokens, own, best, offsets) = ([], [], [], [])
     }
 
-    /// The chosen token is always among the best: clients compare it with them.
+    /// Serializes the top candidates. The chosen token is always included, because clients compare
+    /// it with them.
     private static func best(_ report: TokenReport) -> String {
         guard report.chosen.logProbability != nil else { return "null" }
         var line = JSONLine()

@@ -1,6 +1,6 @@
 import JSON
 
-/// OpenAI's dialect, which most clients speak.
+/// The OpenAI-compatible API, which most clients use.
 enum OpenAI {
     static func body(of error: GatewayError) -> String {
         var line = JSONLine()
@@ -8,7 +8,7 @@ enum OpenAI {
         return line.text
     }
 
-    /// `message`, `type`, `param` and `code`, all of them always, as clients' types want it.
+    /// The error object. Client types require all of `message`, `type`, `param` and `code`.
     static func object(of error: GatewayError) -> JSONLine {
         let (type, code) = names(of: error.kind)
         var line = JSONLine()

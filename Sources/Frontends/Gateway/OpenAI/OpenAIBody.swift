@@ -1,16 +1,17 @@
 import JSON
 
-/// The body of a chat's or a completion's answer: one object, or a stream of events.
+/// The response envelope shared by chat and text completions: one JSON object, or a stream of
+/// server-sent events.
 struct OpenAIBody: Sendable {
     let isStream: Bool
-    /// Whether a stream tells its usage at the end.
+    /// Whether a stream ends with a usage chunk.
     let includesUsage: Bool
-    /// The same throughout a stream, such as `chatcmpl-…`.
+    /// The completion ID, such as `chatcmpl-…`. It is the same in every chunk.
     let id: String
-    /// Such as `chat.completion`.
+    /// The object type, such as `chat.completion`.
     let object: String
     let secondsSince1970: Int
-    /// Known when the answer begins.
+    /// The model, set when the response begins.
     var model: ModelTraits?
     var promptTokenCount = 0
     var answerTokenCount = 0
@@ -30,7 +31,7 @@ struct OpenAIBody: Sendable {
         isStream ? "text/event-stream; charset=utf-8" : "application/json"
     }
 
-    /// An event of a stream; `change` may add members of our own.
+    /// Serializes one stream chunk. `change` can add nonstandard fields.
     func chunk(_ choice: JSONLine, change: (inout JSONLine) -> Void = { _ in }) -> String {
         var line = heading
         line.add("choices", [choice])
@@ -39,13 +40,13 @@ struct OpenAIBody: Sendable {
         return event(line)
     }
 
-    /// The last event of a stream that breaks off.
+    /// The final event of a failed stream.
     mutating func failure(_ error: GatewayError) -> String {
         hasFailed = true
         return "data: \(OpenAI.body(of: error))\n\n"
     }
 
-    /// What ends a stream; nothing where it broke off, since that isn't done.
+    /// The stream's terminator. A failed stream has none, because it is not done.
     var end: String {
         guard !hasFailed else { return "" }
         let last = "data: [DONE]\n\n"
@@ -53,7 +54,7 @@ struct OpenAIBody: Sendable {
         return event(whole([])) + last
     }
 
-    /// The whole body.
+    /// The body of a non-streaming response.
     func whole(_ choices: [JSONLine]) -> JSONLine {
         var usage = JSONLine()
         usage.add("prompt_tokens", promptTokenCount)
@@ -71,7 +72,7 @@ struct OpenAIBody: Sendable {
         line.add("object", object)
         line.add("created", secondsSince1970)
         line.add("model", model?.name ?? "")
-        // The same digest gives the same answer to the same seed.
+        // The same digest and seed give the same output.
         line.add("system_fingerprint", "fp_" + (model?.digest.prefix(16) ?? ""))
         return line
     }

@@ -1,6 +1,6 @@
 import JSON
 
-/// Writes the answers of a chat: `chat.completion`, or a stream of `chat.completion.chunk`.
+/// Serializes chat responses as a `chat.completion` or a stream of `chat.completion.chunk` objects.
 struct OpenAIChatWriter: AnswerWriter {
     private var body: OpenAIBody
     private let chat: Chat
@@ -10,13 +10,14 @@ struct OpenAIChatWriter: AnswerWriter {
     private var answers: [Answer]
     private var seed: UInt64?
 
+    /// The accumulated state of one choice.
     private struct Answer: Sendable {
         var reader: AnswerReader?
-        /// The texts and the arguments stay empty in a stream.
+        /// Reasoning, text and tool arguments accumulate only when not streaming.
         var thoughts = ""
         var text = ""
         var calls: [(name: String, arguments: String)] = []
-        /// Of tokens whose text hasn't been sent yet.
+        /// Reports for tokens whose text has not been sent yet.
         var reports: [TokenReport] = []
         var end: AnswerEnd?
         var wasRepaired = false
@@ -119,7 +120,7 @@ struct OpenAIChatWriter: AnswerWriter {
         return delta
     }
 
-    /// One chunk; `change` may add members of our own.
+    /// Serializes one chunk. `change` can add nonstandard fields.
     private mutating func chunk(
         _ answer: Int, _ delta: JSONLine, reason: String? = nil,
         change: (inout JSONLine) -> Void = { _ in }
@@ -152,7 +153,7 @@ struct OpenAIChatWriter: AnswerWriter {
         }
     }
 
-    /// `logprobs` of the tokens since the last time; null where nobody asked.
+    /// Takes the `logprobs` collected since the last call. Returns `null` if none were requested.
     private mutating func takeReports(of answer: Int) -> String {
         guard hasReports, !answers[answer].reports.isEmpty else { return "null" }
         defer { answers[answer].reports = [] }

@@ -1,7 +1,7 @@
 import JSON
 import Primitives
 
-/// `/v1/embeddings`.
+/// The embeddings endpoint.
 extension OpenAI {
     static func embeddings(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
         let fields = try RequestFields(call.body)
@@ -62,7 +62,7 @@ extension OpenAI {
         return line.text
     }
 
-    /// Float32, the lowest byte first, in base64 (RFC 4648, section 4).
+    /// Encodes little-endian Float32 values in base64 (RFC 4648, section 4).
     private static func base64(_ vector: [Float]) -> String {
         let alphabet = Array(
             "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/".utf8)

@@ -1,8 +1,8 @@
 import JSON
 
-/// What an answer has to look like.
+/// Structured outputs.
 extension OpenAI {
-    /// `response_format`: text, any JSON object, or JSON by a schema.
+    /// Parses `response_format`: text, any JSON object, or JSON that matches a schema.
     static func form(_ fields: RequestFields) throws(GatewayError) -> ResponseFormat {
         let other = try OtherServersForms.read(fields)
         guard let format = try fields.object("response_format") else { return other }
@@ -25,10 +25,11 @@ extension OpenAI {
     }
 }
 
-/// The same in the words of vLLM, SGLang and llama.cpp's server, whose clients send them here, too.
+/// Parses the structured output fields of vLLM, SGLang and llama.cpp's server, which their clients
+/// also send to this server.
 enum OtherServersForms {
-    /// Throws for forms that an answer can't be held to here: passed over, they would leave a text
-    /// that its reader doesn't expect.
+    /// Throws for constraints that can't be enforced. Ignoring them would produce output that the
+    /// client does not expect.
     static func read(_ fields: RequestFields) throws(GatewayError) -> ResponseFormat {
         let names = [
             "guided_regex", "guided_choice", "guided_grammar", "grammar", "regex", "ebnf",
@@ -55,7 +56,7 @@ enum OtherServersForms {
         }
     }
 
-    /// A schema, which may come as a text.
+    /// Reads a schema that is either an object or a string of JSON.
     private static func schema(
         _ name: String, in fields: RequestFields
     ) throws(GatewayError) -> ResponseFormat? {

@@ -1,8 +1,8 @@
 import JSON
 
-/// Log-probabilities of tokens as OpenAI's clients read them.
+/// Logprobs in OpenAI's format.
 extension OpenAI {
-    /// A token in a chat's `logprobs.content`.
+    /// One element of a chat response's `logprobs.content`.
     static func chatReport(_ report: TokenReport) -> JSONLine {
         var line = candidate(report.chosen)
         line.add("top_logprobs", report.best.map(candidate))
@@ -17,13 +17,14 @@ extension OpenAI {
         return line
     }
 
-    /// Types allow no infinity: "very unlikely" is this number, by the specification.
+    /// Formats a logprob. Client types don't allow infinity, so the specification uses -9999 for
+    /// very unlikely tokens.
     static func number(_ logProbability: Double?) -> String {
         guard let logProbability else { return "null" }
         return JSONText.number(max(logProbability, -9_999))
     }
 
-    /// A part of a character is told by its bytes, as OpenAI does.
+    /// A token's text. As in OpenAI's API, a partial UTF-8 character is written as escaped bytes.
     static func tokenText(_ bytes: [UInt8]) -> String {
         if let text = String(validating: bytes, as: UTF8.self) { return text }
         let digits = bytes.map { "\\x" + ($0 < 16 ? "0" : "") + String($0, radix: 16) }

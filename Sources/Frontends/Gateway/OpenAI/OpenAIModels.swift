@@ -1,6 +1,6 @@
 import JSON
 
-/// `/v1/models` and `/v1/models/{id}`.
+/// The endpoints that list models and retrieve one.
 extension OpenAI {
     static func models(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
         let created = call.secondsSince1970
@@ -11,7 +11,7 @@ extension OpenAI {
                 list.add("object", "list")
                 let models = models.withNamesOfTheirOwn
                 list.add("data", models.map { line(for: $0, created: created) })
-                // Anthropic's clients read pages of a list.
+                // Anthropic's clients expect pagination fields.
                 list.add("has_more", false)
                 list.add("first_id", raw: models.first.map { JSONText.quoted($0.name) } ?? "null")
                 list.add("last_id", raw: models.last.map { JSONText.quoted($0.name) } ?? "null")
@@ -30,7 +30,7 @@ extension OpenAI {
         return path.hasPrefix("/models/") ? String(path.dropFirst(8)) : nil
     }
 
-    /// The context's length under each of the names that clients look for.
+    /// Describes a model, with its context length under every field name that clients look for.
     private static func line(for model: ModelTraits, created: Int) -> JSONLine {
         var meta = JSONLine()
         meta.add("n_ctx", model.contextLength)
@@ -40,7 +40,7 @@ extension OpenAI {
         line.add("object", "model")
         line.add("created", created)
         line.add("owned_by", "bored")
-        // Anthropic's names for the same.
+        // Anthropic's equivalents of the fields above.
         line.add("type", "model")
         line.add("display_name", model.name)
         line.add("created_at", Ollama.date(created))

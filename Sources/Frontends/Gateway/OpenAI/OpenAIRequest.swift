@@ -1,9 +1,9 @@
 import JSON
 import Primitives
 
-/// What requests for chats and for completions have in common.
+/// Parsing shared by chat and text completion requests.
 extension OpenAI {
-    /// The request without what only one of the two has.
+    /// Builds a request from the fields that both endpoints have.
     static func request(
         _ fields: RequestFields, _ prompts: [AnswerRequest.Prompt], _ call: GatewayCall
     ) throws(GatewayError) -> AnswerRequest {
@@ -18,7 +18,7 @@ extension OpenAI {
         return request
     }
 
-    /// Whether the answer is streamed, and whether its usage is told at the end.
+    /// Whether the response is streamed, and whether the stream ends with usage.
     static func stream(
         _ fields: RequestFields
     ) throws(GatewayError) -> (isStream: Bool, includesUsage: Bool) {
@@ -28,7 +28,7 @@ extension OpenAI {
     }
 }
 
-/// `/v1/chat/completions`.
+/// The chat completions endpoint.
 extension OpenAI {
     static func chat(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
         let fields = try RequestFields(call.body)
@@ -50,8 +50,8 @@ extension OpenAI {
         return .answer(request, writer)
     }
 
-    /// A last message of the assistant is gone on with, as by llama.cpp's server and Ollama. The
-    /// two fields are vLLM's, by which a client can say what it wants.
+    /// Whether to continue a final assistant message. The default is yes, as in llama.cpp's server
+    /// and Ollama. Clients can override it with vLLM's two fields.
     private static func continuesAnswer(
         _ chat: Chat, _ fields: RequestFields
     ) throws(GatewayError) -> Bool {
@@ -82,7 +82,7 @@ extension OpenAI {
         }
     }
 
-    /// `logprobs` asks for those of the chosen tokens, `top_logprobs` for more.
+    /// `logprobs` requests the chosen tokens' logprobs, and `top_logprobs` adds alternatives.
     private static func likelihoodCount(_ fields: RequestFields) throws(GatewayError) -> Int? {
         let count = try fields.integer("top_logprobs", in: 0...Limits.likelihoodCount)
         guard try fields.bool("logprobs") ?? false else {
@@ -94,10 +94,10 @@ extension OpenAI {
         return count ?? 0
     }
 
-    /// What only some chat templates read. The hints for effort and length are up to the model.
+    /// Collects optional chat template variables. Effort and verbosity are only hints to the model.
     private static func variables(_ fields: RequestFields) throws(GatewayError) -> JSONObject {
         var variables = try fields.object("chat_template_kwargs")?.object ?? JSONObject()
-        // The same wish in the words of several services.
+        // Different services spell the reasoning switch differently.
         let type = try fields.object("thinking")?.string("type")
         let isOn = try fields.object("reasoning")?.bool("enabled") ?? type.map { $0 != "disabled" }
         if let isOn = try fields.bool("enable_thinking") ?? isOn {
@@ -115,9 +115,9 @@ extension OpenAI {
     }
 }
 
-/// `/v1/completions`: texts to continue as they stand.
+/// The text completions endpoint, which continues prompts without a chat template.
 extension OpenAI {
-    /// Tokens of an answer where the client names no number: the specification's.
+    /// The specification's default for `max_tokens`.
     private static let usualTokenCount = 16
 
     static func completions(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
@@ -131,14 +131,14 @@ extension OpenAI {
         if let count = try fields.integer("best_of", in: 1 ... .max), count != request.answerCount {
             throw .unsupported("best_of", "request 'n' completions and choose one")
         }
-        // An echo alone is asked for with 0 tokens. One is computed then, and left out.
+        // Zero tokens requests only the echo. One token is still generated, then discarded.
         let count = try fields.ceiling("max_tokens", least: 0) ?? usualTokenCount
         request.maximumTokenCount = max(1, count)
         request.form = try form(fields)
         let echoes = try fields.bool("echo") ?? false
         let likelihoodCount = try fields.integer("logprobs", in: 0...Limits.likelihoodCount)
         request.likelihoodCount = likelihoodCount
-        // The text of token ids is known from their reports alone.
+        // Echoing token IDs needs their reports, which carry the text.
         let hasTokens = prompts.contains { if case .tokens = $0 { true } else { false } }
         if echoes, hasTokens || likelihoodCount != nil {
             request.wantsPromptLikelihoods = true
@@ -151,7 +151,7 @@ extension OpenAI {
         return .answer(request, writer)
     }
 
-    /// `prompt`: a text, token ids, or several of either.
+    /// Parses `prompt`: a string, token IDs, or an array of either.
     private static func prompts(
         _ fields: RequestFields
     ) throws(GatewayError) -> [AnswerRequest.Prompt] {

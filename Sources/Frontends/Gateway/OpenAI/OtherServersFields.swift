@@ -1,10 +1,10 @@
 import JSON
 
-/// Fields of vLLM, SGLang, llama.cpp's server, LM Studio and Ollama that would choose other tokens
-/// or read another prompt, and can't here. Passed over, they would change the answer without a
-/// word.
+/// Rejects fields of vLLM, SGLang, llama.cpp's server, LM Studio and Ollama that affect sampling or
+/// the prompt but are not supported. Ignoring them would silently change the output.
 enum OtherServersFields {
-    /// With the values that change nothing, which many programs always send.
+    /// Unsupported samplers, with the values that disable them. Many clients always send those
+    /// values.
     private static let samplers: [(name: String, off: [Double])] = [
         ("typical_p", [1]), ("typ_p", [1]), ("tfs_z", [1]), ("mirostat", [0]),
         ("dynatemp_range", [0]), ("dry_multiplier", [0]), ("xtc_probability", [0]),

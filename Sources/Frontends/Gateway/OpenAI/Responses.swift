@@ -1,7 +1,7 @@
 import JSON
 import Primitives
 
-/// OpenAI's newer dialect, which its packages' examples use and coding agents.
+/// OpenAI's Responses API, used by coding agents and the examples in OpenAI's SDKs.
 enum Responses {
     static func create(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
         let fields = try RequestFields(call.body)
@@ -38,7 +38,7 @@ enum Responses {
         }
     }
 
-    /// `text.format`: text, any JSON object, or JSON by a schema.
+    /// Parses `text.format`: text, any JSON object, or JSON that matches a schema.
     private static func form(_ fields: RequestFields) throws(GatewayError) -> ResponseFormat {
         let other = try OtherServersForms.read(fields)
         guard let format = try fields.object("text")?.object("format") else { return other }
@@ -55,7 +55,7 @@ enum Responses {
         }
     }
 
-    /// `include` asks for log-probabilities, `top_logprobs` for those of other tokens.
+    /// `include` requests logprobs, and `top_logprobs` adds alternatives.
     private static func likelihoodCount(_ fields: RequestFields) throws(GatewayError) -> Int? {
         let count = try fields.integer("top_logprobs", in: 0...Limits.likelihoodCount)
         let included = try fields.array("include") ?? []
@@ -65,7 +65,7 @@ enum Responses {
         return count ?? 0
     }
 
-    /// What only some chat templates read: hints for effort and length.
+    /// Collects optional chat template variables: the effort and verbosity hints.
     private static func variables(_ fields: RequestFields) throws(GatewayError) -> JSONObject {
         var variables = JSONObject()
         if let effort = try fields.object("reasoning")?.string("effort") {
@@ -78,7 +78,7 @@ enum Responses {
         return variables
     }
 
-    /// What a response repeats of its request. `tools` has those that the model was told of.
+    /// The request settings that a response echoes. `tools` lists only those passed to the model.
     private static func settings(
         _ fields: RequestFields, _ request: AnswerRequest, _ chat: Chat
     ) -> [(name: String, json: String)] {

@@ -1,6 +1,6 @@
 import JSON
 
-/// Reads `instructions` and `input`: a text, or the items of a conversation.
+/// Parses `instructions` and `input`, which is a string or a list of conversation items.
 enum ResponsesInput {
     static func read(_ fields: RequestFields) throws(GatewayError) -> [JSONValue] {
         var turns = Turns()
@@ -60,7 +60,7 @@ enum ResponsesInput {
         }
     }
 
-    /// As written by clients, and as templates know them.
+    /// Maps the roles that clients send to the roles that chat templates use.
     private static let roles = [
         "system": "system", "developer": "system", "user": "user", "assistant": "assistant",
     ]

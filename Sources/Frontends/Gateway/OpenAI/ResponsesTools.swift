@@ -1,10 +1,10 @@
 import JSON
 
-/// Reads `tools`, `tool_choice` and `parallel_tool_calls`, and writes tools as responses repeat
-/// them.
+/// Parses `tools`, `tool_choice` and `parallel_tool_calls` for the Responses API, and serializes
+/// the tools that a response echoes.
 enum ResponsesTools {
-    /// Coding agents always offer these beside functions, whatever the server has. The model isn't
-    /// told of them, so it never calls one; the response's `tools` shows that.
+    /// Tool types that coding agents send whether or not the server supports them. They are hidden
+    /// from the model and omitted from the response's `tools`.
     private static let passedOver: Set<String> = [
         "image_generation", "namespace", "tool_search", "web_search",
     ]

@@ -1,8 +1,8 @@
 import JSON
 import Transformers
 
-/// Writes an answer as a response of items, or as a stream of events that build one. Ids stay the
-/// same throughout.
+/// Serializes output as a Responses API object, or as the stream of events that builds one. IDs are
+/// stable across events.
 struct ResponsesWriter: AnswerWriter {
     let isStream: Bool
     private let chat: Chat
@@ -16,13 +16,14 @@ struct ResponsesWriter: AnswerWriter {
     private var end: AnswerEnd?
     private var error: GatewayError?
     private var eventCount = 0
-    /// Of tokens whose text hasn't been sent yet.
+    /// Reports for tokens whose text has not been sent yet.
     private var reports: [TokenReport] = []
 
+    /// An output item: a message, reasoning or a function call.
     private struct Item: Sendable {
-        /// The called function's; nil for a text.
+        /// The name of the called function, or nil for a message or reasoning.
         var functionName: String?
-        /// Whether the text is what the model thinks, and no message.
+        /// Whether the item is reasoning rather than a message.
         var isThoughts = false
         /// The text, or the arguments as JSON.
         var text = ""
@@ -73,7 +74,7 @@ struct ResponsesWriter: AnswerWriter {
     mutating func finish() -> String {
         guard error == nil else { return "" }
         let isCut = end?.reason == .length
-        // Programs read the message without looking, also of an answer that says nothing.
+        // Clients read the message unconditionally, even if the response is empty.
         let empty = items.allSatisfy(\.isThoughts) ? begin(Item()) : ""
         let rest = empty + endItem(isCut ? "incomplete" : "completed")
         let status = isCut ? "incomplete" : "completed"
@@ -102,7 +103,7 @@ struct ResponsesWriter: AnswerWriter {
         return body
     }
 
-    /// Ends the item before it, too.
+    /// Starts an item and closes the previous one.
     private mutating func begin(_ item: Item) -> String {
         var body = endItem("completed")
         items.append(item)
@@ -208,7 +209,7 @@ struct ResponsesWriter: AnswerWriter {
         return "event: response.\(name)\ndata: \(line.text)\n\n"
     }
 
-    /// An event of the last item, whose only part is the first.
+    /// An event about the last item, which has a single content part.
     private mutating func eventOfItem(
         _ name: String, isText: Bool, fill: (inout JSONLine) -> Void
     ) -> String {
@@ -257,7 +258,8 @@ struct ResponsesWriter: AnswerWriter {
         return line
     }
 
-    /// Known at the end. Nothing is told of caches, and no token is set apart as reasoning.
+    /// Token usage, available once the response ends. Cached and reasoning tokens are always
+    /// reported as zero.
     private var usage: JSONLine? {
         guard let end, let beginning else { return nil }
         var line = JSONLine()

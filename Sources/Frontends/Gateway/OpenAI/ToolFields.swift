@@ -1,7 +1,7 @@
 import JSON
 import Primitives
 
-/// Reads `tools`, `tool_choice` and `parallel_tool_calls` in OpenAI's form.
+/// Parses `tools`, `tool_choice` and `parallel_tool_calls` in OpenAI's format.
 enum ToolFields {
     static func read(_ fields: RequestFields, into chat: inout Chat) throws(GatewayError) {
         for tool in try fields.objects("tools") ?? [] {
@@ -12,7 +12,7 @@ enum ToolFields {
         try readChoice(fields, into: &chat)
     }
 
-    /// Names must tell the tools apart.
+    /// Validates the number of tools, and the length and uniqueness of their names.
     static func check(
         _ tools: [Tool], _ fields: RequestFields, _ name: String
     ) throws(GatewayError) {
@@ -79,7 +79,7 @@ enum ToolFields {
         return try function.required("name", function.string("name"))
     }
 
-    /// `allowed_tools`: some of the tools, in the mode `auto` or `required`.
+    /// Applies `allowed_tools`: a subset of the tools, in `auto` or `required` mode.
     private static func restrict(
         _ chat: inout Chat, to allowed: RequestFields
     ) throws(GatewayError) {
@@ -89,7 +89,7 @@ enum ToolFields {
         chat.toolChoice = try allowed.string("mode") == "required" ? .required : .automatic
     }
 
-    /// A call can't be forced where there is nothing to call.
+    /// Rejects a `tool_choice` that forces a call when no matching tool exists.
     static func checkChoice(_ chat: Chat, _ fields: RequestFields) throws(GatewayError) {
         switch chat.toolChoice {
         case .automatic, .never: return
@@ -106,7 +106,7 @@ enum ToolFields {
 }
 
 extension Tool {
-    /// The schema of a function that takes nothing.
+    /// The schema of a function without parameters.
     static var noParameters: JSONValue {
         var schema = JSONObject()
         schema.add(.string("object"), for: "type")

@@ -1,30 +1,32 @@
 public import Primitives
 
-/// What becomes of a request, the same for every dialect that tells it. `answer` counts from 0:
-/// first all answers to the first prompt.
+/// A progress event of a request, independent of the API that serializes it. `answer` is a
+/// zero-based index in which all responses to the first prompt come first.
 public enum AnswerEvent: Hashable, Sendable {
-    /// Its chain stands, and the prompt is being read.
+    /// The chain is ready, and prefill has started.
     case began(answer: Int, AnswerBeginning)
-    /// The prompt's tokens, where `wantsPromptLikelihoods`; the first one has no probability.
+    /// Reports for the prompt's tokens, if `wantsPromptLikelihoods` is set. The first token has no
+    /// probability.
     case prompt(answer: Int, [TokenReport])
-    /// Whole characters; with reports of the tokens where `likelihoodCount` asks for them.
+    /// Generated text in whole characters, with token reports if `likelihoodCount` is set.
     case text(answer: Int, String, [TokenReport])
-    /// Lost stages were replaced; the text goes on unchanged.
+    /// A failover replaced lost stages. The output is unaffected.
     case repaired(answer: Int)
-    /// A status line for the person who waits; no part of the response.
+    /// A status line for the waiting user. It is not part of the response.
     case notice(String)
     case ended(answer: Int, AnswerEnd)
-    /// The whole request ends with it.
+    /// An error that ends the whole request.
     case failed(GatewayError)
 }
 
+/// The facts about a response that are known before its first token.
 public struct AnswerBeginning: Hashable, Sendable {
-    /// The model's own name, whatever the client called it.
+    /// The model, under its canonical name rather than the one that the client used.
     public var model: ModelTraits
     public var promptTokenCount: Int
     public var seed: UInt64
-    /// The last tokens of the prompt as text, control tokens by name: some chat templates begin
-    /// what the model thinks.
+    /// The prompt's last tokens as text, including control tokens. Some chat templates open the
+    /// reasoning block there.
     public var promptEnd: String
 
     public init(
@@ -37,22 +39,24 @@ public struct AnswerBeginning: Hashable, Sendable {
     }
 }
 
+/// The finish reason and statistics of a completed response.
 public struct AnswerEnd: Hashable, Sendable {
+    /// The reason why generation stopped.
     public enum Reason: Hashable, Sendable {
-        /// The model ended it.
+        /// The model emitted an end-of-sequence token.
         case stop
-        /// This stop string came.
+        /// The output reached this stop string.
         case stopString(String)
-        /// As many tokens as were asked for, or as there is room for.
+        /// The output reached the token limit or filled the context.
         case length
     }
 
     public var reason: Reason
     public var tokenCount: Int
-    /// From the request to the first token, and from there to the last.
+    /// The time from the request to the first token, and from the first token to the last.
     public var firstTokenMicroseconds: UInt64
     public var decodeMicroseconds: UInt64
-    /// Those who computed it.
+    /// The nodes that computed the response.
     public var nodes: [NodeID]
 
     public init(
@@ -67,12 +71,14 @@ public struct AnswerEnd: Hashable, Sendable {
     }
 }
 
-/// A token and how likely it was.
+/// The logprobs at one position: the chosen token and the top alternatives.
 public struct TokenReport: Hashable, Sendable {
+    /// A token and its logprob.
     public struct Candidate: Hashable, Sendable {
-        /// What the token adds to the text; part of a character may be missing.
+        /// The token's bytes, which may be a partial UTF-8 character.
         public var bytes: [UInt8]
-        /// Natural logarithm; nil for a text's first token, which nothing foretells.
+        /// The natural logarithm of the probability. Nil for the first token of a sequence, which
+        /// has no prediction.
         public var logProbability: Double?
 
         public init(bytes: [UInt8], logProbability: Double?) {
@@ -82,7 +88,7 @@ public struct TokenReport: Hashable, Sendable {
     }
 
     public var chosen: Candidate
-    /// The most likely ones, the likeliest first.
+    /// The top candidates, most likely first.
     public var best: [Candidate]
 
     public init(chosen: Candidate, best: [Candidate]) {

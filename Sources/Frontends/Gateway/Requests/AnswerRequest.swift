@@ -2,42 +2,43 @@ public import JSON
 public import Primitives
 public import Transformers
 
-/// What a client asks for, the same whatever dialect it speaks.
+/// A generation request, independent of the API it arrived through.
 public struct AnswerRequest: Hashable, Sendable {
+    /// The model's input: a chat, raw text or token IDs.
     public enum Prompt: Hashable, Sendable {
         case chat(Chat)
-        /// A text to continue as it stands.
+        /// Raw text, continued without a chat template.
         case text(String)
         case tokens([Int])
     }
 
-    /// As the client names it; empty for the usual one.
+    /// The model name that the client sent. Empty selects the default model.
     public var model: String
-    /// One, but for completions, which may ask for several at once.
+    /// The prompts. Only text completions can have more than one.
     public var prompts: [Prompt]
-    /// Answers to each prompt, with the seeds `sampling.seed`, the next one, and so on.
+    /// The number of responses per prompt. They use consecutive seeds from `sampling.seed`.
     public var answerCount = 1
-    /// How tokens are chosen by a model whose makers advise nothing.
+    /// The sampling settings for a model without recommended defaults.
     public var sampling: SamplingSettings
-    /// The same, as far as the client says it: `sampling(for:)` fills in the rest.
+    /// The sampling settings that the client set explicitly. `sampling(for:)` fills in the rest.
     public var wishes: SamplingOverrides
-    /// Nil for the service's default.
+    /// The activation format, or nil for the service's default.
     public var activations: ActivationFormat?
-    /// Tokens of each answer at most; nil for as many as the model's context has room for.
+    /// The token limit per response, or nil to generate until the context is full.
     public var maximumTokenCount: Int?
     public var stopStrings: [String] = []
-    /// Tells each token's log-probability, and those of this many most likely ones.
+    /// If set, each token is reported with its logprob and this many top alternatives.
     public var likelihoodCount: Int?
-    /// Tells the prompt's log-probabilities, too.
+    /// Whether to report logprobs for the prompt too.
     public var wantsPromptLikelihoods = false
     public var form = ResponseFormat.text
-    /// Whether a chat that is too long loses its oldest parts; if not, it is refused.
+    /// Whether an overlong chat drops its oldest messages instead of being rejected.
     public var cutsLongChats = false
-    /// Whose request it is, where many share one service; empty where nobody says.
+    /// Identifies the client for fair scheduling. Empty if unknown.
     public var client = ""
-    /// How long it was as it came; 0 where it came over no connection.
+    /// The size of the HTTP body, or 0 if the request did not arrive over HTTP.
     public var byteCount = 0
-    /// Nodes that must have no part in the answers.
+    /// Nodes that must not take part in computing the responses.
     public var avoidedNodes: [NodeID] = []
 
     public init(model: String, prompts: [Prompt], sampling: SamplingSettings) {
@@ -47,22 +48,23 @@ public struct AnswerRequest: Hashable, Sendable {
         wishes = SamplingOverrides(sampling)
     }
 
-    /// What is used where a client says nothing: the values of `bored prompt`, so that the same
-    /// question gets the same answer from both.
+    /// The sampling defaults. They match `bored prompt`, so that both give the same response to the
+    /// same prompt.
     public static let standardTemperature: Float = 0.7
     public static let standardTopP: Float = 0.9
 }
 
-/// A conversation up to where the answer begins.
+/// A conversation and its tools: the input to a chat template.
 public struct Chat: Hashable, Sendable {
-    /// Objects as chat templates read them: `role` (`system`, `user`, `assistant`, `tool`),
-    /// `content` (text, or null beside `tool_calls`), and `tool_calls` in OpenAI's form.
+    /// The messages in the form that chat templates expect: `role` (`system`, `user`, `assistant`,
+    /// `tool`), `content` (a string, or null with `tool_calls`), and `tool_calls` in OpenAI's
+    /// format.
     public var messages: [JSONValue]
     public var tools: [Tool] = []
     public var toolChoice = ToolChoice.automatic
-    /// Whether the last message is an answer that the client has begun, and the model goes on with.
+    /// Whether the last message is a partial assistant response for the model to continue.
     public var continuesAnswer = false
-    /// Whether one answer may call several tools.
+    /// Whether one response may contain several tool calls.
     public var allowsSeveralCalls = true
     /// Other variables of the template, such as `enable_thinking`.
     public var variables = JSONObject()
@@ -74,7 +76,7 @@ public struct Chat: Hashable, Sendable {
 public struct Tool: Hashable, Sendable {
     public var name: String
     public var description: String?
-    /// A JSON Schema of the arguments, an object.
+    /// The JSON Schema of the arguments object.
     public var parameters: JSONValue
 
     public init(name: String, description: String?, parameters: JSONValue) {
@@ -84,39 +86,40 @@ public struct Tool: Hashable, Sendable {
     }
 }
 
+/// Controls whether the model may or must call a tool.
 public enum ToolChoice: Hashable, Sendable {
     /// The model decides.
     case automatic
     case never
-    /// Any tool, but one at least.
+    /// The model must call at least one tool.
     case required
     case named(String)
 }
 
-/// What an answer may look like.
+/// The format that a response is constrained to (structured outputs).
 public enum ResponseFormat: Hashable, Sendable {
     case text
     /// Any JSON object.
     case json
-    /// JSON that this schema allows.
+    /// JSON that matches the schema.
     case schema(JSONValue)
 }
 
-/// What the gateway has to know of a model.
+/// The model metadata that the gateway needs to list a model and prepare requests for it.
 public struct ModelTraits: Hashable, Sendable {
     public var name: String
-    /// In hexadecimal digits.
+    /// The manifest's digest, in hexadecimal.
     public var digest: String
-    /// Positions that prompt and answer may have.
+    /// The maximum number of tokens in the prompt and response together.
     public var contextLength: Int
-    /// Encoders make embeddings and no text.
+    /// Whether the model only produces embeddings.
     public var isEncoder: Bool
     public var byteCount: Int
-    /// The chat template's source; nil where there is none, or nobody has looked.
+    /// The chat template's source. Nil if the model has none or it has not been loaded.
     public let chatTemplate: String?
-    /// What the template's source tells. Looked for once, since it takes a while.
+    /// The chat template's traits, cached because detecting them is slow.
     let template: ChatTemplateTraits
-    /// What the model's makers advise, for clients that wish nothing else.
+    /// The publisher's recommended sampling settings, used unless the client overrides them.
     public var advisedSampling = SamplingOverrides()
 
     public init(
@@ -132,10 +135,10 @@ public struct ModelTraits: Hashable, Sendable {
         template = ChatTemplateTraits(chatTemplate)
     }
 
-    /// Whether its chat template knows what the model thinks.
+    /// Whether the chat template supports reasoning.
     public var thinks: Bool { template.thoughts != nil }
 
-    /// The model that a client names.
+    /// Finds the model that a client's name refers to.
     static func named(
         _ name: String, in models: [ModelTraits]
     ) throws(GatewayError) -> ModelTraits {
@@ -145,8 +148,8 @@ public struct ModelTraits: Hashable, Sendable {
 }
 
 extension [ModelTraits] {
-    /// The same models, each with a name that only it has: of two with one name, the second is
-    /// called by its digest, by which it can be asked, too.
+    /// The models with unique names. A model whose name is already taken is listed under its
+    /// digest, which clients can also request.
     var withNamesOfTheirOwn: [ModelTraits] {
         var names: Set<String> = []
         return map { model in

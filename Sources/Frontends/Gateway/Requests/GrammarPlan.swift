@@ -2,7 +2,7 @@ public import Grammars
 import JSON
 import Primitives
 
-/// Grammars that were made lately: clients send the same tools and schemas again and again.
+/// An LRU cache of compiled grammars. Clients tend to resend the same tools and schemas.
 public struct GrammarCache: Sendable {
     public typealias Outcome = Result<Grammar?, GatewayError>
 
@@ -10,7 +10,7 @@ public struct GrammarCache: Sendable {
 
     public init() {}
 
-    /// What became of this plan; nil where nobody has followed it lately.
+    /// The cached result for `plan`, or nil on a cache miss.
     public mutating func outcome(of plan: GrammarPlan) -> Outcome? {
         guard let index = known.firstIndex(where: { $0.plan == plan }) else { return nil }
         known.append(known.remove(at: index))
@@ -24,7 +24,7 @@ public struct GrammarCache: Sendable {
     }
 }
 
-/// All that an answer's grammar follows from.
+/// All the inputs that determine a response's grammar. It also serves as the cache key.
 public struct GrammarPlan: Hashable, Sendable {
     private let form: ResponseFormat
     private let toolForm: ToolCallFormat
@@ -46,10 +46,10 @@ public struct GrammarPlan: Hashable, Sendable {
         }
     }
 
-    /// Whether the answer is free text, for which there is nothing to make.
+    /// Whether the output is unconstrained and needs no grammar.
     public var isFree: Bool { form == .text && choice == .never }
 
-    /// Throws where a schema has a part that is not supported.
+    /// Builds the grammar. Throws if a schema uses an unsupported feature.
     public func grammar() throws(GatewayError) -> Grammar? {
         let maximum = allowsSeveralCalls ? Limits.callsPerAnswer : 1
         let calls = ToolGrammar(form: toolForm, thoughts: thoughts, tools: tools)
@@ -70,7 +70,7 @@ public struct GrammarPlan: Hashable, Sendable {
         }
     }
 
-    /// Where an answer has several messages, the first of them may be thoughts.
+    /// Allows a reasoning message before `grammar`, for models that respond with several messages.
     private func withThoughts(before grammar: Grammar) -> Grammar {
         guard case .messages(let marks) = thoughts else { return grammar }
         let thoughts = Grammar.sequence([
@@ -79,7 +79,7 @@ public struct GrammarPlan: Hashable, Sendable {
         return .sequence([.repetition(of: thoughts, maximum: 1), grammar])
     }
 
-    /// Of an answer that calls nothing.
+    /// The grammar of a response without tool calls.
     private func answer() throws(GatewayError) -> Grammar? {
         var header = ""
         if case .messages(let marks) = thoughts { header = marks.answer }

@@ -1,21 +1,23 @@
 public import Grammars
 public import JSON
 
-/// A request as one model gets it: tools and forms have become messages and a grammar.
+/// A request adapted to one model, with its tools and response format converted to messages and a
+/// grammar.
 public struct PreparedRequest: Hashable, Sendable {
-    /// Chats have the messages and the other variables that the chat template reads.
+    /// The prompts. Chats carry the messages and variables for the chat template.
     public var prompts: [AnswerRequest.Prompt]
-    /// The template's variable `tools`: null where it gets none.
+    /// The chat template's `tools` variable, or null if the template gets no tools.
     public var tools = JSONValue.null
-    /// What the answers are held to; nil for free text.
+    /// The grammar that constrains the output, or nil for free text.
     public var grammar: Grammar?
 }
 
 extension AnswerRequest {
-    /// Throws where the model can't do what is asked, or a schema has a part that is not supported.
+    /// Adapts the request to `model`. Throws if the model can't serve it, or if a schema uses an
+    /// unsupported feature.
     ///
-    /// - Parameter grammar: makes the grammar, or knows it from an earlier request: making one for
-    ///   the tools of a coding agent takes longer than a token.
+    /// - Parameter grammar: builds the grammar or returns a cached one. Building the grammar for a
+    ///   coding agent's tools takes longer than generating a token.
     public func prepared(
         for model: ModelTraits,
         grammar: (GrammarPlan) throws(GatewayError) -> Grammar? = { plan throws(GatewayError) in
@@ -42,7 +44,7 @@ extension AnswerRequest {
         return prepared
     }
 
-    /// What the grammar of its answers will be made of; nothing where there will be none.
+    /// The plan for this request's grammar. It is empty if the prompt will be rejected as too long.
     public func grammarPlan(for model: ModelTraits) -> GrammarPlan {
         guard lengthError(for: model) == nil else {
             return GrammarPlan(
@@ -68,7 +70,7 @@ extension AnswerRequest {
             chat.messages = ChatAdaptation.adding(text, to: chat.messages)
         }
         chat.messages = ChatAdaptation(traits: traits).adapted(chat.messages)
-        // An answer that is held to a form from its first character has no room for thoughts.
+        // Output that is constrained from its first character leaves no room for reasoning.
         if form != .text || chat.mustCall {
             chat.variables.add(.bool(false), for: "enable_thinking")
         }
@@ -82,7 +84,7 @@ extension AnswerRequest {
 }
 
 extension Chat {
-    /// Whether the answer is a call, whatever the model would like.
+    /// Whether `toolChoice` forces a tool call.
     var mustCall: Bool {
         switch toolChoice {
         case .required, .named: true
@@ -91,9 +93,9 @@ extension Chat {
     }
 }
 
-/// What models are told whose template says nothing of it.
+/// System prompt text for features that a model's chat template does not describe itself.
 enum ToolPrompt {
-    /// The tools, and how to call them.
+    /// Describes the tools and how to call them.
     static func text(for tools: [Tool]) -> String {
         """
         You can call functions to help you answer. Each one is described by JSON Schema:
@@ -108,7 +110,7 @@ enum ToolPrompt {
         """
     }
 
-    /// What the answer has to look like; nil for any text.
+    /// Describes the required response format. Returns nil for free text.
     static func text(for form: ResponseFormat) -> String? {
         switch form {
         case .text: nil
@@ -120,11 +122,11 @@ enum ToolPrompt {
 }
 
 extension Tool {
-    /// As OpenAI's clients write it, and chat templates read it.
+    /// The tool in OpenAI's format, which chat templates expect.
     var json: JSONValue {
         var function = JSONObject()
         function.add(.string(name), for: "name")
-        // Templates add it to texts without looking whether it is there.
+        // Templates concatenate the description without checking that it exists.
         function.add(.string(description ?? ""), for: "description")
         function.add(parameters, for: "parameters")
         var tool = JSONObject()

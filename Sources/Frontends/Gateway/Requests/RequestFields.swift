@@ -2,11 +2,11 @@ import JSON
 import Primitives
 import Transformers
 
-/// Reads the fields of a request's JSON. A field that is null counts as absent; one of the wrong
-/// kind or outside of its range is an error that names it.
+/// Typed access to the fields of a JSON request. Null counts as absent. A wrong type or an
+/// out-of-range value throws an error that names the field.
 struct RequestFields {
     let object: JSONObject
-    /// What stands before names in errors, such as `messages[0].`.
+    /// The prefix for field names in errors, such as `messages[0].`.
     private let prefix: String
 
     init(_ body: [UInt8]) throws(GatewayError) {
@@ -62,7 +62,7 @@ struct RequestFields {
         return objects
     }
 
-    /// The messages of a chat, or its items.
+    /// Reads a list of messages or items, enforcing the limit on their number.
     func messages(_ name: String) throws(GatewayError) -> [RequestFields]? {
         guard try array(name)?.count ?? 0 <= Limits.messageCount else {
             throw wrong(name, "'\(name)' can have at most \(Limits.messageCount) messages.")
@@ -88,16 +88,16 @@ struct RequestFields {
         }
     }
 
-    /// A field that a request can't do without.
+    /// Unwraps a required field, or throws if it is missing.
     func required<Value>(_ name: String, _ value: Value?) throws(GatewayError) -> Value {
         guard let value else { throw wrong(name, "'\(fullName(name))' is missing.") }
         return value
     }
 
-    /// The field's name with those of the objects around it.
+    /// The field's full path within the request.
     func fullName(_ name: String) -> String { prefix + name }
 
-    /// The error for this field.
+    /// An invalid-request error about the field `name`.
     func wrong(_ name: String, _ sentence: String) -> GatewayError {
         GatewayError(.invalidRequest, sentence, parameter: prefix + name)
     }
@@ -113,9 +113,9 @@ struct RequestFields {
     }
 }
 
-/// Fields that several dialects have under the same names.
+/// Fields that have the same name in several APIs.
 extension RequestFields {
-    /// A request that chooses tokens as the client says.
+    /// Builds a request with the client's sampling settings.
     func request(
         model: String, _ prompts: [AnswerRequest.Prompt], drawnSeed: UInt64
     ) throws(GatewayError) -> AnswerRequest {
@@ -138,7 +138,7 @@ extension RequestFields {
         let limit = SamplingSettings.penaltyMaximum
         var wishes = SamplingOverrides()
         wishes.temperature = try number("temperature", in: 0...SamplingSettings.temperatureMaximum)
-        // 0 leaves the best token alone, which any share does that is small enough.
+        // 0 keeps only the top token, and so does any sufficiently small positive value.
         wishes.topP = try number("top_p", in: 0...1).map { max($0, .leastNormalMagnitude) }
         // Some servers take -1 for "all".
         wishes.topK = try integer("top_k", in: -1 ... .max).map { max(0, $0) }
@@ -151,8 +151,7 @@ extension RequestFields {
         return wishes
     }
 
-    /// 64 bits: also as a text, since JSON's readers know no numbers from 2^63 on. -1 stands for
-    /// none, as in llama.cpp and Ollama.
+    /// Parses the `activations` field.
     private func activations() throws(GatewayError) -> ActivationFormat? {
         guard let value = self["activations"] else { return nil }
         if let format = value.string.flatMap(ActivationFormat.init(name:)) { return format }
@@ -161,6 +160,8 @@ extension RequestFields {
             parameter: "activations")
     }
 
+    /// Parses a 64-bit seed. A string is accepted too, because JSON parsers can't represent
+    /// integers from 2^63 up. -1 means no seed, as in llama.cpp and Ollama.
     private func seed() throws(GatewayError) -> UInt64? {
         guard let value = self["seed"], value.integer != -1 else { return nil }
         if let text = value.string, let seed = UInt64(text) { return seed }
@@ -169,10 +170,11 @@ extension RequestFields {
             "seed", "'seed' must be an integer. Send values of 2^63 and above as strings.")
     }
 
-    /// A seed of 53 bits: clients whose numbers are all Float64 can send it again as it is.
+    /// Truncates a seed to 53 bits, so that clients whose numbers are all Float64 can send it back
+    /// unchanged.
     private static func readableSeed(_ seed: UInt64) -> UInt64 { seed >> 11 }
 
-    /// `logit_bias`: numbers by token ids, which JSON has as texts.
+    /// Parses `logit_bias`, whose keys are token IDs as strings.
     private func logitBiases() throws(GatewayError) -> [SamplingSettings.Bias] {
         guard let fields = try object("logit_bias") else { return [] }
         var biases: [SamplingSettings.Bias] = []
@@ -187,7 +189,7 @@ extension RequestFields {
         return biases
     }
 
-    /// `stop` and its like: one text or several. Empty ones would stop nothing.
+    /// Parses a stop field: one string or an array. Empty strings are dropped.
     func stopStrings(_ name: String) throws(GatewayError) -> [String] {
         guard let value = self[name] else { return [] }
         let texts = (value.array ?? [value]).map(\.string)
@@ -204,7 +206,7 @@ extension RequestFields {
         return stops
     }
 
-    /// A ceiling for an answer's tokens. Some clients send -1 for "no limit".
+    /// Parses a token limit. Some clients send -1 for "no limit".
     func ceiling(_ name: String, least: Int = 1) throws(GatewayError) -> Int? {
         if self[name]?.integer == -1 { return nil }
         return try integer(name, in: least ... .max)

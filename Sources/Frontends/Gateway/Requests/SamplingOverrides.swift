@@ -1,6 +1,7 @@
 public import Transformers
 
-/// How tokens are to be chosen, as far as somebody says: a client, or those who made the model.
+/// A partial set of sampling settings, from a client's request or from a model's recommended
+/// defaults.
 public struct SamplingOverrides: Hashable, Sendable {
     public var temperature: Float?
     public var topK: Int?
@@ -12,7 +13,7 @@ public struct SamplingOverrides: Hashable, Sendable {
 
     public init() {}
 
-    /// What a model's makers advise.
+    /// Wraps a model's recommended defaults.
     public init(_ advised: SamplingDefaults) {
         temperature = advised.temperature
         topK = advised.topK
@@ -21,7 +22,7 @@ public struct SamplingOverrides: Hashable, Sendable {
         repetitionPenalty = advised.repetitionPenalty
     }
 
-    /// As Ollama writes them: a name and its value in each line.
+    /// The settings in Ollama's format: one name and value per line.
     var lines: String {
         let values: [(String, (any CustomStringConvertible)?)] = [
             ("temperature", temperature), ("top_k", topK), ("top_p", topP), ("min_p", minP),
@@ -31,7 +32,7 @@ public struct SamplingOverrides: Hashable, Sendable {
             .joined(separator: "\n")
     }
 
-    /// All that these settings have.
+    /// Overrides every value with the one in `settings`.
     init(_ settings: SamplingSettings) {
         temperature = settings.temperature
         topK = settings.topK
@@ -42,8 +43,9 @@ public struct SamplingOverrides: Hashable, Sendable {
         presencePenalty = settings.presencePenalty
     }
 
-    /// The one place where a wish that nobody has gets its value: first what the model's makers
-    /// advise, then that of `bored prompt`. Throws where a value is outside of its range.
+    /// Resolves the final settings. This is the only place where unset values are filled in: first
+    /// from the model's recommendation, then from the defaults of `bored prompt`. Throws if a value
+    /// is out of range.
     func settings(
         advised: SamplingOverrides, biases: [SamplingSettings.Bias], seed: UInt64
     ) throws(GenerationError) -> SamplingSettings {
@@ -60,9 +62,9 @@ public struct SamplingOverrides: Hashable, Sendable {
 }
 
 extension AnswerRequest {
-    /// How this model's tokens are chosen.
+    /// The effective sampling settings for `model`.
     public func sampling(for model: ModelTraits) -> SamplingSettings {
-        // What the makers advise may be outside of the ranges here, and counts for nothing then.
+        // A model's recommendation is ignored if it is out of range.
         let advised = try? wishes.settings(
             advised: model.advisedSampling, biases: sampling.biases, seed: sampling.seed)
         return advised ?? sampling

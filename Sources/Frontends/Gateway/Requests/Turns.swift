@@ -1,23 +1,24 @@
 import JSON
 
-/// The messages of a chat, made of the pieces in which some dialects send them. Pieces of one
-/// speaker in a row become one message: many chat templates want speakers to take turns.
+/// Builds chat messages from the fragments that some APIs send. Consecutive fragments of one role
+/// merge into one message, because many chat templates require roles to alternate.
 struct Turns {
+    /// One message under construction.
     private struct Turn {
         var role: String
         var texts: [String] = []
-        /// What the model thought on its way to its answer.
+        /// The reasoning that preceded the response.
         var thoughts: [String] = []
         var calls: [JSONValue] = []
-        /// The call whose result this is.
+        /// The ID of the tool call that this result belongs to.
         var callID: String?
         var toolName: String?
     }
 
     private var turns: [Turn] = []
-    /// Names of the called tools by the ids of the calls; some templates want a result's name.
+    /// Tool names by call ID. Some templates need the tool's name in a result.
     private var toolNames: [String: String] = [:]
-    /// Calls without a result, the earliest first.
+    /// Tool calls that have no result yet, oldest first.
     private var openCalls: [(id: String, name: String)] = []
     private var callCount = 0
 
@@ -28,15 +29,15 @@ struct Turns {
         turns[turns.count - 1].texts.append(text)
     }
 
-    /// What the model thought before what it says next.
+    /// Adds reasoning to the assistant's current message.
     mutating func add(thoughts: String?) {
         guard let thoughts, !thoughts.isEmpty else { return }
         begin("assistant")
         turns[turns.count - 1].thoughts.append(thoughts)
     }
 
-    /// A call that the model made; its arguments are an object or its text. One without an id gets
-    /// an id of its own.
+    /// Adds a tool call, generating an ID if it has none. `arguments` is an object or a string of
+    /// JSON.
     mutating func add(callOf name: String, id: String, arguments: JSONValue) {
         begin("assistant")
         callCount += 1
@@ -50,8 +51,8 @@ struct Turns {
             ]))
     }
 
-    /// A tool's result; its name is known from the call where the client doesn't say it. Without an
-    /// id it belongs to the first call, of this name if it has one, that has no result yet.
+    /// Adds a tool result. Without an ID, it belongs to the first unanswered call (of the tool
+    /// `name`, if given). Without a name, it takes the call's.
     mutating func add(resultOf id: String, _ text: String, name: String? = nil) {
         let index = openCalls.firstIndex { call in
             id.isEmpty ? name ?? call.name == call.name : call.id == id
@@ -87,7 +88,7 @@ struct Turns {
 }
 
 extension JSONValue {
-    /// An object of these members, no name twice.
+    /// Builds an object from members with unique names.
     static func members(_ members: KeyValuePairs<String, JSONValue>) -> JSONValue {
         var object = JSONObject()
         for (name, value) in members { object.add(value, for: name) }

@@ -1,16 +1,16 @@
 #pragma once
 
-/// A file of the gateway's page. Its bytes live as long as the process.
+/// An embedded file of the web UI. Its bytes are valid for the life of the process.
 struct bored_page_part {
-    /// As the page asks for it; empty for the page itself.
+    /// The name that the page requests it by. Empty for the page itself.
     const char *name;
     const char *content_type;
     const unsigned char *bytes;
     unsigned long byte_count;
 };
 
-/// How many files there are.
+/// Returns the number of embedded files.
 extern unsigned long bored_page_part_count(void);
 
-/// One of them, by its number.
+/// Returns the file at `index`.
 extern struct bored_page_part bored_page_part(unsigned long index);

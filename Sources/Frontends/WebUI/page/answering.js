@@ -1,29 +1,30 @@
-// Gets one answer, whatever happens to the connection and to the computers that work on it.
+// Generates one response, retrying after connection and node failures.
 
 import { chunks } from "./gateway.js";
 import { request } from "./conversation.js";
 import { nextChange } from "./mesh.js";
 
-/// The answers on their way in this tab, by id.
+/// The responses being generated in this tab, by ID.
 export const running = new Map();
 
 export class Answering {
-  /// `findPath` gives the messages that the model reads. `changed` is called when the answer has grown, or waits for
-  /// something else.
+  /// `findPath` returns the messages to send. `changed` is called when the response grows or its
+  /// status changes.
   constructor(answer, findPath, changed) {
     this.answer = answer;
     this.findPath = findPath;
     this.changed = changed;
-    /// `asking` until a chain of computers is found, `reading` until the first word, `writing`, and `waiting`.
+    /// One of `asking` (until a chain is found), `reading` (until the first token), `writing` and
+    /// `waiting`.
     this.phase = "asking";
-    /// Why it waits.
+    /// The error that caused the wait.
     this.obstacle = null;
     this.stopper = new AbortController();
   }
 
   stop() { this.stopper.abort(); }
 
-  /// Ends when the answer does. Throws only what asking again can't mend.
+  /// Resolves when the response ends. Throws only errors that a retry can't fix.
   async run() {
     const { answer, stopper: { signal } } = this;
     running.set(answer.id, this);
@@ -54,8 +55,8 @@ export class Answering {
     await nextChange(error.seconds * 1000 || 4000, signal);
   }
 
-  /// Reads the stream from its beginning. An answer that broke off before comes again, the same to the letter; until
-  /// it is as long as what is there, that stays.
+  /// Reads the stream from the start. An interrupted response is regenerated identically, and the
+  /// old text stays until the new text catches up.
   async read(signal) {
     const { answer } = this, before = { text: answer.text, thoughts: answer.thoughts };
     let content = "", reasoning = "";
@@ -81,7 +82,7 @@ export class Answering {
   }
 }
 
-/// The server tells thoughts apart where it knows the model's marks; these are the usual ones.
+/// Splits off `<think>` blocks, for models whose delimiters the server doesn't know.
 function parted(content, reasoning) {
   const marked = !reasoning && /^\s*<think>/.test(content)
     && content.match(/^\s*<think>([^]*?)(?:<\/think>\s*([^]*)|$)$/);

@@ -1,4 +1,4 @@
-// The list of chats: found by their whole text, named and deleted.
+// The chat list, with full-text search, renaming and deletion.
 
 import { $, button, iconButton, make, tell, toast } from "./nodes.js";
 import * as store from "./store.js";
@@ -6,15 +6,15 @@ import { readChats, saveAll, saveOne } from "./transfer.js";
 
 let chats = [];
 let current = null;
-/// What matches the search: for each chat the message that has the words, and the words around them.
+/// The search results: each chat's matching message and a snippet.
 let found = null;
 let actions = {};
 
-/// `open(chat, message)`, `renamed(chat)` and `removed(chat)` are called for what the person does here.
+/// `open(chat, message)`, `renamed(chat)` and `removed(chat)` are called for the user's actions.
 export function begin(given) {
   actions = given;
   let pause;
-  // Whoever types on quickly doesn't wait for what is left of each word.
+  // Debounce the search while the user types.
   $("search").oninput = () => { clearTimeout(pause); pause = setTimeout(find, 120); };
   $("search").onkeydown = async event => {
     if (event.key === "ArrowDown" || event.key === "Enter" && !event.isComposing) {
@@ -38,7 +38,7 @@ export function begin(given) {
   };
 }
 
-/// Reads the list anew; `chat` is the one that is open.
+/// Reloads the list. `chat` is the open one.
 export async function refresh(chat = current) {
   current = chat;
   chats = await store.chats();
@@ -57,7 +57,7 @@ function dayOf(time) {
 
 function draw() {
   const focused = document.activeElement?.closest?.("#list li")?.id;
-  // A name that is being typed stays.
+  // Don't redraw during a rename.
   if ($("list").querySelector("input")) return;
   const groups = new Map();
   for (const chat of found ? chats.filter(({ id }) => found.has(id)) : chats) {
@@ -86,7 +86,7 @@ function item(chat) {
   open.tabIndex = -1;
   const node = make("li", "", open);
   node.id = `chat-${chat.id}`;
-  // There may be a thousand chats: only those that somebody points at have these.
+  // There may be a thousand chats, so buttons are added only on hover or focus.
   node.addTools = () => {
     if (!node.querySelector(".tools")) {
       node.append(make("span", "tools",
@@ -100,7 +100,7 @@ function item(chat) {
   return node;
 }
 
-/// Only one chat, with what can be done with it, is a stop for the Tab key; arrows lead to the others.
+/// Roving tabindex: only one chat and its buttons are tab stops, and arrow keys reach the others.
 function rove(node) {
   for (const stop of $("list").querySelectorAll("button")) stop.tabIndex = -1;
   node?.addTools();
@@ -121,7 +121,7 @@ function move(event) {
   event.preventDefault();
 }
 
-// What can be done with a chat
+// Chat actions
 
 function rename(chat, node) {
   const field = make("input");
@@ -175,7 +175,7 @@ let search = 0;
 async function find() {
   const words = $("search").value.trim(), number = ++search;
   if (!words) { found = null; return draw(); }
-  /// The earliest message of each chat that has the words.
+  /// The earliest matching message of each chat.
   const hits = new Map();
   const pattern = new RegExp(words.replace(/[\\^$.*+?()[\]{}|]/g, "\\$&"), "i");
   for (const chat of chats) if (pattern.test(chat.title)) hits.set(chat.id, {});
@@ -189,7 +189,7 @@ async function find() {
     const around = [(place > 24 ? "…" : "") + before, text.slice(place, end), text.slice(end, end + 60)];
     hits.set(message.chat, { message, around });
   });
-  // Somebody has typed on.
+  // A newer search has started.
   if (number !== search) return;
   found = hits;
   draw();

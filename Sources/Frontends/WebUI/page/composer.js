@@ -1,4 +1,4 @@
-// Where a question is written: the field, the files beside it, the model and its options.
+// The message composer: the text field, attachments, model picker and options.
 
 import { $, button, icon, iconButton, make, many, toast } from "./nodes.js";
 import { fit, isSending } from "./log.js";
@@ -8,9 +8,9 @@ import { models } from "./mesh.js";
 import { recall, remember } from "./remember.js";
 
 const field = $("prompt");
-/// Files to ask about: `name`, `text`, and `excess` tokens where they are too long for the model.
+/// The attached files: `name`, `text`, and `excess`, the number of tokens over the model's limit.
 let files = [];
-/// The chat whose draft the field has.
+/// The chat whose draft is in the field.
 let place = "new";
 let actions = {};
 
@@ -24,8 +24,8 @@ export function settings() {
 }
 export const chosenSeed = () => $("seed").value.trim();
 
-/// `send(text, files)` takes a question, and says whether it could; `stop()` ends the answer; `editLast()` is for who
-/// wants to mend what was asked last.
+/// `send(text, files)` submits a message and returns whether it succeeded. `stop()` stops the
+/// response, and `editLast()` edits the user's last message.
 export function begin(given) {
   actions = given;
   $("ask").onsubmit = event => {
@@ -52,7 +52,7 @@ export function begin(given) {
   };
   $("options").onkeydown = event => { if (event.key === "Enter") { event.preventDefault(); field.focus(); } };
   const options = ["system", "temperature", "length", "seed"];
-  // Whoever set something long ago is reminded of it.
+  // Highlight the button while an option is set, as a reminder.
   const mark = () => $("more").classList.toggle("set", options.some(name => $(name).value));
   for (const name of options) {
     $(name).value = recall(`option-${name}`);
@@ -81,7 +81,7 @@ function submit() {
 
 const keepDraft = () => remember(`draft-${place}`, field.value, "sessionStorage");
 
-/// Each chat has its own draft, also after a reload.
+/// Switches to a chat's draft. Drafts survive a reload.
 export function turnTo(chat) {
   place = chat || "new";
   field.value = recall(`draft-${place}`, "sessionStorage");
@@ -135,7 +135,7 @@ async function add(list) {
 
 const measureAll = () => { for (const file of files) measure(file); };
 
-/// Finds out whether a file fits; where nobody can say it now, the answer will.
+/// Checks whether a file fits in the context. If the check fails, the request reports any overflow.
 async function measure(file) {
   const model = chosenModel();
   if (!model?.context_length) return;
@@ -146,7 +146,7 @@ async function measure(file) {
 async function shorten(file) {
   const model = chosenModel();
   try {
-    // The question needs room, too.
+    // Leave room for the message.
     file.text = await beginningOf(file.text, model, roomOf(model) * 0.9);
     file.isCut = true;
   } catch (error) { toast(error.message); }

@@ -1,5 +1,5 @@
-// A chat as a tree of messages: an edited question stands beside the old one, and another answer beside the first.
-// What is shown is the way from the first message to one leaf.
+// A chat as a tree of messages, in which edits and regenerated responses are siblings of the
+// original. The UI shows the path from the root to one leaf.
 
 import { recall, remember } from "./remember.js";
 
@@ -7,7 +7,7 @@ export function newID() {
   return Array.from(crypto.getRandomValues(new Uint8Array(12)), byte => byte.toString(16).padStart(2, "0")).join("");
 }
 
-/// A name for this tab, which it keeps when it is reloaded.
+/// This tab's ID, which survives a reload.
 export const thisTab = recall("tab", "sessionStorage") || newID();
 remember("tab", thisTab, "sessionStorage");
 
@@ -19,12 +19,12 @@ export class Conversation {
     this.messages = new Map(messages.map(message => [message.id, message]));
   }
 
-  /// The latest leaf where the one that was shown isn't there.
+  /// The selected leaf, or the latest message if that is missing.
   get leaf() {
     return this.messages.get(this.chat.leaf) || [...this.messages.values()].sort(inOrder).at(-1) || null;
   }
 
-  /// From the first message to this one; by default to the leaf.
+  /// The messages from the root to `end`.
   path(end = this.leaf) {
     const path = [];
     for (let message = end; message && !path.includes(message); message = this.messages.get(message.parent)) {
@@ -37,7 +37,7 @@ export class Conversation {
     return [...this.messages.values()].filter(({ parent }) => parent === id).sort(inOrder);
   }
 
-  /// The message and those that stand in its place, the earliest first.
+  /// The message and its siblings, oldest first.
   versions(message) { return this.children(message.parent); }
 
   add(message) {
@@ -46,7 +46,7 @@ export class Conversation {
     return message;
   }
 
-  /// Shows the way through this message, and on to the latest that follows.
+  /// Selects the path through `message`, following the latest child at each step.
   show(message) {
     const seen = new Set();
     for (let next = message; next && !seen.has(next); next = this.children(next.id).at(-1)) {
@@ -62,8 +62,8 @@ export const newChat = () =>
 export const newQuestion = (chat, parent, text, files) =>
   ({ id: newID(), chat: chat.id, parent, role: "user", time: Date.now(), text, files });
 
-/// `settings` are what the person chose: `system`, `temperature`, `length`. The seed is drawn here, so that an answer
-/// that breaks off can be asked for again: the same question with the same seed has the same answer.
+/// `settings` holds the user's `system`, `temperature` and `length`. The seed is chosen here, so
+/// that an interrupted response can be regenerated identically.
 export function newAnswer(question, model, settings, seed) {
   const drawn = String(crypto.getRandomValues(new Uint32Array(1))[0]);
   return {
@@ -73,13 +73,14 @@ export function newAnswer(question, model, settings, seed) {
   };
 }
 
-/// The first words of a question name its chat.
+/// A chat's title: the first words of its first message.
 export function titleOf(question) {
   const words = question.text.trim().split("\n")[0] || question.files[0]?.name || "";
   return words.length > 60 ? words.slice(0, 60).replace(/\s+\S*$/, "") + "…" : words;
 }
 
-/// A message as the model reads it: the files first, each between fences that it doesn't have itself.
+/// A message's text for the model. Files come first, each in a code fence longer than any it
+/// contains.
 function content(message) {
   const files = (message.files || []).map(({ name, text }) => {
     const longest = Math.max(2, ...(text.match(/`{3,}/g) || []).map(({ length }) => length));
@@ -91,16 +92,16 @@ function content(message) {
 
 export const asSent = message => ({ role: message.role, content: content(message) });
 
-/// What the server is asked for an answer to this path, which ends with a question.
+/// The request body for a response to `path`, which ends with a user message.
 export function request(answer, path) {
-  // An answer that gave nothing would only confuse the model.
+  // Empty responses would only confuse the model.
   const messages = path.filter(message => message.role === "user" || message.text).map(asSent);
   const { system, temperature, length } = answer.settings;
   if (system) messages.unshift({ role: "system", content: system });
   const body = { model: answer.model, messages, stream: true, stream_options: { include_usage: true } };
   if (temperature != null) body.temperature = temperature;
   if (length) body.max_tokens = length;
-  // A seed may have more digits than numbers have here.
+  // A seed may exceed the precision of JavaScript numbers.
   return `${JSON.stringify(body).slice(0, -1)},"seed":${answer.seed}}`;
 }
 

@@ -1,9 +1,9 @@
-// Files of text that people drop, paste or choose.
+// Reads text files that the user drops, pastes or selects.
 
-/// More than any model reads, and what a browser still handles with ease.
+/// Larger than any model's context, but still easy for a browser to handle.
 const largestFile = 16 * 1024 * 1024;
 
-/// The file's text, or an error whose sentence says why there is none.
+/// Returns the file's text, or throws an error with a message for the user.
 export async function readText(file) {
   if (file.size > largestFile) throw new Error(`${file.name} is too large. The limit is 16 MB.`);
   const content = await file.arrayBuffer().catch(() => {
@@ -17,14 +17,14 @@ export async function readText(file) {
   return text.replace(/\r\n?/g, "\n");
 }
 
-/// UTF-8, UTF-16 with its mark, or what Windows wrote before; null for what is no text.
+/// Decodes UTF-8, UTF-16 with a byte order mark, or Windows-1252. Returns null for binary data.
 function decoded(bytes) {
   const mark = bytes[0] << 8 | bytes[1];
   if (mark === 0xFFFE) return new TextDecoder("utf-16le").decode(bytes);
   if (mark === 0xFEFF) return new TextDecoder("utf-16be").decode(bytes);
-  // Tabs, ends of lines and pages, and the colours of terminals are all that texts have below the blank.
+  // The only control characters in text are tabs, line and page breaks, and terminal escapes.
   const isControl = byte => byte < 32 && !(byte >= 9 && byte <= 13) && byte !== 27;
   if (bytes.some(isControl) || String.fromCharCode(...bytes.subarray(0, 5)) === "%PDF-") return null;
-  try { return new TextDecoder("utf-8", { fatal: true }).decode(bytes); } catch { /* Older. */ }
+  try { return new TextDecoder("utf-8", { fatal: true }).decode(bytes); } catch { /* Not UTF-8. */ }
   return new TextDecoder("windows-1252").decode(bytes);
 }

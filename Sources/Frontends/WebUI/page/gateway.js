@@ -1,4 +1,4 @@
-// The server that gave this page, as far as the page asks it.
+// The API client for the server that served this page.
 
 import { recall, remember } from "./remember.js";
 
@@ -11,17 +11,17 @@ export function useKey(text, isKept) {
   remember("key", isKept ? key : "");
 }
 
-/// Why the server gave no answer, with the sentence that it said.
+/// A failed request, with the server's error message.
 export class Refusal extends Error {
   constructor(message, { status = 0, code = null, seconds = 0 } = {}) {
     super(message);
     this.status = status;
     this.code = code;
-    /// After which the server wants to be asked again.
+    /// The delay from `Retry-After`.
     this.seconds = seconds;
   }
 
-  /// Whether the same request may work later, as it is.
+  /// Whether the error is transient, so that a retry may succeed.
   get isPassing() { return [0, 429, 502, 503, 504].includes(this.status); }
   get isTooLong() { return this.code === "context_length_exceeded"; }
 }
@@ -46,7 +46,8 @@ export async function call(path, options = {}) {
 const post = (path, body, signal) =>
   call(path, { method: "POST", headers: { "Content-Type": "application/json" }, body, signal });
 
-/// The chunks of an answer, as they come. `body` is a text, since a seed may have more digits than numbers here.
+/// Streams a response's chunks. `body` is a string, because a seed may exceed the precision of
+/// JavaScript numbers.
 export async function* chunks(body, signal) {
   const reply = await post("v1/chat/completions", body, signal);
   const reader = reply.body.pipeThrough(new TextDecoderStream()).getReader();
@@ -64,7 +65,7 @@ export async function* chunks(body, signal) {
       if (data === "[DONE]") return;
       const chunk = JSON.parse(data);
       if (chunk.error) {
-        // The status was sent before: only the error's kind tells whether it passes.
+        // The status has already been sent, so only the error type shows whether it is transient.
         const isOurs = chunk.error.type === "invalid_request_error";
         throw new Refusal(chunk.error.message, { status: isOurs ? 400 : 503, code: chunk.error.code });
       }
@@ -75,7 +76,7 @@ export async function* chunks(body, signal) {
   }
 }
 
-/// How many tokens the model reads for these messages.
+/// Counts the prompt tokens of these messages.
 export async function countTokens(model, messages, signal) {
   const reply = await post("v1/messages/count_tokens", JSON.stringify({ model, messages }), signal);
   return (await reply.json()).input_tokens;

@@ -1,4 +1,4 @@
-// The messages of the chat that is open, and what can be done with each.
+// Renders the open chat's messages and their actions.
 
 import { $, button, copyButton, icon, iconButton, make, many, tell } from "./nodes.js";
 import { running } from "./answering.js";
@@ -9,11 +9,11 @@ import { obstacle } from "./mesh.js";
 const log = $("log");
 let actions = {};
 let conversation = null;
-/// Characters of a question that is shown whole at once.
+/// User messages with more characters than this are collapsed.
 const longest = 1500;
-/// By id: the node of a message, and what writes its text.
+/// Each message's DOM node and renderer, by ID.
 const shown = new Map();
-/// The question that is being edited.
+/// The ID of the message being edited.
 let edited = null;
 const memoryLine = make("p", "memory", "The model only sees messages from here on");
 
@@ -30,7 +30,7 @@ export function toEnd() {
   $("down").hidden = true;
 }
 
-/// Shows the open chat as it is now. What didn't change keeps its node.
+/// Renders the open chat, reusing the nodes of unchanged messages.
 export function draw(opened = conversation) {
   if (opened !== conversation) { shown.clear(); edited = null; }
   conversation = opened;
@@ -49,11 +49,11 @@ export function draw(opened = conversation) {
   $("welcome").hidden = path.length > 0;
 }
 
-/// An answer has grown, or waits for something else.
+/// Updates a response whose text or status has changed.
 export function grow(message) {
   const entry = shown.get(message.id);
   if (!entry?.node.isConnected) return;
-  // Where drawing is slow, it leaves the page twice as much time for all else.
+  // Throttle slow rendering, leaving twice its duration for other work.
   entry.frame ||= setTimeout(() => requestAnimationFrame(() => {
     entry.frame = 0;
     if (!running.has(message.id)) return;
@@ -87,7 +87,7 @@ function fill(entry, message, isLast) {
   entry.node.classList.toggle("last", isLast);
   if (edited === message.id) return;
   if (message.role === "assistant") write(entry, message);
-  // A button that somebody is about to press stays where it is.
+  // Rebuild the buttons only on a change, so that they don't move under the pointer.
   const state = JSON.stringify([message.state, message.reason, message.problem, message.isMended, message.same,
     running.has(message.id), isElsewhere(message), conversation.versions(message).map(({ id }) => id)]);
   if (entry.state === state) return;
@@ -129,7 +129,7 @@ function progress({ phase, obstacle: error, answer, caughtUp }) {
   return caughtUp < 1 ? `Resuming: ${Math.floor(100 * caughtUp)}% regenerated` : "";
 }
 
-// Below a message
+// Message footers
 
 function foot(message) {
   const versions = conversation.versions(message), tools = make("div", "tools");
@@ -166,11 +166,11 @@ function foot(message) {
   return [notice(message), tools].filter(Boolean);
 }
 
-/// Whether another tab is writing this answer: it says so every second.
+/// Whether another tab is generating this response, judging by its heartbeat.
 const isElsewhere = message =>
   message.state === "running" && message.tab !== thisTab && Date.now() - message.beat < 3000;
 
-/// Why an answer isn't whole, and what can be done about it; else what is special about it.
+/// A notice about an incomplete response and its remedies, or about anything else unusual.
 function notice(message) {
   const { problem, reason, state } = message;
   const line = (text, ...buttons) => make("div", "badge", make("span", "", text), ...buttons);
@@ -206,7 +206,7 @@ function trouble(message) {
   return node;
 }
 
-/// Makes a field of a question. What comes of it stands beside the old one.
+/// Opens an editor for a user message. The result becomes a new version.
 export function edit(question) {
   const entry = shown.get(question?.id);
   if (!entry || edited) return;
@@ -239,7 +239,7 @@ export function edit(question) {
   field.setSelectionRange(field.value.length, field.value.length);
 }
 
-/// Whether a key means "send": a phone's keyboard has no other key for a new line.
+/// Whether a key press sends the message. On phones, Enter inserts a newline.
 export function isSending(event) {
   const isPhone = matchMedia("(hover: none) and (pointer: coarse)").matches;
   return event.key === "Enter" && !event.shiftKey && !event.isComposing && (!isPhone || event.ctrlKey || event.metaKey);
@@ -250,7 +250,7 @@ export function fit(field) {
   field.style.height = `${field.scrollHeight}px`;
 }
 
-/// Brings a message into view, and the focus to it.
+/// Scrolls to a message and focuses it.
 export function reveal(message) {
   const node = shown.get(message.id)?.node;
   node?.scrollIntoView({ block: "center" });

@@ -1,17 +1,17 @@
-// Texts of models as nodes. markdown-it reads them; its marks become nodes here, one by one, so that nothing in an
-// answer is ever read as HTML. Colours of code and formulas come from libraries that are loaded when one is needed.
+// Renders model output as DOM nodes. Each markdown-it token is converted directly, so output is
+// never parsed as HTML. The libraries for syntax highlighting and math load on demand.
 
 import { copyButton, make } from "./nodes.js";
 import "./markdown-it.js";
 
 const reader = window.markdownit({ html: false, linkify: true });
-// Without a scheme it would take `main.py` for a place in Paraguay.
+// Require a scheme, or `main.py` would become a link to a Paraguayan domain.
 reader.linkify.set({ fuzzyLink: false });
-// What a link may do is decided where it becomes a node.
+// Links are validated when their nodes are created.
 reader.validateLink = () => true;
 addFormulas(reader);
 
-/// A library that is loaded once; null until it is there. `then` is called when it is.
+/// Loads a library once. Returns nothing until it has loaded, then calls `then`.
 const libraries = {};
 function library(file, name, then) {
   libraries[file] ||= import(`./${file}`);
@@ -36,13 +36,13 @@ function addFormulas(reader) {
     const [begin, end] = mark, from = state.pos + begin.length, to = state.src.indexOf(end, from);
     if (to <= from || to > state.posMax - end.length) return false;
     const text = state.src.slice(from, to);
-    // A single dollar is a price where a blank follows, or a digit comes after the next one.
+    // A single dollar sign is a price if a space follows it, or if a digit follows the next one.
     if (begin === "$" && (/^\s|\s$|\n/.test(text) || /\d/.test(state.src[to + 1] || ""))) return false;
     if (!isSilent) push(state, text, begin === "$$" || begin === "\\[");
     state.pos = to + end.length;
     return true;
   });
-  // Lines of a large formula may look like a list or a title.
+  // The lines of a display formula may look like a list or a heading.
   reader.block.ruler.before("fence", "formula", (state, start, end, isSilent) => {
     const line = number => state.src.slice(state.bMarks[number] + state.tShift[number], state.eMarks[number]);
     const mark = marks.slice(0, 2).find(([begin]) => line(start).startsWith(begin));
@@ -50,7 +50,7 @@ function addFormulas(reader) {
     let text = line(start).slice(2), last = start;
     while (!text.includes(mark[1]) && ++last < end) text += "\n" + line(last);
     const [content, rest] = text.split(mark[1]);
-    // The end of a text that grows may still come.
+    // While streaming, the closing delimiter may still arrive.
     if (rest === undefined ? !state.env.isGrowing : rest.trim()) return false;
     if (isSilent) return true;
     push(state, content, true).map = [start, last + 1];
@@ -65,7 +65,7 @@ function formula({ content, block }) {
   const draw = () => {
     const katex = library("katex.js", "katex", draw);
     node.textContent = content;
-    // The browser's own formulas need neither fonts nor styles.
+    // MathML needs no extra fonts or styles.
     try { katex?.render(content, node, { output: "mathml", displayMode: block }); } catch { node.textContent = content; }
   };
   draw();
@@ -74,7 +74,7 @@ function formula({ content, block }) {
 
 // Code
 
-/// The library gives HTML: spans with a class, and three signs written as words.
+/// Parses highlight.js's HTML, which has only spans with a class and a few entities.
 function colours(html) {
   const root = document.createDocumentFragment(), signs = { lt: "<", gt: ">", quot: '"', "#x27": "'", amp: "&" };
   let open = root;
@@ -108,7 +108,7 @@ function codeBlock({ content, info }) {
   return Object.assign(node, { dir: "ltr", pre, language });
 }
 
-// Marks to nodes
+// Tokens to nodes
 
 function link(target, content, title) {
   const isWeb = /^(https?:\/\/|mailto:)/i.test(target);
@@ -122,10 +122,10 @@ function link(target, content, title) {
   return node;
 }
 
-/// Marks without content between a beginning and an end.
+/// Renderers for tokens without children.
 const leaves = {
   text: token => token.content,
-  // Models mean the ends of their lines.
+  // Models intend their line breaks.
   softbreak: () => make("br"),
   hardbreak: () => make("br"),
   hr: () => make("hr"),
@@ -133,13 +133,13 @@ const leaves = {
   fence: codeBlock,
   code_block: codeBlock,
   formula,
-  // Fetching it would tell its server who reads this.
+  // Loading the image would reveal the reader to its server.
   image: token => link(token.attrGet("src"), [`Image: ${token.content || token.attrGet("src")}`]),
 };
 
 function opened(token) {
   if (token.type === "link_open") return link(token.attrGet("href"), [], token.attrGet("title"));
-  // The page's own titles are above those of an answer.
+  // A response's headings rank below the page's own.
   const level = token.type === "heading_open" ? +token.tag[1] : 0;
   const node = make(level ? `h${Math.min(6, level + 2)}` : token.tag, level ? `title${level}` : "");
   if (token.attrGet("start")) node.start = token.attrGet("start");
@@ -148,7 +148,7 @@ function opened(token) {
   return node;
 }
 
-/// `[ ]` and `[x]` at the beginning of a point of a list.
+/// Renders `[ ]` and `[x]` at the start of a list item as a checkbox.
 function markTask(node) {
   const first = node.closest("li")?.contains(node) && node.firstChild;
   const match = first?.nodeType === Node.TEXT_NODE && first.data.match(/^\[([ xX])\]\s+/);
@@ -169,7 +169,7 @@ function build(tokens, into) {
       build(token.children, top);
       markTask(top);
     } else if (token.nesting === 1) {
-      // The paragraphs of a tight list are hidden: their text stands in the list itself.
+      // A tight list's paragraphs are hidden, so their text goes directly in the item.
       const node = token.hidden ? top : opened(token);
       if (!token.hidden) top.append(node);
       open.push(node);
@@ -179,7 +179,7 @@ function build(tokens, into) {
   return into;
 }
 
-/// The tokens of each block, with the line where it begins.
+/// Groups tokens into top-level blocks, each with its first line number.
 function blocks(tokens) {
   const result = [];
   for (const token of tokens) {
@@ -189,19 +189,19 @@ function blocks(tokens) {
   return result;
 }
 
-/// Writes a text that grows. Only the last block can still change, so all before it stay as they are: what somebody
-/// reads, marks or copies there is left alone, and long answers cost no more than short ones.
+/// Renders streaming Markdown incrementally. Only the last block can change, so earlier ones keep
+/// their selection, and updates cost the same for long and short responses.
 export class Writing {
   constructor(into) {
     this.into = into;
     this.text = "";
-    /// Where the last block begins in the text, and among the nodes.
+    /// The start of the last block, as a text offset and as a node index.
     this.from = 0;
     this.count = 0;
   }
 
   write(text, isWhole) {
-    // The addresses of links may stand below them.
+    // Link definitions may come after their uses.
     const hasAddresses = isWhole && /^ {0,3}\[[^\]]+\]:/m.test(text);
     if (hasAddresses || !text.startsWith(this.text.slice(0, this.from))) this.from = this.count = 0;
     this.text = text;
@@ -209,7 +209,7 @@ export class Writing {
     parts.forEach((part, index) => this.place(this.count + index, this.node(part)));
     while (this.into.children.length > this.count + parts.length) this.into.lastElementChild.remove();
     const last = parts.length > 1 ? offset(rest, parts[parts.length - 1].line) : 0;
-    // A line that isn't complete may yet belong to the block before: `2` becomes `2.`
+    // An incomplete line may still join the previous block: `2` can become `2.`
     if (last && rest.includes("\n", last)) {
       this.count += parts.length - 1;
       this.from += last;
@@ -228,7 +228,7 @@ export class Writing {
   place(index, node) {
     const old = this.into.children[index];
     if (old?.isEqualNode(node)) return;
-    // Code that grows keeps its place, also sideways.
+    // A growing code block keeps its horizontal scroll position.
     if (old?.pre && node.pre && old.language === node.language) old.pre.replaceChildren(node.pre.firstChild);
     else if (old) old.replaceWith(node);
     else this.into.append(node);

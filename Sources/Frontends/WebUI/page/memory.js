@@ -1,19 +1,20 @@
-// How much of a chat a model can read at once.
+// Fits a chat into a model's context.
 
 import { asSent } from "./conversation.js";
 import { countTokens } from "./gateway.js";
 
-/// Tokens that a question and what was before it may have, so that an answer has room.
+/// The token budget for a prompt, leaving room for the response.
 export const roomOf = model => model?.context_length
   ? model.context_length - Math.min(1024, Math.floor(model.context_length / 4)) : Infinity;
 
-/// No vocabulary has tokens that are longer on average, so more characters never fit.
+/// An upper bound on the average token length of any vocabulary. Longer texts never fit.
 const charactersPerToken = 16;
 
 const systemOf = settings => settings.system ? [{ role: "system", content: settings.system }] : [];
 
-/// The question of the path from which on all fits; null where even the last one is too long. More goes than has to
-/// now, so that not each question makes the model read all anew.
+/// The earliest user message from which the rest of `path` fits, or null if even the last one is
+/// too long. It drops more than necessary, so that the following messages can reuse the prefix
+/// cache.
 export async function firstThatFits(path, answer, room) {
   const questions = path.filter(({ role }) => role === "user");
   const fits = async (index, share) => {
@@ -30,14 +31,14 @@ export async function firstThatFits(path, answer, room) {
   return questions[some];
 }
 
-/// How many tokens a text has, about so where it is far too long.
+/// Counts a text's tokens, extrapolating if it is far too long.
 export async function lengthOf(text, model) {
   const part = text.slice(0, model.context_length * charactersPerToken);
   const count = await countTokens(model.id, [{ role: "user", content: part }]);
   return part.length < text.length ? Math.round(count * text.length / part.length) : count;
 }
 
-/// The longest beginning of a text that has no more than these tokens, or nearly so.
+/// Approximately the longest prefix of `text` that has at most `room` tokens.
 export async function beginningOf(text, model, room) {
   let part = text.slice(0, model.context_length * charactersPerToken);
   for (;;) {

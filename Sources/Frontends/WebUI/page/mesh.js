@@ -1,20 +1,20 @@
-// What the mesh can do now: the models that answer, and a map of who holds which layers.
+// The mesh's status: the available models, and a map of which nodes hold which layers.
 
 import { call } from "./gateway.js";
 import { $, copyButton, make, many, size } from "./nodes.js";
 
-/// As `GET /mesh` tells it.
+/// The response to `GET /mesh`.
 export let mesh = {};
-/// As `GET /v1/models` tells it; null until the server has answered once.
+/// The list from `GET /v1/models`, or null before the first response.
 export let models = null;
 let isConnected = true;
-/// The texts that the server gave last.
+/// The last response bodies, for detecting changes.
 let mapped = "", listed = "";
 const waiting = new Set();
 let changed = () => {};
 let timer;
 
-/// Ends when the mesh or its models have changed, or after a while.
+/// Resolves when the mesh or its models change, or after a timeout.
 export function nextChange(milliseconds, signal) {
   return new Promise(resolve => {
     const end = () => { clearTimeout(limit); waiting.delete(end); resolve(); };
@@ -25,13 +25,13 @@ export function nextChange(milliseconds, signal) {
   });
 }
 
-/// Ends when there is a model that can be asked.
+/// Resolves when a model is available.
 export async function ready(signal) {
   while (!models?.length && !signal.aborted) await nextChange(4000, signal);
 }
 
-/// Looks every few seconds, more often while somebody waits. `heard` is called after each look, with the error if
-/// there was one.
+/// Polls every few seconds, and more often while a request waits. `heard` is called after each
+/// poll, with the error if there was one.
 export function watch(heard) {
   changed = heard;
   document.addEventListener("visibilitychange", () => { if (!document.hidden) refresh(); });
@@ -49,7 +49,7 @@ async function lookNow() {
     const [list, map] = await Promise.all(["v1/models", "mesh"].map(async path => (await call(path)).text()));
     const isNew = list !== listed || map !== mapped || !isConnected;
     if (list !== listed) models = JSON.parse(list).data;
-    // What didn't change stays, with the place where somebody reads or presses.
+    // Redraw only on a change, to preserve scroll position and focus.
     if (map !== mapped) { mesh = JSON.parse(map); draw(); }
     [listed, mapped, isConnected] = [list, map, true];
     if (isNew) for (const end of [...waiting]) end();
@@ -61,9 +61,9 @@ async function lookNow() {
   if (!document.hidden || waiting.size) timer = setTimeout(refresh, waiting.size || problem ? 1500 : 5000);
 }
 
-// In words
+// Status text
 
-/// Why this model doesn't answer yet, for somebody who has only a browser.
+/// Explains what a request is waiting for, without referring to the command line.
 export function obstacle(name, error) {
   if (!isConnected || error?.status === 0) return "Waiting for the server. Will resume automatically.";
   if (isHere(name)) return `Loading ${name} on this computer…`;
@@ -80,10 +80,10 @@ export function obstacle(name, error) {
   return error ? `Waiting for the computers that have ${name}.` : `Looking for computers that have ${name}…`;
 }
 
-/// Whether this computer answers with a model while no other can.
+/// Whether this computer can run the model when no other can.
 const isHere = name => mesh.isAlone || (mesh.ownModels || []).includes(name);
 
-/// For the line above the chat: whether somebody can answer, and how many are there.
+/// The header's status: whether a model is available, and the number of computers.
 export function summary(problem) {
   if (problem) return [false, problem.status === 401 ? "API key required" : "No connection"];
   const isLonely = mesh.isAlone || !mesh.idleCount && mesh.ownModels?.length;
@@ -125,7 +125,7 @@ function strip(counts) {
   return node;
 }
 
-/// The models whose list of computers is open.
+/// The models whose holder list is expanded.
 const opened = new Set();
 
 function modelCard(model) {
@@ -162,7 +162,7 @@ function legend() {
   return make("div", "legend", entry(2, "2+ copies"), entry(1, "1 copy"), entry(0, "missing"));
 }
 
-/// What this machine could bring: models that fit, each with the command that fetches it.
+/// Suggests models that fit this machine, each with its download command.
 function fitting() {
   const list = mesh.suggestions || [], memory = (mesh.memoryMebibytes || 0) * 1048576 / 2;
   if (!list.length && !memory) return null;

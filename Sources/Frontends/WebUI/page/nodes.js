@@ -1,4 +1,4 @@
-// Nodes of the page, made without HTML: what models, files and people write stays text.
+// DOM helpers. They never parse HTML, so text from models, files and users stays text.
 
 export const $ = id => document.getElementById(id);
 
@@ -9,7 +9,7 @@ export function make(tag, className, ...content) {
   return node;
 }
 
-/// One of the drawings at the end of page.html.
+/// One of the SVG symbols at the end of page.html.
 export function icon(name) {
   const space = "http://www.w3.org/2000/svg";
   const drawing = document.createElementNS(space, "svg"), use = document.createElementNS(space, "use");
@@ -26,7 +26,7 @@ export function button(label, action, className = "quiet") {
   return node;
 }
 
-/// A button that is only a drawing; its name is read out, and shown where the pointer rests.
+/// An icon button, with a label for screen readers and the tooltip.
 export function iconButton(name, label, action) {
   const node = button(icon(name), action, "icon");
   node.title = label;
@@ -43,10 +43,10 @@ export function size(bytes) {
   return bytes >= 1e6 ? `${Math.round(bytes / 1e6)} MB` : `${Math.max(1, Math.round(bytes / 1e3))} kB`;
 }
 
-/// Says something to those who listen to the page.
+/// Announces text to screen readers.
 export const tell = text => { $("told").textContent = text; };
 
-/// Shows a sentence for a while, and what can be done about it.
+/// Shows a temporary message with an optional action.
 export function toast(text, label, action) {
   const note = make("div", "note", make("span", "", text));
   const end = () => { clearTimeout(timer); note.remove(); };
@@ -57,7 +57,7 @@ export function toast(text, label, action) {
   return note;
 }
 
-/// The browser's own way to the clipboard works at this computer and over https only.
+/// Copies text, with a fallback because the Clipboard API only works on localhost and over HTTPS.
 export async function copy(text) {
   try {
     await navigator.clipboard.writeText(text);
@@ -74,7 +74,7 @@ export async function copy(text) {
   }
 }
 
-/// A button that copies what `text` gives, and says so.
+/// A button that copies the result of `text` and shows a confirmation.
 export function copyButton(text, label = "Copy") {
   const node = iconButton("copy", label, async () => {
     const isCopied = await copy(text());
@@ -85,7 +85,7 @@ export function copyButton(text, label = "Copy") {
   return node;
 }
 
-/// Gives a text to the person as a file.
+/// Offers text as a file download.
 export function save(name, type, text) {
   const link = make("a");
   link.href = URL.createObjectURL(new Blob([text], { type }));

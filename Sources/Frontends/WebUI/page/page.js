@@ -1,4 +1,4 @@
-// Joins the parts of the page: which chat is open, what is asked in it, and the keys that lead everywhere.
+// The web UI's entry point: the open chat, sending messages and the global keyboard shortcuts.
 
 import { $, make, tell, toast } from "./nodes.js";
 import { hasKey, useKey } from "./gateway.js";
@@ -12,7 +12,7 @@ import * as mesh from "./mesh.js";
 import * as store from "./store.js";
 import { recall, remember } from "./remember.js";
 
-/// The chats that were opened since the page was loaded, by id: an answer goes on while another chat is read.
+/// The chats opened since the page loaded, by ID. Their responses continue in the background.
 const opened = new Map();
 let open = new Conversation(newChat());
 
@@ -26,7 +26,7 @@ function draw() {
   document.title = open.chat.title ? `${title} – BoredMesh` : "BoredMesh";
 }
 
-// Keeping
+// Saving
 
 let wasFull = false;
 
@@ -42,7 +42,7 @@ async function keep(conversation, ...messages) {
   }
 }
 
-// Asking
+// Sending
 
 function send(text, files) {
   if (runningHere()) { toast("A response is still being generated. Press Escape to stop it."); return false; }
@@ -51,7 +51,7 @@ function send(text, files) {
   return true;
 }
 
-/// Adds a question to the open chat, and answers it.
+/// Adds a user message to the open chat and generates a response.
 function askFrom(question) {
   const { chat } = open, isNew = !opened.has(chat.id);
   open.add(question);
@@ -59,7 +59,7 @@ function askFrom(question) {
   chat.changed = Date.now();
   opened.set(chat.id, open);
   if (isNew) {
-    // Else a browser may drop chats when the disk is nearly full.
+    // Without this, a browser may evict chats when the disk is nearly full.
     navigator.storage?.persist?.();
     history.pushState(null, "", `#${chat.id}`);
     composer.turnTo(chat.id);
@@ -68,7 +68,7 @@ function askFrom(question) {
   answer(question);
 }
 
-/// Another answer stands beside those that are there. `earlier` is one to compare with.
+/// Adds a new version of the response. `earlier` is a version to compare it with.
 function answer(question, { seed = composer.chosenSeed(), earlier, wasCut = false } = {}) {
   const model = earlier?.model || composer.chosenModel()?.id || "";
   const next = newAnswer(question, model, earlier?.settings || composer.settings(), seed);
@@ -77,13 +77,13 @@ function answer(question, { seed = composer.chosenSeed(), earlier, wasCut = fals
   return run(open, next, earlier);
 }
 
-/// Gets an answer from its beginning, or what is missing of it.
+/// Generates a response, or resumes an incomplete one.
 async function run(conversation, answer, earlier) {
   const question = conversation.messages.get(answer.parent);
   const path = conversation.path(question);
   const answering = new Answering(answer, signal => remembered(conversation, answer, path, signal), () => {
     if (conversation === open) log.grow(answer);
-    // A reload loses no more than this.
+    // Save regularly, so that a reload loses at most half a second.
     if (Date.now() - answer.beat > 500) { answer.beat = Date.now(); keep(conversation, answer); }
   });
   Object.assign(answer, { problem: null, tab: thisTab, asked: Date.now(), beat: 0 });
@@ -91,7 +91,7 @@ async function run(conversation, answer, earlier) {
   draw();
   log.toEnd();
   tell("Generating a response");
-  // Words about the wait come when it lasts.
+  // Refresh the status, which appears only during long waits.
   const clock = setInterval(answering.changed, 1000);
   try {
     await answering.run();
@@ -113,7 +113,7 @@ async function run(conversation, answer, earlier) {
   chats.refresh();
 }
 
-/// What the model reads: all, or what fits where the person agreed to leave out old messages.
+/// The messages to send: all of them, or those that fit if the user agreed to drop old ones.
 async function remembered(conversation, answer, path, signal) {
   await mesh.ready(signal);
   answer.model ||= composer.chosenModel()?.id || "";
@@ -121,7 +121,7 @@ async function remembered(conversation, answer, path, signal) {
   if (from >= 0) return path.slice(from);
   const model = mesh.models?.find(({ id }) => id === answer.model);
   if (!conversation.chat.forgets || !model) return path;
-  // An answer that was cut needs more room than others.
+  // A response that was cut off needs extra room.
   const first = answer.wasCut ? await firstThatFits(path, answer, roomOf(model) / 2) || path.at(-1)
     : await firstThatFits(path, answer, roomOf(model));
   if (!first) throw Object.assign(new Error("alone"), { isTooLong: true, isAlone: true });
@@ -129,7 +129,7 @@ async function remembered(conversation, answer, path, signal) {
   return path.slice(path.indexOf(first));
 }
 
-/// Why there is no answer, in words for somebody with a browser.
+/// Converts an error to a message for the web UI.
 function problem(error, path, { model }) {
   const questions = path.filter(({ role }) => role === "user").length;
   if (error.isTooLong && (error.isAlone || questions === 1)) {
@@ -147,7 +147,7 @@ function problem(error, path, { model }) {
 const actions = {
   show(message) {
     open.show(message);
-    store.saveChat(open.chat).catch(() => { /* Only which version is shown. */ });
+    store.saveChat(open.chat).catch(() => { /* Only the selected version is lost. */ });
     draw();
   },
   another: message => answer(open.messages.get(message.parent), { seed: "" }),
@@ -166,7 +166,7 @@ const actions = {
   edited(question, text) {
     askFrom(newQuestion(open.chat, question.parent, text, question.files));
   },
-  /// Cuts the longest part of a question, so that it fits.
+  /// Truncates the longest part of a message so that the message fits.
   async shorten(message) {
     const old = open.messages.get(message.parent), model = mesh.models?.find(({ id }) => id === message.model);
     if (!model) return toast("This model is not available right now.");
@@ -185,7 +185,7 @@ const actions = {
 
 // Chats
 
-/// Opens a chat, where there is one, and a message in it.
+/// Opens a chat, or a new one, and optionally scrolls to a message.
 async function openChat(chat, message) {
   let conversation = chat && opened.get(chat.id);
   if (chat && !conversation) {
@@ -205,24 +205,24 @@ async function openChat(chat, message) {
   if (message) log.reveal(message); else toPrompt();
 }
 
-/// A phone would cover half of the page with its keyboard.
+/// Focuses the input, except on phones, where the keyboard would cover half the page.
 const toPrompt = () => (matchMedia("(hover: none) and (pointer: coarse)").matches ? $("log") : $("prompt")).focus();
 
-/// The address names the chat, so that a reload and the browser's arrows lead to it.
+/// Opens the chat named in the URL, so that reloading and history navigation work.
 async function openAddress() {
   const id = location.hash.slice(1), chat = (await store.chats()).find(chat => chat.id === id);
   const isOpen = id === (opened.has(open.chat.id) ? open.chat.id : "");
-  // Somebody may have asked something meanwhile.
+  // The user may have sent a message in the meantime.
   if (!isOpen && id === location.hash.slice(1)) await openChat(chat);
 }
 
-/// Another tab changes a chat often while an answer grows there.
+/// Throttles updates from other tabs, which are frequent during generation.
 const late = new Map();
 function heard(id) {
   if (!late.has(id)) late.set(id, setTimeout(() => { late.delete(id); merge(id); }, 300));
 }
 
-/// Takes over what another tab has written, and keeps what is written here.
+/// Merges another tab's changes, keeping the responses that this tab is generating.
 async function merge(id) {
   chats.refresh();
   const conversation = opened.get(id);
@@ -240,7 +240,7 @@ async function merge(id) {
   if (conversation === open) draw();
 }
 
-/// A chat was deleted, here or in another tab.
+/// Handles the deletion of a chat in this tab or another.
 function forgetChat(id) {
   for (const { answer, stopper } of running.values()) if (answer.chat === id) stopper.abort();
   if (opened.has(id)) opened.get(id).isDeleted = true;
@@ -260,7 +260,7 @@ function showPanel(name, isShown, isDrawer, focus) {
   panel.dataset.shown = isShown;
   panel.classList.toggle("drawer", isDrawer);
   $("veil").hidden = ![$("chats"), $("mesh")].some(each => !each.hidden && each.classList.contains("drawer"));
-  // What lies under a drawer is out of reach for keys, too.
+  // Content under a drawer must not be reachable by keyboard either.
   document.querySelector("main").inert = !$("veil").hidden;
   if (focus) (isShown ? panel.querySelector(focus) : $(name === "mesh" ? "state" : "show-chats")).focus();
 }
@@ -287,7 +287,7 @@ function closeDrawers() {
   if (isMedium.matches && !$("mesh").hidden) showMesh(false, "button");
 }
 
-// The key of a server that has one
+// API key
 
 function askForKey(error) {
   if ($("trouble").firstChild) return;
@@ -306,13 +306,13 @@ function askForKey(error) {
     $("prompt").focus();
     mesh.refresh();
   };
-  // The server's sentence tells a first caller how programs send a key.
+  // The server's message for a missing key is written for API clients.
   const words = hasKey() ? error.message : "Enter the API key that this server was started with.";
   $("trouble").replaceChildren(make("div", "card", make("p", "", words), form));
   field.focus();
 }
 
-// Keys
+// Keyboard shortcuts
 
 function press(event) {
   const isCommand = event.ctrlKey || event.metaKey, key = event.key.toLowerCase();
@@ -328,7 +328,7 @@ function press(event) {
   event.preventDefault();
 }
 
-// The beginning
+// Startup
 
 function meshChanged(error) {
   const [isGood, words] = mesh.summary(error);

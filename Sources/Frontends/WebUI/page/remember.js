@@ -1,8 +1,9 @@
-// Small things that the browser remembers: settings, drafts, the key. Where it refuses, they last as long as the page.
+// Stores settings, drafts and the API key in the browser, falling back to memory if storage is
+// unavailable.
 
 const here = new Map();
 
-/// `kept` is `localStorage`, or `sessionStorage` for what belongs to this tab.
+/// `kept` is `localStorage`, or `sessionStorage` for per-tab values.
 export function recall(name, kept = "localStorage") {
   try { return window[kept].getItem(name) ?? ""; } catch { return here.get(kept + name) ?? ""; }
 }

@@ -1,5 +1,6 @@
-// Chats, kept in this browser. A chat and each of its messages are records of their own, so that tabs which write
-// to the same chat lose nothing of each other's. Where the browser keeps nothing, they last as long as the tab.
+// Stores chats in IndexedDB. Each chat and each message is a separate record, so tabs that write to
+// the same chat don't overwrite each other. If storage is unavailable, chats last only as long as
+// the tab.
 
 const tables = ["chats", "messages"];
 let database = null;
@@ -11,7 +12,7 @@ const done = request => new Promise((resolve, reject) => {
   request.onerror = () => reject(request.error);
 });
 
-/// False where the browser forbids it, as some private windows do. All below wait for it.
+/// Resolves to false if storage is blocked, as in some private windows. All operations await it.
 export const isKept = open();
 
 async function open() {
@@ -22,7 +23,7 @@ async function open() {
       request.transaction.objectStore("messages").createIndex("chat", "chat");
     };
     database = await done(request);
-    // A newer page in another tab may have to change the tables.
+    // A newer version of the page in another tab may need to change the schema.
     database.onversionchange = () => { database.close(); database = null; };
     return true;
   } catch {
@@ -30,12 +31,12 @@ async function open() {
   }
 }
 
-/// `heard` gets the id of a chat that another tab has changed.
+/// Calls `heard` with the ID of any chat that another tab changes.
 export function listen(heard) {
   if (others) others.onmessage = event => heard(event.data);
 }
 
-/// Puts records in and takes some out, all or none. Throws where the browser has no room left.
+/// Writes and deletes records atomically. Throws if storage is full.
 async function write(chat, { chats = [], messages = [], removed = {} }) {
   await isKept;
   const put = { chats, messages };
@@ -62,7 +63,7 @@ async function write(chat, { chats = [], messages = [], removed = {} }) {
 export const saveChat = chat => write(chat.id, { chats: [chat] });
 export const saveMessage = message => write(message.chat, { messages: [message] });
 
-/// All chats, the latest first.
+/// All chats, newest first.
 export async function chats() {
   await isKept;
   const all = database
@@ -76,10 +77,10 @@ export async function messages(chat) {
   return done(database.transaction("messages").objectStore("messages").index("chat").getAll(chat));
 }
 
-/// How many messages are in memory at once while all are looked at.
+/// The number of messages loaded at a time during a full scan.
 const batch = 2000;
 
-/// Calls `look` with every message there is.
+/// Calls `look` with every stored message.
 export async function eachMessage(look) {
   await isKept;
   if (!database) return unkept.messages.forEach(look);
@@ -93,7 +94,7 @@ export async function eachMessage(look) {
   }
 }
 
-/// Takes a chat out, and returns what brings it back by `restore`.
+/// Deletes a chat and returns the records that `restore` needs to undo that.
 export async function remove(chat) {
   const kept = { chats: [chat], messages: await messages(chat.id) };
   await write(chat.id, { removed: { chats: [chat.id], messages: kept.messages.map(({ id }) => id) } });

@@ -1,4 +1,4 @@
-// Chats as files: one to read, or all to keep and to read in again.
+// Exports one chat as Markdown, and exports and imports all chats as JSON.
 
 import { asMarkdown, Conversation } from "./conversation.js";
 import { save, toast } from "./nodes.js";
@@ -18,7 +18,7 @@ export async function saveAll() {
   save(`chats-${day}.json`, "application/json", JSON.stringify(all, null, 1));
 }
 
-// A file may have been changed by others: each field is what it should be, or is left out.
+// Imported files are untrusted, so every field is validated or dropped.
 
 const text = value => typeof value === "string" ? value : "";
 const number = (value, other = null) => Number.isFinite(value) ? value : other;
@@ -45,10 +45,10 @@ function messageFrom({ id, chat, parent, role, files, settings, seed, ...rest })
   };
 }
 
-/// Adds the chats of a file; what is here already stays as it is.
+/// Imports the chats in a file, leaving existing ones unchanged.
 export async function readChats(file) {
   let data;
-  try { data = JSON.parse(await file.text()); } catch { /* Said below. */ }
+  try { data = JSON.parse(await file.text()); } catch { /* Reported below. */ }
   if (data?.format !== "bored-chats" || !Array.isArray(data.chats) || !Array.isArray(data.messages)) {
     return toast(`${file.name} contains no chats. Choose a file created by “Export all”.`);
   }
