@@ -47,7 +47,7 @@ import Testing
     @Test func `a batch that was killed goes on, with nothing lost and nothing twice`() throws {
         let input = try write(Self.questions.joined(separator: "\n"), to: "in.jsonl")
         let whole = try mesh.run(batch(input, "whole.jsonl"))
-        #expect(whole.code == 0 && whole.output.contains("20 requests are answered"))
+        #expect(whole.code == 0 && whole.output.contains("20 requests completed"))
         let expected = try results("whole.jsonl")
         #expect(expected.count == 20)
 
@@ -65,7 +65,7 @@ import Testing
         #expect(rest.code == 0, "\(rest.output)")
         #expect(try results("parts.jsonl") == expected)
         let again = try mesh.run(batch(input, "parts.jsonl"))
-        #expect(again.code == 0 && again.output.contains("20 requests are answered"))
+        #expect(again.code == 0 && again.output.contains("20 requests completed"))
         #expect(try results("parts.jsonl") == expected)
     }
 
@@ -88,9 +88,9 @@ import Testing
         let run = try mesh.run(batch(input, "none.jsonl"))
         #expect(run.code == 1)
         for words in [
-            "line 2 is not JSON", "line 3 has the custom_id \"a\" of line 1",
+            "line 2 is not valid JSON", "line 3 repeats the custom_id \"a\" from line 1",
             "line 4 is an array of 1 values, not an object", "line 5 has no \"method\"",
-            "4 lines of",
+            "has 4 invalid lines",
         ] { #expect(run.output.contains(words), "\(run.output)") }
         #expect(try results("none.jsonl").isEmpty)
     }
@@ -100,7 +100,7 @@ import Testing
             "\"max_tokens\":8", with: "\"temperature\":\"hot\"")
         let input = try write(wrong + "\n" + Self.line("right", "Hi"), to: "in.jsonl")
         let run = try mesh.run(batch(input, "out.jsonl"))
-        #expect(run.code == 1 && run.output.contains("2 requests are answered, 1 of them with"))
+        #expect(run.code == 1 && run.output.contains("2 requests completed, 1 with an error"))
         let lines = try results("out.jsonl")
         let result = try #require(lines.first { $0.contains("\"custom_id\":\"wrong\"") })
         let json = try JSONValue(parsing: Array(result.utf8))
@@ -115,10 +115,10 @@ import Testing
         let before = try results("out.jsonl")
         let changed = try write(Self.line("a", "Hello"), to: "changed.jsonl")
         let run = try mesh.run(batch(changed, "out.jsonl"))
-        #expect(run.code == 1 && run.output.contains("take another --output"), "\(run.output)")
+        #expect(run.code == 1 && run.output.contains("Use a different --output"), "\(run.output)")
         #expect(try results("out.jsonl") == before)
         let onto = try mesh.run(batch(input, "changed.jsonl"))
-        #expect(onto.code == 1 && onto.output.contains("is no result of bored batch"))
+        #expect(onto.code == 1 && onto.output.contains("is not a bored batch result"))
         #expect(try results("changed.jsonl") == [Self.line("a", "Hello")])
     }
 

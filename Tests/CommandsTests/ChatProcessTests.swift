@@ -111,7 +111,7 @@ import Testing
         try say("/save \(file)", to: chat)
         #expect(try saved.contains(#""assistant","content":"This is the story"#))
         chat.type("\u{3}")
-        try chat.wait(for: "(Ctrl-D or /exit leaves)")
+        try chat.wait(for: "(press Ctrl-D or type /exit to exit)")
         try chat.wait(for: "> ")
         chat.type("\u{4}")
         #expect(chat.finish() == 0)
@@ -142,6 +142,6 @@ import Testing
             path: "/bin/sh", arguments: ["-c", command, mesh.program, mesh.clientData], log: log)
         #expect(run.wait() >> 8 == 1)
         let output = String(decoding: try FileBytes.read(log), as: UTF8.self)
-        #expect(output.hasPrefix("bored: There is no command /nonsense"), "\(output)")
+        #expect(output.hasPrefix("bored: Unknown command /nonsense"), "\(output)")
     }
 }

@@ -21,7 +21,7 @@ import Testing
         let id = try #require(try DataDirectory(mesh.data(0)).runningNode()?.id)
         for run in [try look(), try look("--json")] {
             #expect(run.code == 0, "\(run.output)")
-            #expect(run.output.contains("can be read, written and locked"))
+            #expect(run.output.contains("Readable, writable and lockable"))
             for secret in [
                 mesh.data(0), "/tmp", mesh.swarm, id.short, address.host, String(address.port),
             ] {
@@ -31,7 +31,7 @@ import Testing
         try mesh.start(1, peer: address)
         let other = try mesh.health(of: address) { $0.field("nodeCount") == "2" }
         #expect(other.field("nodeCount") == "2")
-        #expect(try look().output.contains("1 of 1 answer this computer"))
+        #expect(try look().output.contains("1 of 1 reachable"))
     }
 
     @Test func `a node that waits for its owner is no fault, also to somebody who can't ask it`()
@@ -41,15 +41,17 @@ import Testing
         let address = try mesh.address(1)
         _ = try mesh.health(of: address) { $0.output.contains("boredling") }
         let run = try look("--peer", address.description, "--swarm", mesh.swarm)
-        #expect(run.code == 0 && run.output.contains("lack layers"), "\(run.output)")
+        #expect(
+            run.code == 0 && run.output.contains("layers that no idle node holds"), "\(run.output)")
     }
 
     @Test func `a computer that only asks has nothing in its way, and learns how to lend itself`()
         throws
     {
         let run = try look("--run", "never")
-        #expect(run.code == 0 && run.output.contains("start one with bored node."), "\(run.output)")
-        #expect(run.output.contains("Nothing is in the way."), "\(run.output)")
+        #expect(
+            run.code == 0 && run.output.contains("start a node with bored node."), "\(run.output)")
+        #expect(run.output.contains("No problems found."), "\(run.output)")
     }
 
     @Test func `a node that keeps to its owner now is as it should be`() throws {
@@ -60,12 +62,12 @@ import Testing
         }
         let run = try look()
         #expect(run.code == 0, "\(run.output)")
-        #expect(run.output.contains("The node works only for you now: outside hours."))
+        #expect(run.output.contains("The node is serving only you: outside hours."))
     }
 
     @Test func `nobody where --peer says is in the way`() throws {
         let run = try look("--peer", "127.0.0.1:9", "--wait", "0.2")
-        #expect(run.code == 2 && run.output.contains("Nobody answers where --peer says."))
+        #expect(run.code == 2 && run.output.contains("No response from the --peer addresses."))
     }
 
     @Test func `a key that others can read and a slow clock are found`() throws {
@@ -75,8 +77,8 @@ import Testing
         try directory.noteSequence((SystemClock.wallSeconds() + 7_200) * 1_000)
         let run = try look("--run", "always")
         #expect(run.output.contains("Run chmod 600"), "\(run.output)")
-        #expect(run.output.contains("It is at least 12"), "\(run.output)")
-        #expect(run.output.contains("2 things are in the way."))
+        #expect(run.output.contains("At least 12"), "\(run.output)")
+        #expect(run.output.contains("2 problems found."))
     }
 
     @Test func `a carriage return at the end of a variable is taken off, and its name is told`()

@@ -77,7 +77,7 @@ import Testing
         let mesh = try ProcessMesh(named: "draft-not")
         let unknown = try mesh.prompt("Hello!", ["--draft", "nobody"])
         #expect(unknown.code == 1)
-        #expect(unknown.output.contains("has no complete model 'nobody' to draft with"))
+        #expect(unknown.output.contains("Draft model 'nobody' is missing from the store"))
         let imported = try mesh.run([
             "model", "import", try TinyModelFile().write(in: mesh), "--name", "other", "--data",
             mesh.clientData,
@@ -85,7 +85,7 @@ import Testing
         #expect(imported.code == 0, "\(imported.output)")
         let foreign = try mesh.prompt("Hello!", ["--draft", "other"])
         #expect(foreign.code == 1)
-        #expect(foreign.output.contains("has another vocabulary than boredling"))
+        #expect(foreign.output.contains("for boredling because their vocabularies differ"))
     }
 }
 

@@ -50,12 +50,12 @@ struct InstalledServiceTests {
             sudo_bored model get ./tiny.gguf --name mine --service
             """#)
         #expect(run.code == 0, "\(run.output)")
-        #expect(run.output.contains("The service serves it now: bored chat 'mine'"))
+        #expect(run.output.contains("The service now serves this model. Try: bored chat 'mine'"))
         #expect(run.output.contains("others: 0\n"), "\(run.output)")
         #expect(run.output.contains("it is served"), "\(run.output)")
         #expect(run.output.contains("try-restart bored-node.service\n"))
         #expect(run.output.contains("bored model list --service\nrefused: 1\n"))
-        #expect(run.output.contains("add 'mine' there"), "\(run.output)")
+        #expect(run.output.contains("Add 'mine' there"), "\(run.output)")
     }
 
     @Test func `the service's models come from a hub in the name of whoever asks for them`() throws
@@ -121,15 +121,15 @@ struct InstalledServiceTests {
             .map { $0.joined(separator: "\n") }
         try #require(parts.count > 2, "\(run.output)")
         for part in parts.suffix(3).prefix(2) {
-            #expect(part.contains("node") && part.contains("It answers.\n"), "\(part)")
-            #expect(part.contains("It answers the programs and browsers"), "\(part)")
-            #expect(part.contains("It knows none.") && part.contains("\nfine"), "\(part)")
+            #expect(part.contains("node") && part.contains("Responding.\n"), "\(part)")
+            #expect(part.contains("Serving local API clients and browsers"), "\(part)")
+            #expect(part.contains("None known.") && part.contains("\nfine"), "\(part)")
         }
         #expect(run.output.contains("sudo adduser ann bored"), "\(run.output)")
         #expect(run.output.contains("log out and in again"), "\(run.output)")
         #expect(parts[parts.count - 2].contains("boredling"), "\(run.output)")
         #expect(run.output.contains("belongs to the user bored: write sudo"), "\(run.output)")
-        #expect(parts[parts.count - 1].contains("this computer only asks"), "\(run.output)")
+        #expect(parts[parts.count - 1].contains("this computer is only a client"), "\(run.output)")
         #expect(parts[parts.count - 1].contains("\nfine"), "\(run.output)")
     }
 }

@@ -53,11 +53,11 @@ struct JoiningTests {
     @Test func `what is wrong with an invitation is said in a sentence`() {
         let text = invitation.text
         for (line, reason) in [
-            ("192.0.2.7:7777", "no word that begins with 'bored'"),
-            (String(text.dropLast(9)), "the end of this one is missing"),
-            (String(text.dropLast(9)) + "aaaaaaaaa", "a letter is wrong"),
+            ("192.0.2.7:7777", "no word that starts with 'bored'"),
+            (String(text.dropLast(9)), "this one is incomplete"),
+            (String(text.dropLast(9)) + "aaaaaaaaa", "a wrong or missing character"),
         ] { #expect(refusal(["--join", line])?.contains(reason) == true, "\(line)") }
         let conflict = refusal(["--join", text, "--swarm", "office"])
-        #expect(conflict?.contains("'home', and --swarm says 'office'") == true)
+        #expect(conflict?.contains("'home', but --swarm is 'office'") == true)
     }
 }

@@ -12,7 +12,7 @@ struct LocalNetworkTests {
     private let half = ["--layers", "3"]
     /// Whether `--stats` names two nodes with half of the layers each.
     private func isShared(_ output: String) -> Bool {
-        output.contains("layers 0..<3, ") && output.contains("layers 3..<6)")
+        output.contains("layers 0-2, ") && output.contains("layers 3-5)")
     }
 
     /// A program that may look round on the network that it is in, which tests otherwise don't.
@@ -54,7 +54,7 @@ struct LocalNetworkTests {
         for machine in 0...1 { try machines.waitForLayers(on: machine) }
         let run = try machines.ask(on: 2, "What is a mesh?", ["--wait", "30", "--stats"])
         #expect(run.code == 0 && run.output.contains(answer), "\(run.output)")
-        #expect(run.output.contains("found on this network"), "\(run.output)")
+        #expect(run.output.contains("found on the local network"), "\(run.output)")
         // Each node has half of the layers.
         #expect(isShared(run.output), "\(run.output)")
         let health = try machines.run(
@@ -84,11 +84,11 @@ struct LocalNetworkTests {
             try machines.run(on: 2, ["health", "--data", machines.data(2)] + words)
         }
         let other = try health(["--swarm", "other"])
-        #expect(other.code == 2 && other.output.contains("answers on this network"))
+        #expect(other.code == 2 && other.output.contains("or the local network"))
         let own = try health(["--swarm", "machines"])
         #expect(own.code == 0 && own.output.contains("nodes seen: 1"), "\(own.output)")
         let closed = try health(["--swarm", "machines", "--no-local-discovery"])
-        #expect(closed.code == 2 && closed.output.contains("runs on this machine: start one"))
+        #expect(closed.code == 2 && closed.output.contains("running on this machine. Start one"))
     }
 
     @Test func `a line of one node leads another there, also after its next start`() throws {

@@ -175,12 +175,12 @@ import Testing
     @Test func `mistakes end with one sentence and the right code`() throws {
         let mesh = try ProcessMesh(named: "mistakes")
         let typo = try mesh.run(["prompt", "x", "--max-token", "3"])
-        #expect(typo.code == 64 && typo.output.contains("did you mean --max-tokens?"))
+        #expect(typo.code == 64 && typo.output.contains("Did you mean --max-tokens?"))
         let deserted = try PeerAddress.deserted()
         let nobody = try mesh.run([
             "health", "--peer", deserted.description, "--wait", "1", "--data", mesh.clientData,
         ])
-        #expect(nobody.code == 2 && nobody.output.contains("Nobody answers"))
+        #expect(nobody.code == 2 && nobody.output.contains("No response from"))
         for name in ["../else", "", "a b", String(repeating: "a", count: 65)] {
             let wrong = try mesh.prompt(
                 "x", through: deserted, ["--as", name])
@@ -191,7 +191,7 @@ import Testing
         let lock = try taken.lock()
         let second = try mesh.prompt(
             "x", through: PeerAddress(127, 0, 0, 1, port: 9), ["--as", "me"])
-        #expect(second.code == 1 && second.output.contains("'me' is under way"), "\(second.output)")
+        #expect(second.code == 1 && second.output.contains("'me' is in use"), "\(second.output)")
         _ = consume lock
         let key = try mesh.run(["key", "--json", "--data", mesh.data(0)])
         #expect(key.code == 0 && key.output.contains("signingKey"))

@@ -47,6 +47,6 @@ import Testing
         let cost = try JSONValue(parsing: Array(run.output.utf8))["cost"]
         #expect(cost?["tokensPerJoule"] != nil && cost?["pricePerMillionTokens"] != nil)
         let table = try mesh.run(["counters", "--price", "0.3", "--data", mesh.data(0)])
-        #expect(table.output.contains(" tokens for each joule; a million tokens cost "))
+        #expect(table.output.contains(" tokens per joule; a million tokens cost "))
     }
 }

@@ -64,7 +64,8 @@ import Testing
             let run = try mesh.run([
                 "model", "import", file, "--name", "model\(count)", "--data", mesh.data(1),
             ])
-            let isNamed = run.output.contains("chat template is left out: it has 131073 bytes")
+            let isNamed = run.output.contains(
+                "skipping the model's chat template: it has 131073 bytes")
             #expect(run.code == 0 && isNamed == isLeftOut, "\(run.output)")
         }
     }
@@ -111,8 +112,8 @@ import Testing
             node.process.wait()
         }
         let end = SystemClock.now() + .seconds(20)
-        while !node.output.contains("model-8 among"), SystemClock.now() < end { usleep(10_000) }
-        #expect(node.output.contains("model-9: a node serves 8 models at most"))
+        while !node.output.contains("model-8 on peers"), SystemClock.now() < end { usleep(10_000) }
+        #expect(node.output.contains("model-9: a node serves at most 8 models"))
     }
 
     /// Whoever runs the tests may have SIGHUP ignored, as nohup(1) does; programs inherit that.
@@ -150,7 +151,7 @@ import Testing
                 "prompt", "hi", "--peer", place, "--wait", "1", "--model", model, "--data",
                 mesh.data(1),
             ])
-            #expect(run.code == 1 && run.output.contains("Nobody answers at \(place)"))
+            #expect(run.code == 1 && run.output.contains("No response from \(place)"))
         }
     }
 

@@ -143,8 +143,9 @@ import Wire
         let mesh = try ProcessMesh(named: "foreign")
         let file = try TinyModelFile(namedArchitecture: "mamba9").write(in: mesh)
         let info = try mesh.run(["model", "info", file])
-        #expect(info.code == 1 && info.output.contains("4 layers, 64 wide"), "\(info.output)")
-        #expect(info.output.contains("runs here") && info.output.contains("mamba9"))
+        #expect(
+            info.code == 1 && info.output.contains("4 layers, hidden size 64"), "\(info.output)")
+        #expect(info.output.contains("\nsupported ") && info.output.contains("mamba9"))
         let json = try mesh.run(["model", "info", file, "--json"])
         #expect(json.field("architecture") == "\"mamba9\"" && json.output.contains("\"missing\""))
     }

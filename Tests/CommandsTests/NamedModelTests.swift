@@ -40,7 +40,7 @@ import Testing
         let chat = try TerminalProcess(mesh.program, ["chat", "--alone"] + store)
         try chat.wait(for: "> ")
         chat.type("/model nosuch\r")
-        try chat.wait(for: "There is no model 'nosuch' here or within reach. There is boredling;")
+        try chat.wait(for: "'nosuch' was not found locally or on the mesh. Available: boredling.")
         chat.type("/model BOREDLING\r")
         try chat.wait(for: "(model: boredling)")
         // While it isn't asked for, Ctrl-D means nothing.
@@ -67,6 +67,7 @@ import Testing
             })
         #expect(plain.code == 0 && plain.field("ids") == wide.field("ids"), "\(wide.output)")
         let old = try answer(text.utf16.map { UInt8($0) })
-        #expect(old.code == 1 && old.output.contains("is not in UTF-8 (line 2): save it in UTF-8"))
+        #expect(
+            old.code == 1 && old.output.contains("is not valid UTF-8 (line 2). Save it as UTF-8"))
     }
 }

@@ -81,7 +81,8 @@ import Testing
             address.description, "--data", mesh.clientData,
         ])
         #expect(run.code == 1)
-        #expect(run.output.contains("no model 'nosuch'") && run.output.contains("boredling"))
+        #expect(
+            run.output.contains("Model 'nosuch' was not found") && run.output.contains("boredling"))
         #expect(SystemClock.now().since(start) < .seconds(30), "of the minute that it may wait")
     }
 }

@@ -24,7 +24,7 @@ import Testing
         let server = try TestServer { _ in .init(#"{"status":"ok"}"#) }
         let address = server.address.dropFirst("http://".count)
         let page = "http://\(address)/\n"
-        #expect(try run(address, browser: "true") == (0, "The browser shows " + page))
+        #expect(try run(address, browser: "true") == (0, "Opened in your browser: " + page))
         for browser in ["", "false", "no-such-browser"] {
             let result = try run(address, browser: browser)
             #expect(result == (0, "Open this address in a browser: " + page))

@@ -21,7 +21,7 @@ struct PeerSentenceTests {
         let mesh = try ProcessMesh(named: "home")
         try mesh.start(0)
         let said = try ask(mesh, ["--peer", mesh.address(0).description, "--swarm", "other"])
-        #expect(said.contains("No node of the swarm 'other' answers at"), "\(said)")
+        #expect(said.contains("No node of swarm 'other' responds at"), "\(said)")
     }
 
     @Test func `a host that nobody has is named`() throws {

@@ -58,24 +58,24 @@ struct SettingsTests {
         }
         #expect(
             refusal(["--config", "f"], file: #"{"json": "yes"}"#)
-                == "In f, 'json' is 1 or 0, not 'yes'.")
+                == "In f, 'json' must be 1 or 0, not 'yes'.")
         #expect(
             refusal(["--config", "f"], file: #"{"memroy": "2G"}"#)
-                == "In f, 'memroy' is an option of no command.")
+                == "In f, 'memroy' is not an option of any command.")
     }
 
     @Test(arguments: [
-        ("{\"json\": true, // always\n}", "Line 1, character 16: JSON has no comments"),
-        ("# mine\n{}", "Line 1, character 1: JSON has no comments"),
-        ("{\n  \"json\": true,\n}", "Line 3, character 1: the comma before it is one too many"),
-        ("{'json': true}", "Line 1, character 2: texts and names stand between straight"),
-        ("{\n\u{201C}json\u{201D}: true}", "Line 2, character 1: texts and names stand"),
-        ("{\"json\": true", "Line 1, character 14: it ends before it is complete"),
+        ("{\"json\": true, // always\n}", "Line 1, column 16: JSON does not allow comments"),
+        ("# mine\n{}", "Line 1, column 1: JSON does not allow comments"),
+        ("{\n  \"json\": true,\n}", "Line 3, column 1: JSON does not allow trailing commas"),
+        ("{'json': true}", "Line 1, column 2: strings and keys need straight"),
+        ("{\n\u{201C}json\u{201D}: true}", "Line 2, column 1: strings and keys need"),
+        ("{\"json\": true", "Line 1, column 14: unexpected end of input"),
         (" \n", "it is empty"),
     ])
     func `a file that is nearly JSON is told what to mend, and where`(file: String, words: String) {
         let sentence = refusal(["--config", "f"], file: file) ?? ""
-        #expect(sentence.hasPrefix("The configuration file f is not JSON. "), "\(sentence)")
+        #expect(sentence.hasPrefix("The configuration file f is not valid JSON. "), "\(sentence)")
         #expect(sentence.contains(words), "\(sentence)")
     }
 
@@ -102,7 +102,7 @@ struct SettingsTests {
         let error = #expect(throws: UsageError.self) { try read(old) }
         #expect(
             error?.description
-                == "The configuration file f is not in UTF-8 (line 2): save it in UTF-8.")
+                == "The configuration file f is not valid UTF-8 (line 2). Save it as UTF-8.")
     }
 
     @Test func `lists come from repetition, commas or an array`() throws {
@@ -132,14 +132,14 @@ struct SettingsTests {
     }
 
     @Test(arguments: [
-        (["--lisen", "x"], "bored node has no option --lisen: did you mean --listen?"),
+        (["--lisen", "x"], "bored node has no option --lisen. Did you mean --listen?"),
         (["--xyzzy"], "bored node has no option --xyzzy."),
         (["-j"], "bored node has no option -j."),
         (["--listen"], "--listen needs a value: --listen ADDR:PORT."),
         (["--json=yes"], "--json takes no value."),
-        (["--memory", "1", "--memory", "2"], "--memory is given twice."),
-        (["a", "b"], "bored node does not know what to do with 'b': see bored node --help."),
-        (["--config", "f"], "The configuration file f can't be read."),
+        (["--memory", "1", "--memory", "2"], "--memory was given more than once."),
+        (["a", "b"], "Unexpected argument 'b'. See bored node --help."),
+        (["--config", "f"], "Cannot read the configuration file f."),
     ])
     func `a mistake is answered by one sentence`(arguments: [String], sentence: String) {
         #expect(refusal(arguments) == sentence)
@@ -193,6 +193,6 @@ struct SettingsTests {
         let error = #expect(throws: UsageError.self) {
             try Help.command("nod", among: [command])
         }
-        #expect(error?.description == "There is no command 'nod': did you mean bored node?")
+        #expect(error?.description == "Unknown command 'nod'. Did you mean bored node?")
     }
 }

@@ -20,7 +20,7 @@ import Testing
         #expect(answer.field("value") == "5.000" && answer.field("low") == "5.000")
         #expect(answer.field("notSearched") == "0" && answer.field("0") == "0")
         let text = try mesh.run(question)
-        #expect(text.output.hasPrefix("Everybody who can be reached was counted"))
+        #expect(text.output.hasPrefix("Counted all reachable nodes"))
         #expect(text.output.contains(": 5 nodes."), "\(text.output)")
         #expect(text.output.split(separator: "\n").allSatisfy { $0.count <= 80 }, "\(text.output)")
         let watched = try mesh.run(question + ["--watch"])
@@ -33,6 +33,6 @@ import Testing
             "health", "--swarm-wide", "--peer", try PeerAddress.deserted().description, "--wait",
             "1", "--data", mesh.clientData,
         ])
-        #expect(run.code == 2 && run.output.contains("Nobody answers"), "\(run.output)")
+        #expect(run.code == 2 && run.output.contains("No response from"), "\(run.output)")
     }
 }

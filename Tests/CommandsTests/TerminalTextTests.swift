@@ -83,13 +83,13 @@ struct TerminalTextTests {
         let asked = ["no-such-command"]
         let coloured = try TerminalProcess("NO_COLOR=", [program] + asked)
         #expect(coloured.finish() == 64)
-        #expect(coloured.output.hasPrefix("\u{1B}[1;31mbored:\u{1B}[0m There is no command"))
+        #expect(coloured.output.hasPrefix("\u{1B}[1;31mbored:\u{1B}[0m Unknown command"))
         for setting in ["NO_COLOR=1", "TERM=dumb"] {
             let plain = try TerminalProcess(setting, [program] + asked)
             #expect(plain.finish() == 64)
-            #expect(plain.output.hasPrefix("bored: There is no command"), "\(setting)")
+            #expect(plain.output.hasPrefix("bored: Unknown command"), "\(setting)")
         }
-        #expect(try BuiltProgram("bored").run(asked).output.hasPrefix("bored: There is no"))
+        #expect(try BuiltProgram("bored").run(asked).output.hasPrefix("bored: Unknown command"))
     }
 
     @Test func `help and tables fit a terminal, and have whole words`() throws {

@@ -60,7 +60,8 @@ import Testing
         let picture = try mesh.prompt("hi", ["--model", "tiny", "--messages", first])
         #expect(picture.code == 1 && picture.output.contains("text alone"), "\(picture.output)")
         for (arguments, words) in [
-            (["--raw"] + chat, "--raw without"), (["--alone"], "needs TEXT, or --messages FILE"),
+            (["--raw"] + chat, "--raw cannot be combined"),
+            (["--alone"], "needs TEXT or --messages FILE"),
         ] {
             let wrong = try mesh.run(["prompt", "--data", mesh.data(1)] + arguments)
             #expect(wrong.code == 64 && wrong.output.contains(words), "\(wrong.output)")
@@ -86,6 +87,6 @@ import Testing
         let chat = mesh.data(0) + "/chat.json"
         write("{}", to: chat)
         let empty = try mesh.run(["model", "render", "boredling", "--messages", chat] + store)
-        #expect(empty.code == 1 && empty.output.contains("is no list of messages"))
+        #expect(empty.code == 1 && empty.output.contains("is not a list of messages"))
     }
 }

@@ -50,7 +50,7 @@ import Wire
         #expect(
             try text(answer, "ids")
                 == text(mesh.prompt(Self.question, through: peer, Self.seed), "ids"))
-        #expect(mesh.log(1).contains("boredling can't be read any more"))
+        #expect(mesh.log(1).contains("boredling is no longer readable"))
         let end = SystemClock.now() + .seconds(60)
         while mesh.log(1).ranges(of: " ready ").count < 2, SystemClock.now() < end {
             usleep(50_000)
@@ -135,7 +135,7 @@ import Wire
             $0.contains(" stage  ")
         }
         // Nor does a log say who has asked.
-        #expect(!stages.isEmpty && stages.allSatisfy { $0.hasSuffix("stage     layers 2..<4") })
+        #expect(!stages.isEmpty && stages.allSatisfy { $0.hasSuffix("stage     layers 2-3") })
     }
 
     @Test func `a name is shown with its digest once, and then means no other model`() throws {
@@ -175,12 +175,13 @@ import Wire
         let car = try text(run(1, "key"), "id")
         let admitted = try text(
             run(0, "fleet", "admit", car, "--region", "EU", "--until", "2999-01-01"), "invitation")
-        #expect(try run(2, "fleet", "join", admitted).output.contains("is for the node"))
+        #expect(try run(2, "fleet", "join", admitted).output.contains("is for node"))
         #expect(try run(0, "fleet", "invite", "--until", "2999-02-30").code == 64)
         try mesh.start(1, swarm: swarm, ["--join", admitted])
         try mesh.waitForLayers(1)
         #expect(
-            try run(2, "prompt", "Hi", "--fleet", key, "--peer", peer).output.contains("no member"))
+            try run(2, "prompt", "Hi", "--fleet", key, "--peer", peer).output.contains(
+                "not a member"))
         let invited = try text(run(0, "fleet", "invite", "--name", "Laptop"), "invitation")
         #expect(try run(2, "fleet", "join", invited).code == 0)
         #expect(try text(run(2, "prompt", "Hi", "--region", "eu", "--peer", peer), "node") == car)

@@ -2,7 +2,7 @@ import Gateway
 import JSON
 import Runtime
 
-/// A request of a batch while it is being answered, by one chain of nodes or by two.
+/// An in-flight batch request, which runs on one chain, or on two in turn with `--twice`.
 struct BatchAnswer {
     let line: Int
     let request: BatchRequest
@@ -11,7 +11,7 @@ struct BatchAnswer {
     private var writer: any AnswerWriter
     private var transcript = BatchTranscript()
     private let isAskedTwice: Bool
-    /// What the first chain said, as soon as it is the second one's turn.
+    /// The first chain's output, set when the second chain starts.
     private var first: BatchTranscript?
 
     init(
@@ -26,7 +26,7 @@ struct BatchAnswer {
         emptyWriter = writer
     }
 
-    /// What to ask now. What came of it in a try before is forgotten.
+    /// Returns the request to submit next, discarding the output of any failed attempt.
     mutating func begin() -> AnswerRequest {
         transcript = BatchTranscript()
         var asked = asked
@@ -34,14 +34,14 @@ struct BatchAnswer {
         return asked
     }
 
-    /// Takes what the service tells; true when the request is answered.
+    /// Handles an event from the service. Returns true once the response is complete.
     mutating func add(_ event: AnswerEvent) -> Bool {
         if first == nil { _ = writer.write(event) }
         transcript.add(event)
         return transcript.endCount == asked.prompts.count * asked.answerCount
     }
 
-    /// The result of an answered request; nil where another chain has to answer it, too.
+    /// The result of a completed request, or nil if a second chain still has to run it.
     mutating func finish() -> BatchResult? {
         guard isAskedTwice else { return request.result(200, writer.finish()) }
         guard let first else {
@@ -50,8 +50,8 @@ struct BatchAnswer {
         }
         guard !first.agrees(with: transcript) else { return request.result(200, writer.finish()) }
         let message =
-            "Two chains gave different answers, so one of them computed wrongly: "
-            + "\(first.nodeNames), or \(transcript.nodeNames)."
+            "Two chains gave different responses, so one of them is wrong: \(first.nodeNames), or "
+            + "\(transcript.nodeNames)."
         return BatchResult(
             digest: request.digest, customID: request.customID,
             error: (BatchResult.differenceCode, message))
@@ -63,14 +63,14 @@ extension BatchRequest {
         BatchResult(digest: digest, customID: customID, response: (status, body))
     }
 
-    /// An error as a client of the same route would get it.
+    /// The error response that an HTTP client would get from the same route.
     func result(_ error: GatewayError) -> BatchResult {
         let reply = Gateway.reply(to: url, error)
         return result(reply.status, reply.body)
     }
 
-    /// What the gateway makes of it. Where the body names no seed, the request's own text gives
-    /// one: the same line has the same answer in every run.
+    /// Translates the request into a gateway action. A request without a seed gets one derived from
+    /// its text, so the same line yields the same response in every run.
     func action() throws(GatewayError) -> GatewayAction {
         try Gateway.action(
             for: GatewayCall(

@@ -3,27 +3,26 @@ import Runtime
 import Service
 import Tensors
 
-/// `bored batch`: answers the requests of a file.
+/// `bored batch`: runs a file of requests.
 enum BatchCommand: Command {
     static let specification = CommandSpecification(
-        "batch", "answers a file of requests, as OpenAI's batches have them", operands: "INPUT",
+        "batch", "run a file of requests in OpenAI's batch format", operands: "INPUT",
         operandCount: 1...1,
         options: OptionSpecification.joined(
             [
-                .init("output", .value("FILE"), "where the results go, a line for each request"),
-                .init("at-once", .value("N"), "requests that are answered at once", standard: "16"),
+                .init("output", .value("FILE"), "write the results to FILE, one line per request"),
+                .init("at-once", .value("N"), "number of concurrent requests", standard: "16"),
                 .init(
-                    "model", .value("NAME"), "the model to ask, whatever the requests say"),
+                    "model", .value("NAME"), "use this model for every request"),
                 .init(
                     "twice", .flag,
-                    "have each answer computed by two chains that share no node, and report any "
-                        + "difference"),
+                    "run each request on two chains that share no node, and report differences"),
             ], ServiceOptions.all.filter { $0.name != "model" }),
         notes: [
-            "Each line of INPUT is an object with custom_id, method, url and body. A line that",
-            "can't be read is named before anything is asked. Results stand in the order in which",
-            "they came. After an interruption the same command goes on where it was.",
-            "exit codes: 0 answered, 1 not all, 64 a mistake in the command, 130 interrupted.",
+            "Each line of INPUT is a JSON object with custom_id, method, url and body. Invalid",
+            "lines are reported before any request is sent. Results are written in order of",
+            "completion. To resume after an interruption, run the same command again.",
+            "exit codes: 0 all succeeded, 1 some failed, 64 usage error, 130 interrupted.",
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
@@ -35,7 +34,7 @@ enum BatchCommand: Command {
             atOnce: try settings.integer("at-once", in: 1...Limits.batchAtOnceCount) ?? 16,
             isOneModel: settings.string("model") != nil, isTwice: settings.flag("twice"))
         guard !choice.isTwice || !settings.flag("alone") else {
-            throw UsageError("--twice compares nodes of a mesh: leave out --alone.")
+            throw UsageError("--twice needs a mesh and cannot be combined with --alone.")
         }
         var lines = try BatchLines(path: input)
         let output = try BatchOutput(path: path)
@@ -59,19 +58,19 @@ enum BatchCommand: Command {
         return try runner.run()
     }
 
-    /// Throws where something has to be put right before the first request is asked.
+    /// Throws if the input or output has a problem that must be fixed before any request is sent.
     private static func refuse(_ plan: BatchPlan, input: String, output: String) throws {
         if plan.problemCount > 0 {
             for problem in plan.problems { Console.note("\(input), \(problem)") }
             let count = plan.problemCount
             throw CommandError(
-                "\(count) \(count == 1 ? "line" : "lines") of \(input) can't be asked, and so "
-                    + "nothing was.")
+                "\(input) has \(count) invalid \(count == 1 ? "line" : "lines"), so no requests "
+                    + "were sent.")
         }
         guard plan.strangers.isEmpty else {
             throw CommandError(
-                "\(output) has results (\(plan.strangers.count)) that \(input) does not ask "
-                    + "for, or not in these words: take another --output.")
+                "\(output) has results (\(plan.strangers.count)) for requests that are missing "
+                    + "from \(input) or have changed. Use a different --output.")
         }
         guard plan.requestCount > 0 else { throw CommandError("\(input) has no requests.") }
     }

@@ -5,13 +5,13 @@ import JSON
 import Primitives
 import Runtime
 
-/// One line of a batch: a call of the HTTP routes, without the connection.
+/// One request of a batch: an HTTP API call without a connection.
 struct BatchRequest: Sendable {
     var customID: String
     var method: String
     var url: String
     var body: JSONObject
-    /// Names the line by what it says: answers carry it, so that a changed line is noticed.
+    /// A hash of the input line. Results carry it so that an edited line can be detected.
     var digest: BatchDigest
 
     init(_ line: BatchLine) throws(BatchProblem) {
@@ -20,11 +20,11 @@ struct BatchRequest: Sendable {
             json = try JSONValue(parsing: line.bytes)
         } catch {
             guard String(validating: line.bytes, as: UTF8.self) != nil else {
-                throw BatchProblem(line.number, "is not in UTF-8: save the file in UTF-8")
+                throw BatchProblem(line.number, "is not valid UTF-8: save the file as UTF-8")
             }
             throw BatchProblem(
                 line.number,
-                "is not JSON by itself: \(TextFile.reason(for: error, in: line.bytes))")
+                "is not valid JSON: \(TextFile.reason(for: error, in: line.bytes))")
         }
         guard json.object != nil else {
             throw BatchProblem(line.number, "is \(json.kind), not an object")
@@ -39,16 +39,16 @@ struct BatchRequest: Sendable {
         method = try string("method", "POST").uppercased()
         url = try string("url", "/v1/chat/completions")
         guard var body = json["body"]?.object else {
-            throw BatchProblem(line.number, "has no \"body\", the request itself")
+            throw BatchProblem(line.number, "has no \"body\" object")
         }
-        // A file has no use for a stream.
+        // Results go to a file, so streaming options are dropped.
         body = JSONObject(body) { name, _ in name != "stream" && name != "stream_options" }
         self.body = body
         digest = BatchDigest(of: line.bytes)
     }
 }
 
-/// Why a line can't be asked.
+/// The reason that an input line is invalid.
 struct BatchProblem: Error, Hashable, CustomStringConvertible {
     var line: Int
     var sentence: String
@@ -61,7 +61,7 @@ struct BatchProblem: Error, Hashable, CustomStringConvertible {
     var description: String { "line \(line) \(sentence)" }
 }
 
-/// Names a text by what it says.
+/// A 64-bit content hash that identifies a batch line or a custom ID.
 struct BatchDigest: Hashable, Sendable {
     let value: UInt64
 
@@ -72,15 +72,15 @@ struct BatchDigest: Hashable, Sendable {
     }
 }
 
+/// A non-blank line of a batch file.
 struct BatchLine: Hashable, Sendable {
-    /// From 1, as editors count.
+    /// The 1-based line number.
     var number: Int
-    /// Without space at its ends.
+    /// The line without leading and trailing whitespace.
     var bytes: [UInt8]
 }
 
-/// The lines of a file that have something in them, read as they are wanted: the file may be larger
-/// than the memory.
+/// Reads the non-blank lines of a file lazily, because the file may not fit in memory.
 struct BatchLines {
     private let file: TerminalFile
     private var reader = TextReader()
@@ -89,19 +89,21 @@ struct BatchLines {
     private var start = 0
     private var number = 0
     private var isAtEnd = false
-    /// Whether the last line that was read had no line end.
+    /// Whether the last line read had no trailing newline.
     private(set) var isCutOff = false
 
-    /// What was read so far, in bytes of a file in UTF-8.
+    /// The number of bytes consumed so far. Only meaningful for a UTF-8 file.
     var byteCount: Int { offset - (rest.count - start) }
     var isUTF16: Bool { reader.isUTF16 }
 
     init(path: String) throws {
         do throws(SystemError) { file = try TerminalFile(path, O_RDONLY) } catch {
-            throw CommandError("\(path) can't be read: \(error.reason).")
+            throw CommandError("Cannot read \(path): \(error.reason).")
         }
         guard file.isRegular else {
-            throw CommandError("\(path) is no file: it is read twice, so save it in one.")
+            throw CommandError(
+                "\(path) is not a regular file. The input is read twice, so save it to a file "
+                    + "first.")
         }
     }
 
@@ -125,7 +127,7 @@ struct BatchLines {
         rest.removeSubrange(..<start)
         start = 0
         guard rest.count <= Limits.batchLineByteCount else {
-            throw CommandError("Line \(number + 1) of \(file.path) has more than 16 MiB.")
+            throw CommandError("Line \(number + 1) of \(file.path) exceeds 16 MiB.")
         }
         let bytes = try file.read(at: offset, count: max(262_144, rest.count))
         offset += bytes.count
@@ -141,7 +143,7 @@ struct BatchLines {
 }
 
 extension JSONObject {
-    /// The members that are wanted.
+    /// Copies the members of `object` that satisfy `isWanted`.
     init(_ object: JSONObject, where isWanted: (String, JSONValue) -> Bool) {
         self.init()
         for (name, value) in zip(object.keys, object.values) where isWanted(name, value) {

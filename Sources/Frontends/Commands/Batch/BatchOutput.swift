@@ -3,21 +3,21 @@ import JSON
 import Primitives
 import Runtime
 
-/// What became of a request.
+/// The outcome of one batch request: an HTTP response or an error.
 struct BatchResult: Sendable {
     var digest: BatchDigest
     var customID: String
-    /// HTTP's status and body; nil where there is none.
+    /// The HTTP status and body, or nil if there is no response.
     var response: (status: Int, body: String)?
     var error: (code: String, message: String)?
 
-    /// Two chains of nodes computed different answers.
+    /// The error code for two chains that computed different responses.
     static let differenceCode = "answers_differ"
 
-    /// Whether it is the answer that was asked for.
+    /// Whether the request succeeded.
     var isGood: Bool { response.map { (200..<300).contains($0.status) } ?? false }
 
-    /// A line of OpenAI's output files.
+    /// The result as a line in OpenAI's batch output format.
     var json: String {
         let name = BatchOutput.name(of: digest)
         var line = JSONLine()
@@ -27,7 +27,7 @@ struct BatchResult: Sendable {
             var object = JSONLine()
             object.add("status_code", response.status)
             object.add("request_id", name)
-            // A line end between two values is only space; within a string there is none.
+            // In JSON, a raw newline is only whitespace and cannot occur inside a string.
             object.add("body", raw: response.body.replacing("\n", with: " "))
             line.add("response", object)
         } else {
@@ -45,15 +45,15 @@ struct BatchResult: Sendable {
     }
 }
 
-/// The file of the results, and so the journal: a request with a line in it is done. Each line
-/// names the input's line that it answers.
+/// The results file, which doubles as the journal for resuming: a request is done once it has a
+/// line here. Each line carries the digest of its input line.
 struct BatchOutput {
     static let prefix = "batch_req_"
     private static let start = "{\"id\":\"" + prefix
 
     private let file: TerminalFile
     private var byteCount: Int
-    /// The input's lines that have their result from earlier runs.
+    /// The digests of the input lines that earlier runs completed.
     private(set) var answered: Set<BatchDigest> = []
     private(set) var failedCount = 0
 
@@ -62,16 +62,16 @@ struct BatchOutput {
         return String(repeating: "0", count: 16 - digits.utf8.count) + digits
     }
 
-    /// Opens the file, or makes it. A line that was cut off when an earlier run was killed is taken
-    /// away. Throws where another run writes to the file, or where it has something else in it.
+    /// Opens or creates the file, and drops a partial last line left by a killed run. Throws if
+    /// another run is writing to the file or if it contains anything but results.
     init(path: String) throws {
         do throws(SystemError) {
             file = try TerminalFile(path, O_RDWR | O_CREAT | O_APPEND)
         } catch {
-            throw CommandError("\(path) can't be written: \(error.reason).")
+            throw CommandError("Cannot write to \(path): \(error.reason).")
         }
         guard file.isRegular else {
-            throw CommandError("--output takes a file: it also keeps what is done.")
+            throw CommandError("--output must be a regular file, because it also records progress.")
         }
         guard file.lock() else {
             throw CommandError("Another bored batch is writing to \(path).")
@@ -80,14 +80,15 @@ struct BatchOutput {
         var lines = try BatchLines(path: path)
         while let line = try lines.next() {
             guard !lines.isUTF16 else {
-                throw CommandError("\(path) is in UTF-16 now: save it in UTF-8 to go on.")
+                throw CommandError(
+                    "\(path) has been converted to UTF-16. Save it as UTF-8 to resume.")
             }
-            // What a crash of the machine leaves behind is zeros.
+            // A system crash can leave zero bytes at the end of the file.
             if lines.isCutOff ? Self.mayBegin(line.bytes) : line.bytes.first == 0 { break }
             guard let digest = Self.digest(of: line.bytes) else {
                 throw CommandError(
-                    "\(path) is there, and line \(line.number) is no result of bored batch: take "
-                        + "another --output.")
+                    "\(path) already exists, and line \(line.number) is not a bored batch result. "
+                        + "Use a different --output.")
             }
             answered.insert(digest)
             if !Self.isGood(line.bytes) { failedCount += 1 }
@@ -96,12 +97,12 @@ struct BatchOutput {
         if byteCount < file.byteCount { try file.cut(to: byteCount) }
     }
 
-    /// Adds a result: the whole line, or nothing of it.
+    /// Appends a result. A failed write leaves no partial line.
     mutating func add(_ result: BatchResult) throws(CommandError) {
         let line = result.json + "\n"
         do throws(SystemError) { try file.write(line) } catch {
             try? file.cut(to: byteCount)
-            throw CommandError("\(file.path) can't be written: \(error.reason).")
+            throw CommandError("Cannot write to \(file.path): \(error.reason).")
         }
         byteCount += line.utf8.count
         if !result.isGood { failedCount += 1 }
@@ -109,7 +110,7 @@ struct BatchOutput {
 
     func synchronize() { file.synchronize() }
 
-    /// Whether these bytes are a result, or the beginning of one.
+    /// Whether the bytes are a result or a truncated result.
     private static func mayBegin(_ line: [UInt8]) -> Bool {
         line.first == 0 || line.starts(with: start.utf8) || start.utf8.starts(with: line)
     }
@@ -121,8 +122,7 @@ struct BatchOutput {
             .map { BatchDigest(value: $0) }
     }
 
-    /// Quotation marks within strings have a backslash before them, so the first place that looks
-    /// like the status is it.
+    /// Quotes inside strings are escaped, so the first match is the real status key.
     private static func isGood(_ line: [UInt8]) -> Bool {
         guard let name = line.firstRange(of: Array("\"status_code\":".utf8)) else { return false }
         return line[name.upperBound...].first == UInt8(ascii: "2")

@@ -1,18 +1,18 @@
 import Presence
 public import Primitives
 
-/// What is left to do of a batch, from a first look at its input.
+/// The work remaining in a batch, determined by a first pass over the input.
 struct BatchPlan {
-    /// For each request, in the order of the input.
+    /// Whether each request already has a result, in input order.
     private(set) var isAnswered: [Bool] = []
     private(set) var problemCount = 0
-    /// The first ones.
+    /// The first few problems.
     private(set) var problems: [BatchProblem] = []
-    /// Results of earlier runs whose request the input does not have.
+    /// Results from earlier runs that match no request in the input.
     private(set) var strangers: Set<BatchDigest>
     private var linesByID: [BatchDigest: Int] = [:]
 
-    /// - Parameter answered: what earlier runs have done.
+    /// - Parameter answered: The requests that earlier runs completed.
     init(answered: Set<BatchDigest>) { strangers = answered }
 
     var requestCount: Int { isAnswered.count }
@@ -24,11 +24,12 @@ struct BatchPlan {
             let id = BatchDigest(of: Array(request.customID.utf8))
             if let first = linesByID[id] {
                 throw BatchProblem(
-                    line.number, "has the custom_id \"\(request.customID)\" of line \(first)")
+                    line.number, "repeats the custom_id \"\(request.customID)\" from line \(first)")
             }
             guard isAnswered.count < Limits.batchRequestCount else {
                 throw BatchProblem(
-                    line.number, "is one too many: a batch has \(Limits.batchRequestCount) at most")
+                    line.number,
+                    "exceeds the limit of \(Limits.batchRequestCount) requests per batch")
             }
             linesByID[id] = line.number
             isAnswered.append(strangers.remove(request.digest) != nil)
@@ -39,7 +40,7 @@ struct BatchPlan {
     }
 }
 
-/// How far a batch is, in words.
+/// Tracks a batch's progress and estimates the time remaining.
 public struct BatchProgress {
     let requestCount: Int
     private(set) var doneCount: Int
@@ -57,7 +58,7 @@ public struct BatchProgress {
 
     var share: Double { requestCount == 0 ? 1 : Double(doneCount) / Double(requestCount) }
 
-    /// `120 of 1000, 14 min left`; without the time where nothing tells it yet.
+    /// For example `120 of 1000, 14 min left`. The time is omitted until it can be estimated.
     public func words(at now: Instant) -> String {
         let words = "\(doneCount) of \(requestCount)"
         let (fresh, left) = (doneCount - doneBefore, requestCount - doneCount)

@@ -5,17 +5,17 @@ import Primitives
 import Runtime
 import Service
 
-/// What the person wants of a batch.
+/// The user's options for a batch run.
 struct BatchChoice {
-    /// Requests that are answered at once.
+    /// The number of concurrent requests.
     var atOnce: Int
-    /// Whether the service's usual model answers, whatever the requests name.
+    /// Whether the service's default model overrides the model named in each request.
     var isOneModel: Bool
-    /// Whether two chains answer each request.
+    /// Whether each request runs on two chains.
     var isTwice: Bool
 }
 
-/// Asks the requests of a batch that have no result yet, several at once.
+/// Runs the unfinished requests of a batch concurrently.
 struct BatchRunner {
     private typealias Told = (id: ClientRequestID, event: AnswerEvent)
 
@@ -36,7 +36,7 @@ struct BatchRunner {
     private var readCount = 0
     private var askedCount: UInt64 = 0
     private var running: [ClientRequestID: BatchAnswer] = [:]
-    /// Requests that the mesh could not take, and when it is asked again.
+    /// Requests that the mesh rejected, which are retried after the backoff.
     private var refused: ArraySlice<BatchAnswer> = []
     private var rest: BatchBackoff
 
@@ -76,7 +76,7 @@ struct BatchRunner {
             if signal != nil {
                 bar.clear()
                 let words = progress.words(at: SystemClock.now())
-                Console.note("(stopped at \(words): the same command goes on)")
+                Console.note("(stopped at \(words); run the same command to resume)")
                 return 130
             }
             show()
@@ -88,8 +88,8 @@ struct BatchRunner {
     }
 
     static func summary(_ count: Int, failed: Int) -> String {
-        "(\(counted(count, "request")) \(count == 1 ? "is" : "are") answered"
-            + (failed == 0 ? ")" : ", \(failed) of them with an error)")
+        "(\(counted(count, "request")) completed"
+            + (failed == 0 ? ")" : ", \(failed) with an error)")
     }
 
     private mutating func show() {
@@ -103,7 +103,7 @@ struct BatchRunner {
         }
     }
 
-    // MARK: asking
+    // MARK: Requests
 
     private mutating func askMore() throws {
         while running.count < choice.atOnce, !rest.lasts(at: SystemClock.now()) {
@@ -120,7 +120,7 @@ struct BatchRunner {
     }
 
     private static var changed: CommandError {
-        CommandError("The input has changed while it was read. The same command goes on.")
+        CommandError("The input changed while it was being read. Run the same command to resume.")
     }
 
     private mutating func ask(_ line: BatchLine) throws {
@@ -147,7 +147,7 @@ struct BatchRunner {
             }
             try keep(result)
         case .countTokens, .models:
-            let error = GatewayError(.invalidRequest, "\(request.url) is not for batches.")
+            let error = GatewayError(.invalidRequest, "\(request.url) is not supported in batches.")
             try keep(request.result(error))
         }
     }
@@ -160,7 +160,7 @@ struct BatchRunner {
         running[id] = answer
     }
 
-    // MARK: answers
+    // MARK: Responses
 
     private mutating func take(_ told: Told) throws {
         if case .notice(let text) = told.event {
@@ -192,10 +192,11 @@ struct BatchRunner {
             bar.clear()
             Console.note("(waiting: \(TerminalText.shown(reason)))")
         case .notFound:
-            // The others would have the same fate, and could not be asked again.
+            // The remaining requests would fail the same way, and a recorded failure is never
+            // retried.
             throw CommandError(
-                "Line \(answer.line): \(error.message) --model NAME asks one model for all "
-                    + "requests.")
+                "Line \(answer.line): \(error.message) Use --model NAME to run all requests on one "
+                    + "model.")
         default: try keep(answer.request.result(error))
         }
     }
@@ -206,7 +207,7 @@ struct BatchRunner {
     }
 }
 
-/// When a mesh that could take no more is asked again.
+/// Exponential backoff for retrying requests while the mesh is busy or unavailable.
 struct BatchBackoff {
     private var end: Instant
     private var seconds = 1
@@ -220,19 +221,20 @@ struct BatchBackoff {
 
     func lasts(at now: Instant) -> Bool { now < end }
 
-    /// The mesh answers: the next rest is short again.
+    /// Resets the backoff after a successful response.
     mutating func end(at now: Instant) {
         (seconds, lastSuccess, reason) = (1, now, nil)
     }
 
-    /// Returns the reason where it is a new one.
+    /// Starts a backoff period. Returns the reason if it differs from the previous one.
     mutating func begin(after error: GatewayError, at now: Instant) throws(CommandError) -> String?
     {
         guard now.since(lastSuccess) < Limits.batchPatience else {
             throw CommandError(
-                "Nothing was answered for a day: \(error.message) The same command goes on.")
+                "No request has succeeded for a day: \(error.message) Run the same command to "
+                    + "resume.")
         }
-        // Requests that were refused together count once.
+        // Requests rejected together count as one failure.
         if !lasts(at: now) {
             if case .busy(let wanted) = error.kind { seconds = max(seconds, wanted) }
             end = now + .seconds(seconds)

@@ -1,8 +1,9 @@
 public import Gateway
 import Primitives
 
-/// What the answers to one request were, without how long they took.
+/// The responses to one request without their timings, for comparing two chains.
 public struct BatchTranscript: Sendable {
+    /// Why a response ended, and after how many tokens.
     private struct End: Equatable {
         var reason: AnswerEnd.Reason
         var tokenCount: Int
@@ -10,12 +11,12 @@ public struct BatchTranscript: Sendable {
 
     private var texts: [Int: String] = [:]
     private var ends: [Int: End] = [:]
-    /// Who had a part in them.
+    /// The nodes that computed the responses.
     private(set) var nodes: [NodeID] = []
 
     public init() {}
 
-    /// Answers that have ended.
+    /// The number of finished responses.
     public var endCount: Int { ends.count }
 
     public mutating func add(_ event: AnswerEvent) {
@@ -28,7 +29,7 @@ public struct BatchTranscript: Sendable {
         }
     }
 
-    /// Whether both say the same: honest chains do, to the last character.
+    /// Whether two transcripts match. Honest chains agree character for character.
     public func agrees(with other: BatchTranscript) -> Bool {
         texts == other.texts && ends == other.ends
     }

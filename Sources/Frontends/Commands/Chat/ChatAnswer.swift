@@ -2,7 +2,7 @@ import Gateway
 import Primitives
 import Runtime
 
-/// An answer of a chat as it comes in, and what the person sees of it.
+/// Collects and displays one streaming response in a chat.
 struct ChatAnswer {
     private var thoughts: ReasoningParser?
     private var spoken = ResponseDisplay()
@@ -11,17 +11,17 @@ struct ChatAnswer {
     private let start = SystemClock.now()
     private var showsWaiting = false
 
-    /// What the model says, without what it thinks.
+    /// The response text, excluding reasoning.
     var text: String { spoken.text }
 
-    /// How long to wait for the next event before `showWaiting`; -1 is for ever.
+    /// Milliseconds to wait for the next event before calling `showWaiting`, or -1 for no timeout.
     var patience: Int32 { Console.isScreen && spoken.last.isEmpty && !showsWaiting ? 1_000 : -1 }
 
-    /// Says that nothing is wrong, from the second second until the first word comes.
+    /// Shows a waiting indicator if no text has arrived after one second.
     mutating func showWaiting() {
         guard patience > 0, SystemClock.now().since(start) >= .seconds(1) else { return }
         showsWaiting = true
-        Console.out(beginning == nil ? "(waiting ...)" : "(reading ...)")
+        Console.out(beginning == nil ? "(waiting ...)" : "(processing the prompt ...)")
     }
 
     mutating func hideWaiting() {
@@ -42,7 +42,7 @@ struct ChatAnswer {
         case .failed(let error):
             close()
             let isTooLong = error.code == "context_length_exceeded"
-            throw CommandError(error.message + (isTooLong ? " /clear begins anew." : ""))
+            throw CommandError(error.message + (isTooLong ? " Use /clear to start over." : ""))
         case .notice(let text):
             hideWaiting()
             Console.note(
@@ -62,10 +62,10 @@ struct ChatAnswer {
         let last = spoken.last
         if !last.hasSuffix("\n"), !last.isEmpty || end != nil { Console.out("\n") }
         guard let end, end.reason == .length else { return }
-        Console.note("(the answer is cut here, after \(end.tokenCount) tokens)")
+        Console.note("(response truncated after \(end.tokenCount) tokens)")
     }
 
-    /// Speed, length and seed, as far as they are known.
+    /// The speed, length and seed, if known.
     var stats: String {
         var words: [String] = []
         if let end {
@@ -73,7 +73,7 @@ struct ChatAnswer {
             let speed = seconds > 0 ? Double(max(0, end.tokenCount - 1)) / seconds : 0
             words = [
                 "\(end.tokenCount) tokens", "\(decimal(speed, 1)) tokens/s",
-                "first after \(decimal(Double(end.firstTokenMicroseconds) / 1_000, 1)) ms",
+                "first token in \(decimal(Double(end.firstTokenMicroseconds) / 1_000, 1)) ms",
             ]
         } else {
             words = ["stopped"]

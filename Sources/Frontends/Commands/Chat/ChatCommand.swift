@@ -3,23 +3,23 @@ import Service
 /// `bored chat`: a conversation in the terminal.
 enum ChatCommand: Command {
     static let specification = CommandSpecification(
-        "chat", "talks with a model in the terminal", operands: "[MODEL]", operandCount: 0...1,
+        "chat", "chat with a model in the terminal", operands: "[MODEL]", operandCount: 0...1,
         options: OptionSpecification.joined(
             ServiceOptions.all, SamplingOptions.all(temperature: "0.7", topP: "0.9"),
             [
-                .init("max-tokens", .value("N"), "length of each answer at most"),
+                .init("max-tokens", .value("N"), "maximum tokens per response"),
                 .init(
                     "seed", .value("S"),
-                    "the same seed gives the same answers; by default a new one for each"),
-                .init("stop", .list("TEXT"), "end answers before this text"),
-                .init("system", .value("TEXT"), "the system message"),
-                .init("messages", .value("FILE"), "a chat to go on with, as JSON"),
-                .init("stats", .flag, "also show the speed of each answer"),
+                    "seed for reproducible responses (default: random for each)"),
+                .init("stop", .list("TEXT"), "stop generating before this text"),
+                .init("system", .value("TEXT"), "system message"),
+                .init("messages", .value("FILE"), "continue the conversation in this JSON file"),
+                .init("stats", .flag, "show the speed of each response"),
             ]),
         notes: [
-            "In the chat, /help shows its commands. Ctrl-C stops an answer, Ctrl-D leaves.",
-            "From a pipe, each line is a message, and the answers are all that is written.",
-            "exit codes: 0 left, 1 no answer, 64 a mistake in the command, 130 interrupted.",
+            "In the chat, /help lists the commands, Ctrl-C stops a response and Ctrl-D exits. With",
+            "piped input, each line is a message and only the responses are printed.",
+            "exit codes: 0 normal exit, 1 no response, 64 usage error, 130 interrupted.",
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {

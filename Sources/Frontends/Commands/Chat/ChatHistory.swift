@@ -3,15 +3,15 @@ import JSON
 import Primitives
 import Runtime
 
-/// What was typed in chats, for the arrow keys: a file with a JSON string on each line, which only
-/// its owner may read. Several chats may add to it at once. Where it can't be read or written,
-/// there is no history, and nothing else suffers.
+/// The input history of `bored chat`: a file with one JSON string per line, readable only by its
+/// owner. Concurrent chats can append to it. I/O errors only disable the history.
 struct ChatHistory {
     private let path: String
 
     init(in directory: DataDirectory) { path = directory.path + "/chat-history" }
 
-    /// The newest lines, the oldest of them first. A file that has grown long is cut to them.
+    /// The most recent lines, oldest first. Trims the file to these lines if it has grown too
+    /// large.
     func lines() -> [String] {
         let limit = Limits.historyByteCount
         guard let file = try? TerminalFile(path, O_RDONLY), file.isRegular else { return [] }

@@ -1,13 +1,13 @@
-/// What a person wants who typed something in a chat.
+/// A line of chat input, classified as a message or a slash command.
 public enum ChatInput: Hashable, Sendable {
     case message(String)
     case command(SlashCommand, argument: String)
-    /// It looks like a command, and is none.
+    /// Text that looks like a command but matches none.
     case unknown(String)
 
-    /// A slash and letters alone begin a command; anything else behind a slash, such as the path
-    /// `/etc/hosts`, a comment or a fraction, belongs to a message. A space before the slash makes
-    /// every line a message.
+    /// A slash followed only by letters starts a command. Anything else, such as the path
+    /// `/etc/hosts`, a comment or a fraction, is a message, as is any line with a space before the
+    /// slash.
     public init(_ text: String) {
         let word = text.prefix { !$0.isWhitespace }
         let name = word.dropFirst().lowercased()
@@ -19,7 +19,7 @@ public enum ChatInput: Hashable, Sendable {
         if let command = SlashCommand.of(name) {
             self = .command(command, argument: Self.argument(text.dropFirst(word.count)))
         } else {
-            // Nobody pastes a command of many lines.
+            // Multi-line text is a pasted message, not a mistyped command.
             self = text.contains("\n") ? .message(text) : .unknown(String(word))
         }
     }
@@ -31,11 +31,11 @@ public enum ChatInput: Hashable, Sendable {
     }
 }
 
-/// The commands of a chat.
+/// The slash commands available in a chat.
 public enum SlashCommand: String, CaseIterable, Sendable {
     case help, system, model, seed, retry, clear, save, load, stats, exit
 
-    /// By its name, or by one that other programs have for it.
+    /// Looks up a command by its name or by an alias familiar from other programs.
     static func of(_ name: String) -> SlashCommand? {
         switch name {
         case "?": .help
@@ -59,16 +59,16 @@ public enum SlashCommand: String, CaseIterable, Sendable {
 
     var summary: String {
         switch self {
-        case .help: "shows this"
-        case .system: "sets the system message; - takes it away"
-        case .model: "asks another model from now on"
-        case .seed: "the same seed gives the same answer; - draws a new one for each"
-        case .retry: "answers the last message again, with another seed"
-        case .clear: "begins a new conversation"
-        case .save: "writes the conversation to a file, which bored prompt --messages reads, too"
-        case .load: "goes on with the conversation of a file"
-        case .stats: "shows speed, length and seed of the last answer"
-        case .exit: "leaves; so does Ctrl-D"
+        case .help: "show this help"
+        case .system: "set the system message; - removes it"
+        case .model: "switch to another model"
+        case .seed: "set the seed for reproducible responses; - picks a random one for each"
+        case .retry: "regenerate the last response with a different seed"
+        case .clear: "start a new conversation"
+        case .save: "save the conversation to a file, which bored prompt --messages also reads"
+        case .load: "continue a conversation from a file"
+        case .stats: "show the speed, length and seed of the last response"
+        case .exit: "exit the chat (or press Ctrl-D)"
         }
     }
 
@@ -77,23 +77,23 @@ public enum SlashCommand: String, CaseIterable, Sendable {
         return
             (Help.table(rows) + [
                 "",
-                "  \"\"\" begins and ends a message of many lines; pasted text may have many.",
-                "  Ctrl-C stops an answer. A space before a slash makes a message of the line.",
+                "  Enclose a multi-line message in \"\"\". Pasted text can also span lines.",
+                "  Ctrl-C stops a response. To send a line that starts with /, put a space first.",
             ]).joined(separator: "\n")
     }
 }
 
-/// Puts a message together that was typed between `"""`, line by line.
+/// Assembles a multi-line message typed between `"""` delimiters.
 public struct ChatLines {
     private static let mark = "\"\"\""
     private var lines: [String]?
 
     public init() {}
 
-    /// Whether more lines belong to the message.
+    /// Whether a multi-line message is in progress.
     public var isOpen: Bool { lines != nil }
 
-    /// The text that the line completes; nil while more lines belong to it.
+    /// Returns the message that this line completes, or nil if more lines are expected.
     public mutating func add(_ line: String) -> String? {
         if lines != nil {
             guard line.hasSuffix(Self.mark) else {
@@ -107,20 +107,20 @@ public struct ChatLines {
         guard let start = Self.start(line) else { return line }
         let (command, rest) = (line[..<start.lowerBound], line[start.upperBound...])
         if rest.hasSuffix(Self.mark) { return String(command + rest.dropLast(Self.mark.count)) }
-        // Pasted text has all of its lines.
+        // Pasted text already contains all of its lines.
         if line.contains("\n") { return line }
         let first = String(command + rest)
         lines = first.isEmpty ? [] : [first]
         return nil
     }
 
-    /// What there is of it, where the input has ended; nil if none was begun.
+    /// Ends the message in progress and returns it, or nil if there is none.
     public mutating func close() -> String? {
         defer { lines = nil }
         return lines?.joined(separator: "\n")
     }
 
-    /// A mark at the beginning of the line, or behind a command.
+    /// Finds an opening delimiter at the start of the line or right after a command.
     private static func start(_ line: String) -> Range<String.Index>? {
         guard let range = line.firstRange(of: mark) else { return nil }
         let before = line[..<range.lowerBound]

@@ -5,8 +5,8 @@ import Runtime
 import Service
 
 extension AnswerService {
-    /// The name of the model that a person means, as its owner wrote it. Throws where there is
-    /// none, with the names that there are.
+    /// Resolves a typed name to the model's exact name. The error for an unknown model lists the
+    /// available ones.
     func nameOfModel(meantBy typed: String, signals: SignalPipe) throws -> String {
         let doorbell = try Doorbell()
         let answers = Mailbox<[ModelTraits]>(capacity: 1, doorbell: doorbell)
@@ -15,7 +15,7 @@ extension AnswerService {
         let models = answers.next() ?? []
         let names = Set(models.map(\.name) + [EmbeddedModel.name])
         if let name = ModelName.find(typed, among: names) { return name }
-        // The digits of a digest name a model, too.
+        // A digest prefix also identifies a model.
         let digits = ModelName.folded(typed)
         guard digits.count >= 8, models.contains(where: { $0.digest.hasPrefix(digits) }) else {
             throw ClientModel.unknown(typed, others: Array(names))

@@ -1,9 +1,9 @@
 import Glibc
 import Runtime
 
-/// Where the messages of a chat come from: a person at a terminal, or a pipe.
+/// Reads chat input from a terminal or a pipe.
 final class ChatReader {
-    /// Whether a person types and reads.
+    /// Whether both standard input and standard output are terminals.
     let isInteractive: Bool
     private let editor: LineEditor?
     private let history: ChatHistory
@@ -18,8 +18,8 @@ final class ChatReader {
         if let editor { history.lines().forEach(editor.remember) }
     }
 
-    /// Waits for a line. Only a person sees the prompt, and what is typed has a colour of its own
-    /// beside the answers.
+    /// Waits for a line. The prompt appears only in interactive use, and input is colored to set it
+    /// apart from responses.
     func read(_ prompt: String) throws -> TypedLine {
         guard let editor else {
             Console.flush()
@@ -33,7 +33,7 @@ final class ChatReader {
         return editor.read(prompt)
     }
 
-    /// Keeps what was typed for the arrow keys, also those of later chats.
+    /// Adds a line to the history of this chat and later ones.
     func remember(_ text: String) {
         guard let editor, text != last else { return }
         last = text

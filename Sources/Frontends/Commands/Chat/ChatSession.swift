@@ -6,9 +6,9 @@ import Primitives
 import Runtime
 import Service
 
-/// A chat from its first line to its end.
+/// The read-and-respond loop of `bored chat`.
 final class ChatSession {
-    /// What becomes of the chat after a line.
+    /// Whether the chat continues or exits after a line.
     private enum Next {
         case goOn
         case leave(Int32)
@@ -23,11 +23,11 @@ final class ChatSession {
     private let doorbell: Doorbell
     private let events: Mailbox<Told>
     private var conversation = Conversation()
-    /// Empty for that of `--model`.
+    /// The selected model. Empty means the one from `--model`.
     private var model: String
-    /// Nil draws one for each answer.
+    /// Nil picks a random seed for each response.
     private var seed: UInt64?
-    /// A message that got no answer, and so is not part of the conversation.
+    /// A message that got no response and is therefore not in the conversation.
     private var unanswered: String?
     private var last: ChatAnswer?
     private var answerCount: UInt64 = 0
@@ -46,13 +46,13 @@ final class ChatSession {
         seed = try settings.seed("seed")
         if let path = settings.string("messages") { try load(path) }
         if let system = settings.string("system") { conversation.system = system }
-        // Mistakes in the options are told before anybody types.
+        // Report invalid options before the user starts typing.
         _ = try request()
     }
 
     /// Returns the exit code.
     func run() throws -> Int32 {
-        if reader.isInteractive { Console.note("(/help shows what you can do, Ctrl-D leaves)") }
+        if reader.isInteractive { Console.note("(type /help for commands, Ctrl-D to exit)") }
         var lines = ChatLines()
         while true {
             var text: String?
@@ -66,7 +66,7 @@ final class ChatSession {
             case .interrupted(let wasEmpty):
                 guard reader.isInteractive else { return Self.interruptedCode }
                 let wasOpen = lines.close() != nil
-                if wasEmpty, !wasOpen { Console.note("(Ctrl-D or /exit leaves)") }
+                if wasEmpty, !wasOpen { Console.note("(press Ctrl-D or type /exit to exit)") }
             }
             if let text, case .leave(let code) = try take(text) { return code }
         }
@@ -85,11 +85,11 @@ final class ChatSession {
             case .command(let word, let argument): try obey(word, argument)
             case .unknown(let word):
                 throw CommandError(
-                    "There is no command \(TerminalText.shown(word)): /help shows them all. With a "
-                        + "space before it, the line is a message.")
+                    "Unknown command \(TerminalText.shown(word)). Type /help for a list, or start "
+                        + "the line with a space to send it as a message.")
             }
         } catch {
-            // A script has to hear of it; a person reads it and goes on.
+            // A script must fail on an error; an interactive user can read it and continue.
             guard reader.isInteractive else { throw error }
             Console.note("(\(error))")
         }
@@ -97,7 +97,7 @@ final class ChatSession {
     }
 }
 
-// MARK: commands
+// MARK: Commands
 
 extension ChatSession {
     private func obey(_ word: SlashCommand, _ argument: String) throws {
@@ -111,65 +111,66 @@ extension ChatSession {
                 model = try service.nameOfModel(meantBy: argument, signals: signals)
             }
             let usual = settings.string("model") ?? last?.beginning?.model.name
-            note("model: \(model.isEmpty ? usual ?? "the usual one" : model)")
+            note("model: \(model.isEmpty ? usual ?? "default" : model)")
         case .seed:
             if argument == "-" {
                 seed = nil
             } else if !argument.isEmpty {
                 guard let number = UInt64(argument) else {
-                    throw CommandError("/seed takes a whole number, or - for a new one each time.")
+                    throw CommandError("/seed takes an integer, or - for a random seed each time.")
                 }
                 seed = number
             }
-            note("seed: \(seed.map(String.init) ?? "a new one for each answer")")
+            note("seed: \(seed.map(String.init) ?? "random for each response")")
         case .clear:
             conversation.clear()
             unanswered = nil
-            note("a new conversation")
+            note("started a new conversation")
         case .save: try save(try path(argument, for: word))
         case .load: try load(try path(argument, for: word))
-        case .stats: note(last?.stats ?? "no answer yet")
+        case .stats: note(last?.stats ?? "no response yet")
         case .retry, .exit: break
         }
     }
 
-    /// For people alone: what a script reads is the answers.
+    /// Prints a note in interactive use only. Scripts get nothing but the responses.
     private func note(_ text: String) {
         if reader.isInteractive { Console.note("(\(TerminalText.shown(text)))") }
     }
 
-    /// Nobody expands `~` here but this.
+    /// Expands `~`, because no shell has processed the argument.
     private func path(_ argument: String, for word: SlashCommand) throws -> String {
-        guard !argument.isEmpty else { throw CommandError("It is \(word.form).") }
+        guard !argument.isEmpty else { throw CommandError("Usage: \(word.form)") }
         guard argument.hasPrefix("~/"), let home = environmentValue("HOME") else { return argument }
         return home + argument.dropFirst()
     }
 
     private func save(_ path: String) throws {
-        // A slip of the finger must not cost another file.
+        // A typo must not overwrite an unrelated file.
         let isTaken = unsafe access(path, F_OK) == 0
         guard !isTaken || (try? ChatFile(path: path)) != nil else {
-            throw CommandError("\(path) is there and has no conversation: take another name.")
+            throw CommandError(
+                "\(path) already exists and is not a conversation. Choose another name.")
         }
         do throws(SystemError) {
             try TerminalFile.replace(path, with: conversation.json)
         } catch {
-            throw CommandError("The conversation can't be written to \(path): \(error.reason).")
+            throw CommandError("Cannot save the conversation to \(path): \(error.reason).")
         }
-        note("\(conversation.messages.count) messages are in \(path)")
+        note("saved \(conversation.messages.count) messages to \(path)")
     }
 
     private func load(_ path: String) throws {
         let file = try ChatFile(path: path)
         conversation = Conversation(file)
         unanswered = nil
-        note("\(conversation.messages.count) messages from \(path)")
-        if file.tools != .null { note("its tools are left out: nobody here would run them") }
-        if conversation.isQuestion { note("the last one waits for an answer: /retry") }
+        note("loaded \(conversation.messages.count) messages from \(path)")
+        if file.tools != .null { note("ignoring its tools, which the chat cannot run") }
+        if conversation.isQuestion { note("the last message has no response yet; type /retry") }
     }
 }
 
-// MARK: answers
+// MARK: Responses
 
 extension ChatSession {
     private func ask(_ text: String) throws -> Next {
@@ -184,20 +185,19 @@ extension ChatSession {
         let before = conversation
         let hadAnswer = !conversation.isQuestion
         guard conversation.reopen() else {
-            throw CommandError("There is no message to answer again.")
+            throw CommandError("There is no message to retry.")
         }
         if hadAnswer, let seed { self.seed = seed &+ 1 }
         return try answer(orElse: before) {}
     }
 
-    /// Says once what to expect of the demonstration model.
+    /// Warns once about the limits of the demo model.
     private func introduceModel(_ answer: inout ChatAnswer) {
         guard answer.beginning?.model.name == EmbeddedModel.name, !isIntroduced else { return }
         isIntroduced = true
         answer.hideWaiting()
         Console.note(
-            "(\(EmbeddedModel.name) is a tiny demonstration model: expect simple talk and wrong "
-                + "facts)")
+            "(\(EmbeddedModel.name) is a tiny demo model: expect simple language and wrong facts)")
     }
 
     private func request() throws -> AnswerRequest {
@@ -211,8 +211,8 @@ extension ChatSession {
         return request
     }
 
-    /// Shows the answer to the conversation and adds it, also in part. Without a word of it the
-    /// conversation is `before` again.
+    /// Streams a response and adds it to the conversation, even if it is incomplete. If no text
+    /// arrives, restores the conversation to `before`.
     private func answer(orElse before: Conversation, _ fail: () -> Void) throws -> Next {
         var answer = ChatAnswer()
         defer {

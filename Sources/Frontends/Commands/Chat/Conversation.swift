@@ -2,9 +2,9 @@ import Gateway
 import JSON
 import Tokenizers
 
-/// A chat as it stands: whole turns, and perhaps a system message before them.
+/// The messages of a chat: an optional system message followed by complete turns.
 struct Conversation: Hashable, Sendable {
-    /// As chat templates read them.
+    /// The messages, in the format that chat templates expect.
     private(set) var messages: [JSONValue]
     /// Other variables of the template, such as `enable_thinking`.
     private(set) var variables: JSONObject
@@ -14,7 +14,7 @@ struct Conversation: Hashable, Sendable {
         self.variables = variables
     }
 
-    /// Nil takes the system message away.
+    /// The system message. Setting nil removes it.
     var system: String? {
         get { hasSystem ? messages[0]["content"]?.string : nil }
         set {
@@ -24,7 +24,7 @@ struct Conversation: Hashable, Sendable {
         }
     }
 
-    /// Whether the last message waits for an answer.
+    /// Whether the last message is waiting for a response.
     var isQuestion: Bool { ["user", "tool"].contains(messages.last?["role"]?.string) }
 
     mutating func ask(_ text: String) {
@@ -35,16 +35,17 @@ struct Conversation: Hashable, Sendable {
         messages.append(ChatMessage(role: "assistant", content: text).json)
     }
 
-    /// Takes the last message back.
+    /// Removes the last message.
     mutating func takeBack() { messages.removeLast() }
 
-    /// Takes the last answer back, so that its question waits again; false where there is none.
+    /// Removes the last response so that it can be regenerated. Returns false if no message is left
+    /// to respond to.
     mutating func reopen() -> Bool {
         if messages.last?["role"]?.string == "assistant" { takeBack() }
         return isQuestion
     }
 
-    /// Forgets everything but the system message.
+    /// Removes everything but the system message.
     mutating func clear() { messages.removeSubrange((hasSystem ? 1 : 0)...) }
 
     var chat: Chat {
@@ -57,7 +58,7 @@ struct Conversation: Hashable, Sendable {
 }
 
 extension Conversation {
-    /// The file that `bored prompt --messages` reads, too: a message on each line.
+    /// The conversation in the format of `bored prompt --messages`, one message per line.
     var json: String {
         let lines = messages.map { "  " + JSONText.of($0) }.joined(separator: ",\n")
         let list = "[\n" + lines + "\n]"

@@ -4,9 +4,10 @@ import Runtime
 import Service
 import Wire
 
-/// Finds a model for a client: its ends come from the store, or from peers that have them.
+/// Locates a model for a client, loading its embedding and output head from the store or fetching
+/// them from peers.
 enum ClientModel {
-    /// - Parameter word: what `--model` says; nil for the usual model (`DefaultModel`).
+    /// - Parameter word: The value of `--model`, or nil for the default model (`DefaultModel`).
     static func find(
         _ word: String?, loop: inout NodeLoop, store: ModelStore, settings: Settings,
         patience: Interval
@@ -37,8 +38,8 @@ enum ClientModel {
                 case .fetch(let signed, _):
                     let byteCount = signed.manifest.pieces[0].byteCount
                     Console.note(
-                        "(fetching the ends of \(signed.manifest.name), \(size(byteCount)), from "
-                            + "peers)")
+                        "(fetching the embedding and output head of \(signed.manifest.name), "
+                            + "\(size(byteCount)), from peers)")
                 case .report(let line): Console.note(line)
                 case .fail(let failure):
                     let written = ModelName.find(name, among: loop.node.namedModels) ?? name
@@ -62,15 +63,16 @@ enum ClientModel {
             )
         }
         throw CommandError(
-            "The ends of \(model.name) were not fetched to the end: " + goesOn(after: summary))
+            "Fetching the embedding and output head of \(model.name) was interrupted: "
+                + goesOn(after: summary))
     }
 
-    /// The usual model. Where this computer has none of its own, the nodes around have a moment to
-    /// say what they serve.
+    /// The default model's name. If this machine has no model of its own, waits briefly for nearby
+    /// nodes to report theirs.
     private static func usualName(
         _ loop: inout NodeLoop, _ store: ModelStore, _ settings: Settings
     ) throws -> String {
-        // Whoever names a mesh asks what that has.
+        // With `--peer`, the default comes from that mesh, not from this machine.
         let isHere = settings.list("peer").isEmpty
         var usual =
             isHere
@@ -86,7 +88,7 @@ enum ClientModel {
     }
 
     private static func goesOn(after summary: String) -> String {
-        "\(summary) are here, and the next try goes on from there."
+        "\(summary) fetched so far. Try again to resume."
     }
 
     private static func error(
@@ -100,17 +102,21 @@ enum ClientModel {
                 at: try ClientNode.contacts(settings, try? settings.dataDirectory()))
         case .noSource(let model):
             return CommandError(
-                "The ends of \(model) could not be fetched: nobody who has them answers.")
+                "Cannot fetch the embedding and output head of \(model): no peer that has them is "
+                    + "responding.")
         case .stalled(let model, let summary):
-            return CommandError("The ends of \(model) stopped coming: " + goesOn(after: summary))
+            return CommandError(
+                "Fetching the embedding and output head of \(model) stalled: "
+                    + goesOn(after: summary))
         case .encoder(let model):
             return CommandError(
-                "\(model) makes vectors and no text: ask it by bored embed \(model).")
+                "\(model) is an embedding model and cannot generate text. Use bored embed \(model)."
+            )
         case .unusable(let sentence): return CommandError(sentence)
         }
     }
 
-    /// Names what there is instead.
+    /// The error for an unknown model, which lists the available ones.
     static func unknown(
         _ name: String, others: [String], isAlone: Bool = false
     ) -> CommandError {
@@ -118,10 +124,9 @@ enum ClientModel {
         let shown = names.prefix(10).joined(separator: ", ")
         let rest = names.count > 10 ? " and \(names.count - 10) more" : ""
         return CommandError(
-            "There is no model '\(name)' \(isAlone ? "on this computer" : "here or within reach"). "
+            "Model '\(name)' was not found locally\(isAlone ? "" : " or on the mesh"). "
                 + (names.isEmpty
-                    ? "bored model get brings one."
-                    : "There \(names.count == 1 ? "is" : "are") \(shown)\(rest); bored model get "
-                        + "brings others."))
+                    ? "Download one with bored model get."
+                    : "Available: \(shown)\(rest). Download others with bored model get."))
     }
 }

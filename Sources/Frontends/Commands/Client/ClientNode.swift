@@ -7,14 +7,17 @@ import Runtime
 import Sessions
 import Wire
 
-/// A node that only asks: `bored prompt` and `bored health` join the mesh by one. It runs no
-/// layers, and is marked as transient, so that other nodes don't keep it in their tables.
+/// Starts the client-only node through which commands such as `bored prompt` and `bored health`
+/// join the mesh. The node serves no layers and is marked transient, so peers keep it out of their
+/// tables.
 enum ClientNode {
     /// - Parameters:
-    ///   - identity: the keys to ask with.
-    ///   - neighbourhoodLimit: how many nodes' states it keeps; by default as many as any node.
-    ///   - runsOwnLayers: whether it runs itself what nobody else can, for its own prompts.
-    ///   - isObserver: whether it reports on the mesh, and so keeps the states of quiet nodes.
+    ///   - identity: The keys that sign requests.
+    ///   - neighbourhoodLimit: The number of node states to keep. Defaults to that of a regular
+    ///     node.
+    ///   - runsOwnLayers: Whether to run layers locally for its own prompts when no peer can.
+    ///   - isObserver: Whether the node reports on the mesh, and so keeps the states of quiet
+    ///     nodes.
     static func start(
         _ settings: Settings, store: ModelStore?, contacts: [PeerAddress],
         identity: borrowing ClientIdentity = ClientIdentity(), neighbourhoodLimit: Int? = nil,
@@ -29,8 +32,8 @@ enum ClientNode {
         if settings.isSet("wait") { node.outagePatience = .zero }
         node.runsOwnLayers = runsOwnLayers
         node.memoryByteCount = runsOwnLayers ? MachineMemory.byteCount : 0
-        // Every address, also where all contacts are on this machine: the layers that they lack are
-        // on others.
+        // Bind to all addresses even if every bootstrap peer is local, because other machines may
+        // hold the remaining layers.
         var loopSettings = NodeLoopSettings(
             node: node, listen: PeerAddress(high: 0, low: 0, port: 0))
         if settings.command.option("threads") != nil {
@@ -45,7 +48,7 @@ enum ClientNode {
         return loop
     }
 
-    /// The same, through what `contacts` has found.
+    /// Starts a client node with the peers that `contacts` found.
     static func start(
         _ settings: Settings, store: ModelStore?, contacts: BootstrapPeers,
         identity: borrowing ClientIdentity = ClientIdentity(), neighbourhoodLimit: Int? = nil,
@@ -56,8 +59,8 @@ enum ClientNode {
             neighbourhoodLimit: neighbourhoodLimit, runsOwnLayers: runsOwnLayers)
     }
 
-    /// The peers that `--peer` names, or else the node of this machine, or those of the local
-    /// network. Throws where there is none.
+    /// The bootstrap peers: those from `--peer`, else the local node, else nodes on the local
+    /// network. Throws if there are none.
     static func contacts(_ settings: Settings, _ directory: DataDirectory?) throws -> BootstrapPeers
     {
         if let contacts = try known(settings, directory) { return contacts }
@@ -66,14 +69,14 @@ enum ClientNode {
             return found
         }
         throw CommandError(
-            "No node of the swarm '\(swarm)' runs on this machine"
-                + (settings.looksAround ? " or answers on this network: " : ": ")
-                + "start one with bored node, or name one with --peer ADDR:PORT.",
+            "No node of swarm '\(swarm)' is running on this machine"
+                + (settings.looksAround ? " or the local network. " : ". ")
+                + "Start one with bored node, or specify one with --peer ADDR:PORT.",
             exitCode: exitCode(settings))
     }
 
-    /// The same; nil where there is none, and where this machine can answer with a model that
-    /// somebody brought or named: then nobody on the local network need know the question.
+    /// Like `contacts`, but returns nil if there are none. Skips the local network if this machine
+    /// has the requested or imported model, so that the prompt stays private.
     static func contactsIfAny(
         _ settings: Settings, _ directory: DataDirectory?
     ) throws -> BootstrapPeers? {
@@ -83,14 +86,14 @@ enum ClientNode {
             settings, try settings.swarmName(), patience: DiscoverySettings.lookTime)
     }
 
-    /// Nodes on the local network; nil where none answers in time.
+    /// Discovers nodes on the local network. Returns nil if none responds in time.
     private static func neighbours(
         _ settings: Settings, _ swarm: String, patience: Interval
     ) -> BootstrapPeers? {
         guard settings.looksAround else { return nil }
         let found = LocalNetwork.look(for: SwarmKey(name: swarm), patience: patience)
         guard let first = found.first else { return nil }
-        Console.note("(through the node at \(first), which was found on this network)")
+        Console.note("(using the node at \(first), found on the local network)")
         return BootstrapPeers(addresses: found, swarm: swarm)
     }
 
@@ -110,8 +113,7 @@ enum ClientNode {
         settings.command.name == "health" ? 2 : 1
     }
 
-    /// The node of this machine: the one of the data directory, or one that runs as a service and
-    /// has a directory of its own.
+    /// The address of the local node: the data directory's, or else the installed service's.
     static func ownNode(_ directory: DataDirectory?, swarm: String) -> PeerAddress? {
         if let running = directory?.runningNode() {
             return running.swarm == swarm ? running.reachableAddress : nil
@@ -120,7 +122,7 @@ enum ClientNode {
         return swarm == "public" && PortState(of: usual) != .closed ? usual : nil
     }
 
-    /// The error if no contact answers.
+    /// The error for when no bootstrap peer responds.
     static func nobodyAnswers(at contacts: BootstrapPeers, exitCode: Int32 = 1) -> CommandError {
         CommandError(
             contacts.whyNobodyAnswers(state: PortState.init(of:)), exitCode: exitCode)
@@ -128,46 +130,47 @@ enum ClientNode {
 }
 
 extension ClientNode {
-    /// The same for addresses alone, where the swarm is the public one or its name makes no
-    /// difference.
+    /// The same error for bare addresses, when the swarm is public or its name is irrelevant.
     static func nobodyAnswers(at addresses: [PeerAddress], exitCode: Int32 = 1) -> CommandError {
         nobodyAnswers(
             at: BootstrapPeers(addresses: addresses, swarm: "public"), exitCode: exitCode)
     }
 }
 
-/// Whom a command asks first, and in which swarm.
+/// The addresses that a command contacts first, and the swarm it joins.
 struct BootstrapPeers {
     var addresses: [PeerAddress]
     var swarm: String
 
-    /// One sentence: what is wrong, as far as the network says, and what to do.
+    /// Explains why no peer responded and what to do, based on probing the addresses.
     ///
-    /// - Parameter state: what the network says of one address.
+    /// - Parameter state: Probes one address.
     func whyNobodyAnswers(state: (PeerAddress) -> PortState) -> String {
         guard let first = addresses.first else {
-            return "No peer was found: name one with --peer ADDR:PORT."
+            return "No peer was found. Specify one with --peer ADDR:PORT."
         }
         let places = Self.list(addresses)
-        // A few of them show what is the matter with all.
+        // A few addresses are enough to diagnose them all.
         let states = Set(addresses.prefix(3).map(state))
         switch (states.first, states.count) {
         case (.closed, 1):
-            return "Nobody answers at \(places): no node runs there, so start one with bored node."
+            return
+                "No response from \(places): no node is running there. Start one with bored node."
         case (.noRoute, 1):
-            return "This machine has no way to \(places): is its network on, and has it "
-                + "\(first.isIPv4 ? "IPv4" : "IPv6")?"
+            return "No route to \(places). Check that this machine's network is up and supports "
+                + "\(first.isIPv4 ? "IPv4" : "IPv6")."
         case (.silent, 1) where addresses.allSatisfy(\.isLoopback):
-            return "No node of the swarm '\(swarm)' answers at \(places), though something runs "
-                + "there: is it busy, or in another swarm (--swarm)?"
+            return
+                "No node of swarm '\(swarm)' responds at \(places), although the port is in use. "
+                + "The node may be busy or in another swarm (see --swarm)."
         default:
             return
-                "Nobody answers at \(places): is a node of the swarm '\(swarm)' running there, and "
-                + "does its firewall let UDP port \(first.port) in?"
+                "No response from \(places). Check that a node of swarm '\(swarm)' is running "
+                + "there and that its firewall allows UDP port \(first.port)."
         }
     }
 
-    /// The first few, and how many there are.
+    /// Lists the first few addresses and counts the rest.
     static func list(_ addresses: [PeerAddress]) -> String {
         let shown = addresses.prefix(3).map(\.description).joined(separator: ", ")
         let others = addresses.count - 3
@@ -176,23 +179,23 @@ struct BootstrapPeers {
 }
 
 extension RunningNode {
-    /// Loopback for a node that is bound to every interface.
+    /// The address to connect to, which is loopback if the node is bound to all interfaces.
     var reachableAddress: PeerAddress {
         address.isWildcard ? PeerAddress(127, 0, 0, 1, port: address.port) : address
     }
 }
 
-/// Milliseconds since 1970, from which sequence numbers begin.
+/// Unix time in milliseconds, the starting point for sequence numbers.
 func wallMilliseconds() -> UInt64 {
     var time = timespec()
-    // The structure is this function's own.
+    // The pointer refers to a local variable.
     unsafe clock_gettime(CLOCK_REALTIME, &time)
     return UInt64(max(0, time.tv_sec)) * 1_000 + UInt64(time.tv_nsec / 1_000_000)
 }
 
-/// The keys that a client signs its requests with: new ones for each prompt, so that nobody can
-/// link a person's prompts; or, with `--as NAME`, lasting ones, so that nodes can reuse the KV
-/// caches of the last prompt.
+/// The keys that a client signs its requests with. By default each prompt gets new keys, so a
+/// user's prompts cannot be linked. With `--as NAME` the keys persist, so nodes can reuse the
+/// previous prompt's KV caches.
 struct ClientIdentity: ~Copyable {
     let keys: NodeKeys
     let firstSequence: UInt64
@@ -200,10 +203,10 @@ struct ClientIdentity: ~Copyable {
     private let lock: DataLock?
     private let startedAt = SystemClock.now()
 
-    /// Whether the keys last, so that nodes may keep KV caches for the next prompt.
+    /// Whether the keys persist, which lets nodes keep KV caches for the next prompt.
     var isLasting: Bool { directory != nil }
 
-    /// The identity that `--as` names, or a new one.
+    /// The identity named by `--as`, or else an ephemeral one.
     static func of(_ settings: Settings, _ data: DataDirectory) throws -> ClientIdentity {
         guard let name = settings.string("as") else { return ClientIdentity() }
         guard DataDirectory.isIdentityName(name) else {
@@ -213,7 +216,7 @@ struct ClientIdentity: ~Copyable {
         return try ClientIdentity(named: name, in: data)
     }
 
-    /// New keys.
+    /// Creates an ephemeral identity.
     init() {
         keys = NodeKeys.make(entropy: SystemEntropy.bytes(64))
         firstSequence = wallMilliseconds()
@@ -221,12 +224,13 @@ struct ClientIdentity: ~Copyable {
         lock = nil
     }
 
-    /// The keys of this name, made at its first use. Throws while another prompt uses them.
+    /// Loads a named identity, creating it on first use. Throws if another prompt is using it.
     init(named name: String, in data: DataDirectory) throws(DataError) {
         let directory = try data.clientIdentity(named: name)
         let held = try directory.lock(
             otherwise:
-                "A prompt by the name '\(name)' is under way: wait for it, or take another name.")
+                "The identity '\(name)' is in use by another prompt. Wait for it to finish, or use "
+                + "another name.")
         let known = try directory.keys()
         let first = directory.firstSequence(wallMilliseconds: wallMilliseconds())
         try directory.noteSequence(first)
@@ -237,7 +241,7 @@ struct ClientIdentity: ~Copyable {
 
     /// Records the sequence numbers that the prompt used.
     func leave() {
-        // Without the file the clock alone makes the next ones higher.
+        // If the write fails, the clock alone keeps later sequence numbers increasing.
         try? directory?.noteSequence(
             firstSequence + SystemClock.now().since(startedAt).milliseconds)
     }

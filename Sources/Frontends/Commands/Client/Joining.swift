@@ -6,25 +6,25 @@ import Sessions
 import Runtime
 
 extension OptionSpecification {
-    /// How a command comes to its first node, if none runs on this computer.
+    /// Options for finding a bootstrap peer when no node runs on this machine.
     static let ways: [OptionSpecification] = [
         .peers,
         .init(
-            "join", .value("LINE"),
-            "the line that bored invite prints: a swarm, and nodes to join through"),
+            "join", .value("CODE"),
+            "invite code from bored invite, which names a swarm and bootstrap peers"),
         .init(
             "fleet", .value("KEY"),
-            "meet members of this fleet alone; by default the one that was joined"),
+            "connect only to members of this fleet (default: the fleet already joined)"),
         .init(
             "no-local-discovery", .flag,
-            "neither look for nodes on the local network nor be found there"),
+            "neither discover nor announce nodes on the local network"),
     ]
 }
 
-/// What `--join` says, in the options that it stands for.
+/// Expands `--join` and `--fleet` into the options that they stand for.
 ///
-/// `bored node` keeps the invitation in its data folder. Without `--swarm` all commands of this
-/// folder then mean that swarm, and the node joins it again at its next start.
+/// `bored node` saves the invitation in its data directory. Unless `--swarm` is given, every
+/// command that uses the directory then defaults to that swarm, and the node rejoins it on restart.
 enum Joining {
     static func fill(
         _ values: inout [String: [String]], of command: CommandSpecification,
@@ -35,7 +35,8 @@ enum Joining {
             let name = "fleet:" + key.trimmingSpaces.lowercased()
             guard Fleet(swarm: name) != nil, values["swarm"]?.last ?? name == name else {
                 throw UsageError(
-                    "--fleet takes the 64 digits that bored fleet list prints, and no --swarm."
+                    "--fleet takes the 64-digit key from bored fleet list, and cannot be combined "
+                        + "with --swarm."
                 )
             }
             values["swarm"] = [name]
@@ -44,8 +45,8 @@ enum Joining {
             let invitation = try read(line)
             if let swarm = values["swarm"]?.last, swarm != invitation.swarm {
                 throw UsageError(
-                    "The invitation is to the swarm '\(invitation.swarm)', and --swarm says "
-                        + "'\(swarm)': leave one of them out.")
+                    "The invite code is for swarm '\(invitation.swarm)', but --swarm is "
+                        + "'\(swarm)'. Omit one of them.")
             }
             values["swarm"] = [invitation.swarm]
             values["peer", default: []] += invitation.addresses.map(\.description)
@@ -53,20 +54,20 @@ enum Joining {
         }
         let folder = values["data"]?.last ?? DataDirectory.defaultPath(environment: environment)
         let named = values["swarm"]?.last
-        // A path with `#` stands for several.
+        // A path containing `#` stands for several.
         guard named.map({ Fleet(swarm: $0) != nil }) ?? true, !folder.isEmpty,
             !folder.contains("#"),
             let bytes = readFile(DataDirectory.invitationPath(in: folder))
         else { return }
         guard let invitation = try? Invitation(in: String(decoding: bytes, as: UTF8.self)) else {
             throw UsageError(
-                "\(DataDirectory.invitationPath(in: folder)) should say which swarm this computer "
-                    + "has joined, and is damaged: join again by --join, or remove it.")
+                "\(DataDirectory.invitationPath(in: folder)), which records the swarm that this "
+                    + "computer joined, is corrupt. Rejoin with --join, or delete the file.")
         }
         guard named ?? invitation.swarm == invitation.swarm else { return }
         values["joined"] = [invitation.text]
         values["swarm"] = [invitation.swarm]
-        // Others ask the node of this computer.
+        // Other commands go through the local node.
         if command.name == "node", values["peer"] == nil {
             values["peer"] = invitation.addresses.map(\.description)
         }
@@ -76,37 +77,38 @@ enum Joining {
         do throws(InvitationError) { return try Invitation(in: line) } catch {
             let reason =
                 switch error {
-                case .absent: "this is none, since it has no word that begins with 'bored'"
-                case .short: "the end of this one is missing: copy all of it"
-                case .damaged: "in this one a letter is wrong or missing: copy it again"
+                case .absent: "has no word that starts with 'bored'"
+                case .short: "is incomplete. Copy all of it"
+                case .damaged: "has a wrong or missing character. Copy it again"
                 case .unknownVersion:
-                    "this one can't be read: is it copied right, and made by a newer program?"
+                    "cannot be read. It may be mistyped or from a newer version"
                 }
-            throw UsageError("--join takes the line that bored invite prints, and \(reason).")
+            throw UsageError(
+                "--join takes an invite code from bored invite, but this one \(reason).")
         }
     }
 }
 
 extension Settings {
-    /// Whether nodes may be looked for on the local network.
+    /// Whether local network discovery is enabled.
     var looksAround: Bool { !flag("no-local-discovery") }
 
-    /// The invitation that somebody gave to this command.
+    /// The invitation passed with `--join`.
     func invitation() -> Invitation? {
         string("join").flatMap { try? Invitation(in: $0) }
     }
 
-    /// The same, or the one that the data folder keeps.
+    /// The invitation passed with `--join`, or else the one saved in the data directory.
     func joined() -> Invitation? {
         invitation() ?? string("joined").flatMap { try? Invitation(in: $0) }
     }
 
-    /// Whom a member of a fleet asks that has no node of its own.
+    /// The bootstrap peers for a fleet member that runs no node.
     var fleetContacts: [PeerAddress] {
         joined().flatMap { $0.certificate == nil ? nil : $0.addresses } ?? []
     }
 
-    /// For a short visit to a swarm, as the member that a data folder is.
+    /// Settings for a short-lived client of a swarm, using the data directory's membership.
     static func visiting(_ swarm: String, from folder: String?) throws -> Settings {
         let folder = folder ?? DataDirectory.defaultPath(environment: environmentValue)
         return try Settings(
@@ -114,13 +116,13 @@ extension Settings {
             environment: { _ in nil }, readFile: { try? FileBytes.read($0) })
     }
 
-    /// Gives a node its pass, where the swarm is a fleet. Throws where this computer is no member.
+    /// Gives a node its pass if the swarm is a fleet. Throws if this machine is not a member.
     func addMembership(to loop: inout NodeLoopSettings, for bearer: NodeID) throws {
         guard let fleet = Fleet(swarm: try swarmName()) else { return }
         guard let invitation = joined(), let certificate = invitation.certificate else {
             throw CommandError(
-                "This computer is no member of the fleet \(fleet.key.short): get a line from bored "
-                    + "fleet invite, and give it to bored fleet join.")
+                "This computer is not a member of fleet \(fleet.key.short). Get an invite code "
+                    + "from bored fleet invite and pass it to bored fleet join.")
         }
         let directory = try dataDirectory()
         loop.node.sessions.door = try directory.door(
@@ -131,7 +133,8 @@ extension Settings {
 }
 
 extension DataDirectory {
-    /// Throws where the certificate would not let this computer in.
+    /// Sets up admission control for a fleet. Throws if the certificate does not admit this
+    /// machine.
     @discardableResult
     func door(
         of fleet: Fleet, _ certificate: Certificate, _ secret: Bytes32?, _ bearer: NodeID
@@ -144,10 +147,11 @@ extension DataDirectory {
         guard door.admits(door.pass, of: bearer) == nil else { return door }
         let reason =
             member.id != certificate.member
-            ? "is for the node \(certificate.member.short), and this is \(member.id.short)"
+            ? "is for node \(certificate.member.short), but this is node \(member.id.short)"
             : certificate.until <= now
-                ? "has ended on \(Day.text(certificate.until))" : "does not hold"
+                ? "expired on \(Day.text(certificate.until))" : "is not valid"
         throw CommandError(
-            "The fleet's certificate \(reason): get a new line from who has its key.")
+            "The fleet certificate \(reason). Ask the holder of the fleet key for a new invite "
+                + "code.")
     }
 }

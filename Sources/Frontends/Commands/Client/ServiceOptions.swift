@@ -5,26 +5,26 @@ import Runtime
 import Service
 import Wire
 
-/// Commands that answer many prompts (`serve`, `chat`, `batch`) ask through an `AnswerService`.
+/// Options and setup for the `AnswerService` behind `serve`, `chat` and `batch`, the commands that
+/// handle many prompts.
 enum ServiceOptions {
     static let all: [OptionSpecification] = OptionSpecification.joined(
         [
             .peers, .swarm, .data,
-            .init("alone", .flag, "compute everything in this process, without a mesh"),
+            .init("alone", .flag, "run the whole model in this process, without a mesh"),
             .usualModel, .wait, .activations,
         ], OptionSpecification.trusting,
         [
             .init(
                 "cache", .value("SIZE"),
-                "memory for KV caches of what is computed here; by default 1G, or a quarter of "
-                    + "this machine's if less"),
+                "memory for local KV caches (default: 1G or a quarter of RAM, whichever is less)"),
             .threads, .kernel, .config,
         ])
 
-    /// Joins the mesh by `--peer` or through this machine's node, or with `--alone` by itself.
-    /// Throws where no node runs and this machine lacks the model.
+    /// Starts the service. It joins the mesh through `--peer` or the local node, or runs standalone
+    /// with `--alone`. Throws if no node is running and this machine lacks the model.
     ///
-    /// - Parameter word: the model that is asked first; nil for the usual one.
+    /// - Parameter word: The first model to be used, or nil for the default.
     static func start(_ settings: Settings, asking word: String? = nil) throws -> AnswerService {
         let directory = try settings.dataDirectory()
         if !settings.flag("alone"), let word, try !settings.askedStore().writesText(word) {
@@ -40,7 +40,7 @@ enum ServiceOptions {
         let store = try settings.askedStore()
         let own = try directory.keys()
         let name = try settings.string("model").map { try store.nameOfModel($0, keys: own) }
-        // Keys of its own, so that nobody can link them to this machine's node.
+        // Use fresh keys so that requests cannot be linked to the local node.
         let keys = NodeKeys.make(entropy: SystemEntropy.bytes(64))
         let isAlone = settings.flag("alone")
         var service = ServiceSettings(
@@ -52,7 +52,7 @@ enum ServiceOptions {
             try settings.addMembership(to: &service.loop, for: keys.id)
         }
         service.isInstalled = directory.path == ControlClient.service.path
-        // A mistake in a name is told at once; one that nobody has yet may get its address later.
+        // Malformed names fail immediately. A name that does not resolve yet may resolve later.
         let names = try settings.contactNames()
         let swarm = try settings.swarmName()
         let needsNobody = try store.answers(word ?? settings.string("model"))
@@ -71,8 +71,8 @@ enum ServiceOptions {
         return service
     }
 
-    /// A visitor, whose prompts other nodes compute; where they can't, it does so itself, unless
-    /// `--peer` says whom to ask.
+    /// Settings for a client whose prompts run on other nodes. Without `--peer`, the client runs
+    /// layers itself when no node can.
     private static func visitingLoop(_ settings: Settings) throws -> NodeLoopSettings {
         var node = NodeSettings(
             swarm: SwarmKey(name: try settings.swarmName()), firstSequence: wallMilliseconds())
@@ -82,7 +82,7 @@ enum ServiceOptions {
         return try loop(node, listen: PeerAddress(high: 0, low: 0, port: 0), settings)
     }
 
-    /// A node that nobody knows, in a swarm of its own: it holds all layers itself.
+    /// Settings for an isolated node in a random swarm, which runs all layers itself.
     private static func lonelyLoop(_ settings: Settings) throws -> NodeLoopSettings {
         let name = SystemEntropy.bytes(16).map { String($0, radix: 16) }.joined()
         var node = NodeSettings(swarm: SwarmKey(name: name), firstSequence: wallMilliseconds())
@@ -107,21 +107,20 @@ enum ServiceOptions {
 extension OptionSpecification {
     static let usualModel = OptionSpecification(
         "model", .value("NAME"),
-        "the model to ask; by default the first that this computer's node serves, or the one that "
-            + "is there")
+        "model to use (default: the first that the local node serves, or else the one available)")
 }
 
 extension Settings {
-    /// The models that a question may be asked of: those of the data directory and, beside the
-    /// usual one, those of the service, as far as this user may read them.
+    /// The models available for prompts: those in the data directory and, without `--data`, any of
+    /// the installed service's that this user can read.
     func askedStore() throws -> ModelStore {
         let directory = try dataDirectory()
         return string("data") == nil
             ? ModelStore(in: directory, beside: ControlClient.service) : ModelStore(in: directory)
     }
 
-    /// The node of this computer: that of the data directory or, beside the usual one, the
-    /// service's, if it speaks to this user.
+    /// The local node: the data directory's or, without `--data`, the installed service's if this
+    /// user has access to it.
     func askedNode(_ directory: DataDirectory) -> RunningNode? {
         directory.runningNode()
             ?? (string("data") == nil ? ControlClient.service.runningNode() : nil)
@@ -129,12 +128,13 @@ extension Settings {
 }
 
 extension ModelStore {
-    /// Whether this machine can answer with a model that somebody named, or else brought here.
+    /// Whether this machine can run the named model or, without a name, a model that the user
+    /// added.
     func answers(_ word: String?) throws -> Bool {
         try word.map(writesText) ?? DefaultModel(here: self, node: nil).isSettled
     }
 
-    /// Whether a word names a model that this machine can answer with alone.
+    /// Whether `word` names a text generation model that this machine can run by itself.
     func writesText(_ word: String) throws -> Bool {
         if EmbeddedModel.isMeant(by: word) || ModelSource.isPath(word) { return true }
         return try model(named: word)?.writesText ?? false

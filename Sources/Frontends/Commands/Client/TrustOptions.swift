@@ -5,22 +5,22 @@ import Runtime
 import Trust
 
 extension OptionSpecification {
-    /// Whom a prompter lets compute, and what it believes of them.
+    /// Options that control which nodes a client uses and how it verifies their results.
     static let trusting: [OptionSpecification] = [
         .init(
             "check", .value("WHEN"),
-            "compare results with those of other nodes: none, spot, twice, or strangers, which is "
-                + "spot for nodes outside of this network", standard: "strangers"),
+            "verify results on other nodes: none, spot, twice, or strangers, which spot-checks "
+                + "nodes outside the local network", standard: "strangers"),
         .init(
-            "trust", .list("NODE"), "a node that is believed like this computer, by its whole id",
+            "trust", .list("NODE"), "full ID of a node to trust like this computer",
             plural: "trust"),
         .init(
-            "region", .value("NAME"), "in a fleet: ask only nodes that are certified there"),
+            "region", .value("NAME"), "in a fleet, use only nodes certified for this region"),
     ]
 }
 
 extension Settings {
-    /// Adds what the options and the data folder say of peers.
+    /// Applies the trust options and the peer reputation stored in the data directory.
     func addTrust(to loop: inout NodeLoopSettings) throws {
         guard let word = string("check") else { return }
         guard let check = TrustSettings.Check(rawValue: word.trimmingSpaces.lowercased()) else {
@@ -37,20 +37,21 @@ extension Settings {
         if Fleet(swarm: try swarmName()) != nil {
             loop.node.trust.region = region
         } else if typedNames.contains("region") {
-            // In a file or in the environment it is meant for this computer's node.
+            // A region from the config file or the environment is meant for the local node.
             throw UsageError(
-                "--region takes a fleet, whose certificates say where nodes are: see bored fleet.")
+                "--region requires a fleet, whose certificates state each node's region. See bored "
+                    + "fleet.")
         }
     }
 }
 
 extension NodeID {
-    /// A whole id: somebody could make another one that begins alike.
+    /// Parses a full node ID. A prefix is not enough, because an attacker could generate a match.
     init(typed word: String, for what: String) throws(UsageError) {
         guard let bytes = Bytes32(hexadecimal: word.trimmingSpaces.lowercased()) else {
             throw UsageError(
-                "\(what) takes all 64 digits of a node's id, as bored key prints it there, "
-                    + "not '\(word)'."
+                "\(what) takes a full 64-digit node ID, as printed by bored key on that node, not "
+                    + "'\(word)'."
             )
         }
         self.init(bytes)
@@ -58,7 +59,7 @@ extension NodeID {
 }
 
 extension CheckOutcome {
-    /// For programs.
+    /// The value used in JSON output.
     var word: String {
         switch self {
         case .unchecked: "unchecked"
@@ -71,11 +72,12 @@ extension CheckOutcome {
     var sentence: String {
         switch self {
         case .unchecked: "not checked"
-        case .noWitness: "not checked for want of a second chain"
+        case .noWitness: "not checked (no second chain available)"
         case .trusted: "computed by trusted nodes"
         case .confirmed(0, _): "every step confirmed by a second chain"
         case .confirmed(let count, let doubted):
-            "every step confirmed, against \(count) wrong chain\(count == 1 ? "" : "s") with "
+            "every step confirmed, overruling \(count) wrong chain\(count == 1 ? "" : "s") "
+                + "involving "
                 + doubted.map(\.short).joined(separator: " ")
         }
     }

@@ -8,9 +8,9 @@ import Tensors
 import Transformers
 import Wire
 
-/// `bored demo --commute`: texts go on while nodes leave in the middle of them and others join. The
-/// nodes are real processes, told as cars that drive away and park; each one that leaves is running
-/// a stage of the text.
+/// `bored demo --commute`: shows generation continuing while nodes leave and join. The nodes are
+/// real processes, presented as cars that drive away and park. Every node that leaves is running a
+/// stage of the current request.
 enum CommuteDemo {
     static func run(_ settings: Settings) throws -> Int32 {
         let nodeCount = try settings.integer("nodes", in: 4...64) ?? 8
@@ -21,13 +21,13 @@ enum CommuteDemo {
         let fleet = DemoNodes(directory: place.path, swarm: "commute-\(getpid())", layers: layers)
         defer { fleet.stop() }
         let screen = CommuteScreen(isJSON: settings.wantsJSON)
-        screen.line("\(nodeCount) cars park and lend at most \(layers) layers each.")
+        screen.line("\(nodeCount) cars park and serve up to \(layers) layers each.")
         try fleet.start(count: nodeCount)
         let address = try fleet.address()
         let client = try fleet.clientSettings(settings, text: "Tell me a story", peer: address)
         _ = try DemoCommand.waitUntilCovered(client, fleet, address, holderCount: 2)
-        screen.line("Every layer of the model has two holders. A reader asks for a text, and")
-        screen.line("takes a token of it every \(pace) ms: at full speed it would be over at once.")
+        screen.line("Every layer of the model has two holders. A reader sends a prompt and reads")
+        screen.line("one token every \(pace) ms, because at full speed it would finish instantly.")
         let drive = CommuteDrive(fleet: fleet, screen: screen)
         let reader = try Reader(client, fleet, drive, screen, pace: .milliseconds(pace))
         let answers = try reader.run(prompt: client.operands[0], count: textCount)
@@ -45,11 +45,10 @@ enum CommuteDemo {
         let (median, longest) = (all.isEmpty ? 0 : all[all.count / 2], all.last ?? 0)
         screen.line(
             "\n\(tokenCount) tokens, one every \(decimal(drive.usual.seconds * 1_000, 0)) ms. "
-                + "\(drive.departures.count) cars at work on them left, "
-                + "\(drive.arrivalCount) others parked.")
+                + "\(drive.departures.count) cars left mid-response and \(drive.arrivalCount) "
+                + "parked.")
         screen.line(
-            "Stalls of the text: median \(decimal(median, 0)) ms, longest "
-                + "\(decimal(longest, 0)) ms.")
+            "Stalls: median \(decimal(median, 0)) ms, longest \(decimal(longest, 0)) ms.")
         for way in CommuteDrive.Way.allCases {
             let stalls = drive.stalls(way).map { decimal($0, 0) }
             if !stalls.isEmpty {
@@ -58,8 +57,9 @@ enum CommuteDemo {
         }
         screen.line(
             isEqual
-                ? "One machine alone writes the same text, token for token."
-                : "ONE MACHINE ALONE WRITES ANOTHER TEXT: \(answers.map(\.alone.text))")
+                ? "A single machine generates the same text, token for token."
+                : "MISMATCH: a single machine generates different text: "
+                    + "\(answers.map(\.alone.text))")
         screen.object(object(answers, drive, isEqual: isEqual, median, longest))
         return isEqual ? 0 : 1
     }
@@ -93,7 +93,7 @@ enum CommuteDemo {
     }
 }
 
-/// Asks the mesh for several texts, one after another.
+/// The commute demo's client, which requests several responses from the mesh in sequence.
 struct Reader {
     private let client: Settings
     private let fleet: DemoNodes
@@ -116,7 +116,7 @@ struct Reader {
         try EmbeddedModel.add(to: store, keys: try directory.keys())
     }
 
-    /// Each text, and the one that this process generates alone.
+    /// Returns each response from the mesh, paired with the one generated locally.
     func run(prompt: String, count: Int) throws -> [(mesh: Answer, alone: Answer)] {
         var loop = try ClientNode.start(client, store: store, contacts: [try fleet.address()])
         let model = try ClientModel.find(
@@ -157,9 +157,9 @@ struct Reader {
     }
 }
 
-/// Decides which node leaves when, and measures how long the text stalls.
+/// Decides which node leaves when, and measures how long generation stalls.
 final class CommuteDrive {
-    /// The ways in which nodes leave, in turn.
+    /// The ways in which a node can leave, used in rotation.
     enum Way: String, CaseIterable {
         case pause = "bored pause"
         case term = "SIGTERM"
@@ -167,24 +167,25 @@ final class CommuteDrive {
 
         var sentence: String {
             switch self {
-            case .pause: "drives away: its owner says bored pause"
+            case .pause: "drives away: its owner runs bored pause"
             case .term: "drives away: SIGTERM"
-            case .kill: "is gone without a word: kill -9"
+            case .kill: "vanishes without warning: kill -9"
             }
         }
     }
 
+    /// A node's departure during a response, and the stall that it caused.
     struct Departure {
         var car: Int
         var layers: LayerRange
         var way: Way
-        /// Tokens before it left.
+        /// The number of tokens generated before the node left.
         var tokenCount: Int
-        /// Tokens before it was replaced, and the nodes that did.
+        /// The number of tokens generated before the node was replaced.
         var continuedAt: Int?
         var successors: [Int] = []
-        /// The longest time between tokens around it, less the usual one; nil if the text had
-        /// ended.
+        /// The longest gap between tokens around the departure, minus the median gap. Nil if the
+        /// response had already ended.
         var stall: Interval?
     }
 
@@ -194,7 +195,7 @@ final class CommuteDrive {
     private let fleet: DemoNodes
     private let screen: CommuteScreen
     private var chain: [StageAssignment] = []
-    /// When each token of this text arrived.
+    /// The arrival time of each token of the current response.
     private var tokens: [Instant] = []
     private var gaps: [Interval] = []
     private var moveAt = Instant.never
@@ -208,7 +209,7 @@ final class CommuteDrive {
         self.screen = screen
     }
 
-    // MARK: events of the text
+    // MARK: Generation events
 
     func begin() {
         tokens = []
@@ -219,7 +220,7 @@ final class CommuteDrive {
         switch effect {
         case .requestOpened(_, let seats):
             chain = seats
-            screen.event("At work: " + seats.map(describe).joined(separator: ", ") + ".")
+            screen.event("Chain: " + seats.map(describe).joined(separator: ", ") + ".")
         case .requestRepaired(_, let seats):
             chain = seats
             let layers = open?.layers
@@ -227,8 +228,8 @@ final class CommuteDrive {
             open?.successors = successors.map { fleet.member($0.node)?.number ?? 0 }
             open?.continuedAt = tokens.count
         case .requestWaiting(_, let missing):
-            let layers = missing.map(\.description).joined(separator: ", ")
-            screen.event("Nobody has layers \(layers) now: the text waits until a car does.")
+            let layers = missing.map(\.inclusiveText).joined(separator: ", ")
+            screen.event("No car has layers \(layers), so generation waits until one does.")
         case .stepDone:
             let now = SystemClock.now()
             if let last = tokens.last { gaps.append(now.since(last)) }
@@ -237,14 +238,14 @@ final class CommuteDrive {
         }
     }
 
-    /// The text has ended; a node that left just before did not delay it.
+    /// Marks the end of a response. A node that left just before the end caused no stall.
     func end() {
         if let open { departures.append(open) }
         open = nil
         moveAt = .never
     }
 
-    /// Called between words, where lines about nodes can be printed.
+    /// Called between words, where status lines can be printed.
     func betweenWords() {
         let now = SystemClock.now()
         if let departure = open { conclude(departure) }
@@ -264,18 +265,18 @@ final class CommuteDrive {
         departures.append(departure)
         open = nil
         let cars = departure.successors.map { "car \($0)" }.joined(separator: " and ")
-        let cache = departure.way == .kill ? "rebuilt its KV cache" : "got its KV cache"
-        let wait = "the text waited \(decimal(stall.seconds * 1_000, 0)) ms"
+        let cache = departure.way == .kill ? "rebuilt the KV cache" : "received the KV cache"
+        let wait = "generation stalled for \(decimal(stall.seconds * 1_000, 0)) ms"
         screen.event("\(cars.prefix(1).uppercased())\(cars.dropFirst()) \(cache): \(wait).")
     }
 
-    // MARK: leaving and joining
+    // MARK: Leaving and joining
 
     private func depart(at now: Instant) {
         moveAt = now + Self.nextMove
         let turn = departures.count
         let way = Way.allCases[turn % Way.allCases.count]
-        // Another stage each time, and each stage in every way.
+        // Rotate through the stages so that each one is eventually lost in every way.
         let place = (turn + turn / Way.allCases.count) % chain.count
         guard let car = fleet.member(chain[place].node) else { return }
         switch way {
@@ -286,7 +287,7 @@ final class CommuteDrive {
         }
         open = Departure(
             car: car.number, layers: chain[place].layers, way: way, tokenCount: tokens.count)
-        let seat = "Car \(car.number) (layers \(chain[place].layers))"
+        let seat = "Car \(car.number) (layers \(chain[place].layers.inclusiveText))"
         screen.event("\(seat) \(way.sentence). \(arrive())")
         if way == .pause { paused.append(car) }
     }
@@ -305,10 +306,10 @@ final class CommuteDrive {
     }
 
     private func describe(_ seat: StageAssignment) -> String {
-        "car \(fleet.member(seat.node)?.number ?? 0) (layers \(seat.layers))"
+        "car \(fleet.member(seat.node)?.number ?? 0) (layers \(seat.layers.inclusiveText))"
     }
 
-    // MARK: results
+    // MARK: Results
 
     /// The median time between two tokens.
     var usual: Interval {
@@ -316,17 +317,17 @@ final class CommuteDrive {
         return sorted.isEmpty ? .zero : sorted[sorted.count / 2]
     }
 
-    /// Stalls in milliseconds, the shortest first; for one way of leaving, or all.
+    /// The stalls in milliseconds, shortest first, optionally for only one way of leaving.
     func stalls(_ way: Way? = nil) -> [Double] {
         departures.filter { way == nil || $0.way == way }
             .compactMap { $0.stall.map { $0.seconds * 1_000 } }.sorted()
     }
 }
 
-/// Prints the text, and between its lines what happens to the nodes.
+/// Prints the generated text interleaved with node events.
 final class CommuteScreen {
     private static let indent = "         "
-    /// Where a line of the text ends with the next blank.
+    /// The column after which a line wraps at the next space.
     private static var fullColumn: Int { min(70, width - 10) }
     private static var width: Int { Terminal.columnCount() ?? Terminal.usualColumnCount }
     private let isJSON: Bool
@@ -336,7 +337,7 @@ final class CommuteScreen {
 
     init(isJSON: Bool) { self.isJSON = isJSON }
 
-    /// The next part of the text; lines end between words.
+    /// Prints the next chunk of text, wrapping between words.
     func text(_ piece: String) {
         guard !isJSON else { return }
         for character in piece {
@@ -360,7 +361,7 @@ final class CommuteScreen {
         let time = String(repeating: " ", count: max(0, 5 - seconds.count)) + seconds
         let lines = TextLines.wrap(
             "\(time) s  \(sentence)", width: isTerminal ? Self.width : .max, indent: 9)
-        // Faint, so that the text stands out.
+        // Dim events so that the generated text stands out.
         for line in lines { Console.line(isTerminal ? "\u{1B}[2m\(line)\u{1B}[0m" : line) }
     }
 

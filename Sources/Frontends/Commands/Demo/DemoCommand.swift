@@ -9,24 +9,24 @@ import Tensors
 import Transformers
 import Wire
 
-/// `bored demo`: starts nodes on this machine, and compares their answer with that of one process.
+/// `bored demo`: starts nodes on this machine and compares their output with a single process's.
 enum DemoCommand: Command {
     static let specification = CommandSpecification(
-        "demo", "five nodes on this machine answer a prompt together",
+        "demo", "run a prompt across five nodes on this machine",
         options: [
-            .init("nodes", .value("N"), "number of nodes; by default 5, or 8 with --commute"),
-            .init("layers", .value("N"), "layers that each node holds at most", standard: "2"),
+            .init("nodes", .value("N"), "number of nodes (default: 5, or 8 with --commute)"),
+            .init("layers", .value("N"), "maximum layers per node", standard: "2"),
             .init(
                 "text", .value("TEXT"),
-                "the prompt; by default What is a mesh?, or a story with --commute"),
-            .init("seed", .value("S"), "seed of the answer", standard: "7"),
-            .init("commute", .flag, "nodes leave and others join while the text goes on"),
-            .init("texts", .value("N"), "with --commute, the number of texts", standard: "3"),
+                "prompt (default: What is a mesh?, or Tell me a story with --commute)"),
+            .init("seed", .value("S"), "sampling seed", standard: "7"),
+            .init("commute", .flag, "make nodes leave and join during generation"),
+            .init("texts", .value("N"), "with --commute, number of responses", standard: "3"),
             .init(
-                "pace", .value("MS"), "with --commute, the time for a token", standard: "45"),
+                "pace", .value("MS"), "with --commute, time per token", standard: "45"),
             .config, .json,
         ],
-        notes: ["exit codes: 0 the text is that of one machine alone, 1 it is not."])
+        notes: ["exit codes: 0 the output matches a single machine's, 1 it differs."])
 
     static func run(_ settings: Settings) throws -> Int32 {
         if settings.flag("commute") { return try CommuteDemo.run(settings) }
@@ -37,8 +37,8 @@ enum DemoCommand: Command {
         defer { fleet.stop() }
         say(
             settings,
-            "Starting \(counted(nodeCount, "node")) on this computer, each with "
-                + "\(counted(layers, "layer")) at most."
+            "Starting \(counted(nodeCount, "node")) on this computer, each with up to "
+                + "\(counted(layers, "layer"))."
         )
         let start = SystemClock.now()
         try fleet.start(count: nodeCount)
@@ -77,7 +77,8 @@ enum DemoCommand: Command {
             loop.with { node, now, outbox in node.meet([address], at: now, into: &outbox) }
         }
         throw CommandError(
-            "The nodes did not cover the model in 60 s. The last they said:\n\(fleet.lastWords)")
+            "The nodes did not cover all layers within 60 s. Their last log "
+                + "lines:\n\(fleet.lastWords)")
     }
 
     private static func answer(
@@ -119,7 +120,7 @@ enum DemoCommand: Command {
     }
 
     private static func show(_ seats: [StageAssignment], _ settings: Settings) {
-        let stages = seats.map { "\($0.node.short) runs layers \($0.layers)" }
+        let stages = seats.map { "\($0.node.short) runs layers \($0.layers.inclusiveText)" }
         say(settings, "(chain: \(stages.joined(separator: ", then ")))")
     }
 
@@ -139,29 +140,30 @@ enum DemoCommand: Command {
         } else {
             say(
                 settings,
-                "\n\n\(counted(overMesh.ids.count, "token")), computed by "
-                    + "\(counted(overMesh.chain.count, "node")) in turn at "
-                    + "\(decimal(overMesh.stats.tokensPerSecond, 0)) tokens/s; by one alone at "
-                    + "\(decimal(alone.stats.tokensPerSecond, 0)) tokens/s.")
+                "\n\n\(counted(overMesh.ids.count, "token")) from a chain of "
+                    + "\(counted(overMesh.chain.count, "node")) at "
+                    + "\(decimal(overMesh.stats.tokensPerSecond, 0)) tokens/s (single process: "
+                    + "\(decimal(alone.stats.tokensPerSecond, 0)) tokens/s).")
             say(
                 settings,
                 isEqual
-                    ? "One machine alone gives the same text, token for token."
-                    : Terminal.styled("ONE MACHINE ALONE GIVES ANOTHER TEXT:", .fault)
+                    ? "A single machine generates the same text, token for token."
+                    : Terminal.styled(
+                        "MISMATCH: a single machine generates different text:", .fault)
                         + " \(alone.text)")
         }
         return isEqual ? 0 : 1
     }
 }
 
-/// Node processes on this machine, for a demonstration.
+/// Starts and stops the local node processes of a demo.
 final class DemoNodes {
-    /// One node, numbered from 1 in the order of starts.
+    /// One node process, numbered from 1 in start order.
     final class Member {
         let number: Int
         let data: DataDirectory
         fileprivate let process: ChildProcess
-        /// Known once the node runs, and kept when it has ended.
+        /// The node's ID, cached so that it remains available after the node exits.
         private var found: NodeID?
 
         fileprivate init(number: Int, data: DataDirectory, process: ChildProcess) {
@@ -189,7 +191,7 @@ final class DemoNodes {
         self.layers = layers
     }
 
-    /// Starts the first node, then the others, which know an address of one that runs.
+    /// Starts `count` nodes. Each node after the first bootstraps from a running one.
     func start(count: Int) throws {
         for _ in 0..<count { try start() }
     }
@@ -200,7 +202,7 @@ final class DemoNodes {
         var arguments = [
             "node", "--listen", "127.0.0.1:0", "--swarm", swarm, "--data", path, "--layers",
             String(layers), "--threads", "1",
-            // They share this machine, and each would wait for the others' load to end.
+            // The nodes share this machine, so each would otherwise yield to the others' CPU load.
             "--run", "always",
         ]
         if !members.isEmpty { arguments += ["--peer", try address().description] }
@@ -213,7 +215,7 @@ final class DemoNodes {
         return member
     }
 
-    /// The address of a node, as soon as one runs.
+    /// Waits until a node is running and returns its address.
     func address() throws -> PeerAddress {
         let deadline = SystemClock.now() + .seconds(20)
         while SystemClock.now() < deadline {
@@ -222,7 +224,7 @@ final class DemoNodes {
             }
             usleep(5_000)
         }
-        throw CommandError("No node started. The last they said:\n\(lastWords)")
+        throw CommandError("No node started. Their last log lines:\n\(lastWords)")
     }
 
     /// The last lines of some nodes' logs, for an error message.
@@ -234,7 +236,7 @@ final class DemoNodes {
         }.joined(separator: "\n")
     }
 
-    /// Settings of a client of these nodes, as of `bored prompt`.
+    /// The `bored prompt` settings for a client of these nodes.
     func clientSettings(_ settings: Settings, text: String, peer: PeerAddress) throws -> Settings {
         try Settings(
             PromptCommand.specification,
@@ -245,10 +247,10 @@ final class DemoNodes {
             ], environment: { _ in nil }, readFile: { _ in nil })
     }
 
-    /// The node with an id, whether it runs or has ended.
+    /// The node with this ID, whether running or stopped.
     func member(_ id: NodeID) -> Member? { (members + ended).first { $0.id == id } }
 
-    /// Ends a node: in order (SIGTERM), or suddenly (SIGKILL).
+    /// Stops a node gracefully (SIGTERM) or abruptly (SIGKILL).
     func end(_ member: Member, isSudden: Bool) {
         isSudden ? member.process.kill() : member.process.terminate()
         members.removeAll { $0 === member }

@@ -5,8 +5,8 @@ import Runtime
 import Service
 import Wire
 
-/// The names of the models that can be asked here. Shells complete them while somebody types, so
-/// what takes long is left out.
+/// Lists the models that this machine can use, for shell completion. Completion runs while the user
+/// types, so slow sources are skipped.
 enum AvailableModels {
     private static let patience = Interval.milliseconds(60)
 
@@ -16,14 +16,14 @@ enum AvailableModels {
         let stored = folders.flatMap { ModelStore(path: $0 + "/models").models() }
             .filter { $0.hasAllPieces && $0.isReadable }.map(\.manifest.name)
         let names = stored + [EmbeddedModel.name] + ((try? namesInMesh(path)) ?? [])
-        // They end up on a terminal, one a line.
+        // The names are printed to a terminal, one per line, so they must be plain text.
         return Set(names).filter(\.isPlain).sorted()
     }
 
-    /// Those that the node of this machine and its neighbours have.
+    /// The models held by the local node and its neighbors.
     private static func namesInMesh(_ path: String) throws -> [String] {
         let end = SystemClock.now() + patience
-        // No folder is made for a question. A path with `#` stands for several.
+        // A lookup must not create a directory. A path containing `#` stands for several.
         let isThere = !path.contains("#") && ModelFiles.isThere(path)
         let node = isThere ? try DataDirectory(path).runningNode() : nil
         let settings = try Settings.visiting(
@@ -33,7 +33,7 @@ enum AvailableModels {
         while SystemClock.now() < end, !loop.isSignalled, !loop.node.knowsItsModels {
             _ = try loop.turn(until: end)
         }
-        // Taking leave of the node would last longer than the question: it notices by itself.
+        // A graceful disconnect would take longer than the query. The node detects the exit itself.
         return loop.node.namedModels
     }
 }

@@ -7,24 +7,26 @@ import Runtime
 import Tensors
 import Transformers
 
-/// Options that several commands take.
+/// Options shared by several commands.
 extension OptionSpecification {
-    static let json = OptionSpecification("json", .flag, "one JSON object per line")
+    static let json = OptionSpecification("json", .flag, "print one JSON object per line")
     static let config = OptionSpecification(
-        "config", .value("FILE"), "a JSON object of option names and values")
+        "config", .value("FILE"), "read options from a JSON object of names and values")
     static let data = OptionSpecification(
-        "data", .value("DIR"), "the data directory: keys, peers and models; by default ~/.bored")
+        "data", .value("DIR"), "data directory for keys, peers and models (default: ~/.bored)")
     static let swarm = OptionSpecification(
         "swarm", .value("NAME"),
-        "the swarm to join: only nodes of the same swarm talk to each other", standard: "public")
+        "swarm to join; nodes only talk to others in the same swarm", standard: "public")
     static let peers = OptionSpecification(
-        "peer", .list("ADDR:PORT"), "a node to join through; a name may have several addresses")
+        "peer", .list("ADDR:PORT"),
+        "bootstrap peer to join through; a host name may have several addresses")
     static let threads = OptionSpecification(
         "threads", .value("N"),
-        "threads to compute with; by default as many as this machine or container may use")
+        "compute threads (default: all CPUs available to this machine or container)")
     static let kernel = OptionSpecification(
         "kernel", .value("LEVEL"),
-        "scalar, avx2, avx512bw, avx512 or neon; by default the best one of this processor")
+        "SIMD target: scalar, avx2, avx512bw, avx512 or neon (default: the best that the CPU "
+            + "supports)")
 
     static let activations = OptionSpecification(
         "activations", .value("FORMAT"),
@@ -32,10 +34,10 @@ extension OptionSpecification {
             + "and change the output slightly", standard: "f32")
     static let wait = OptionSpecification(
         "wait", .value("SECONDS"),
-        "how long to wait for busy nodes and missing layers; unless this is set, a node that goes "
-            + "silent in mid-response gets 40", standard: "15")
+        "how long to wait for busy nodes and missing layers; if not set, a node that goes silent "
+            + "mid-response gets 40 seconds", standard: "15")
 
-    /// Several lists in one: a long `+` of literals takes the compiler seconds.
+    /// Concatenates option lists. A long `+` chain of literals takes seconds to type-check.
     static func joined(_ parts: [OptionSpecification]...) -> [OptionSpecification] {
         parts.flatMap { $0 }
     }
@@ -47,33 +49,35 @@ enum SamplingOptions {
     static func all(temperature: String, topP: String) -> [OptionSpecification] {
         [
             .init(
-                "temperature", .value("T"), "0 always takes the most likely token",
+                "temperature", .value("T"),
+                "sampling temperature; 0 always picks the most likely token",
                 standard: temperature),
             .init(
-                "top-p", .value("P"), "sample from the most likely tokens that make up this share",
+                "top-p", .value("P"),
+                "sample from the most likely tokens whose probabilities add up to P",
                 standard: topP),
             .init(
-                "top-k", .value("K"), "sample from the K most likely tokens; 0 for all",
+                "top-k", .value("K"), "sample from the K most likely tokens; 0 for no limit",
                 standard: "0"),
             .init(
                 "min-p", .value("P"),
-                "sample from tokens at least P times as likely as the best one",
+                "sample from tokens at least P times as likely as the top token",
                 standard: "0"),
             .init(
                 "repetition-penalty", .value("R"),
-                "above 1, makes tokens that occurred before less likely, also those of the prompt",
+                "values above 1 penalize tokens already in the prompt or response",
                 standard: "1"
             ),
             .init(
                 "frequency-penalty", .value("F"),
-                "subtracted from a token's logit for each time that it was chosen",
+                "subtract F from a token's logit each time it is generated",
                 standard: "0"),
             .init(
                 "presence-penalty", .value("F"),
-                "subtracted from a token's logit once it was chosen",
+                "subtract F from a token's logit once it has been generated",
                 standard: "0"),
             .init(
-                "logit-bias", .list("ID=B"), "added to the logit of the token ID",
+                "logit-bias", .list("ID=B"), "add B to the logit of token ID",
                 plural: "logit-biases"),
         ]
     }
@@ -82,7 +86,7 @@ enum SamplingOptions {
 extension OptionSpecification {
     static let likelihood = OptionSpecification(
         "logprobs", .value("K"),
-        "with --json, the log probability of each token and of the K most likely ones")
+        "with --json, include the logprobs of each token and its top K candidates")
 }
 
 extension Settings {
@@ -91,7 +95,7 @@ extension Settings {
         try integer("logprobs", in: 0...Limits.likelihoodCount)
     }
 
-    /// What somebody set of the sampling options: the model's makers advise on the rest.
+    /// The sampling options that the user set. The others follow the model's recommended defaults.
     func samplingWishes() throws -> SamplingOverrides {
         let values = try sampling(seed: 0)
         var wishes = SamplingOverrides()
@@ -105,7 +109,8 @@ extension Settings {
         return wishes
     }
 
-    /// The values of the sampling options; of those that nobody set, what a model's makers advise.
+    /// The sampling settings. Options that the user did not set take the model's recommended
+    /// values.
     func sampling(
         seed: UInt64, advised: SamplingDefaults = SamplingDefaults()
     ) throws -> SamplingSettings {
@@ -129,21 +134,21 @@ extension Settings {
                 biases: try list("logit-bias").map(bias), seed: seed)
         } catch let error as GenerationError {
             if case .invalidSetting(let name) = error {
-                throw UsageError("The \(name) is outside of its range: see --help.")
+                throw UsageError("The \(name) is out of range. See --help.")
             }
             throw UsageError("\(error)")
         }
     }
 
-    /// `42=-1.5`.
+    /// Parses a logit bias such as `42=-1.5`.
     private func bias(_ text: String) throws -> SamplingSettings.Bias {
         let parts = text.split(separator: "=", omittingEmptySubsequences: false)
         guard parts.count == 2, let id = Int(parts[0]), id >= 0,
             let value = Float(String(parts[1])), value.magnitude <= 1_000
         else {
             throw UsageError(
-                "--logit-bias takes an id and a number from -1000 to 1000, such as 42=-1.5, not "
-                    + "'\(text)'.")
+                "--logit-bias takes a token ID and a number from -1000 to 1000, such as 42=-1.5, "
+                    + "not '\(text)'.")
         }
         return SamplingSettings.Bias(id: id, value: value)
     }
@@ -164,7 +169,7 @@ extension LogProbabilities {
     }
 }
 
-/// Reading the options that several commands take.
+/// Accessors for the options shared by several commands.
 extension Settings {
     var wantsJSON: Bool { flag("json") }
 
@@ -173,7 +178,7 @@ extension Settings {
         return try DataDirectory(path)
     }
 
-    /// The kernels to compute with: what was asked for, or the best of this machine.
+    /// The SIMD target named by `--kernel`, or else the best one that this CPU supports.
     func kernelLevel() throws -> KernelLevel {
         guard let name = string("kernel") else { return .detected }
         guard let level = KernelLevel(named: name) else {
@@ -181,7 +186,7 @@ extension Settings {
                 "--kernel takes scalar, avx2, avx512bw, avx512 or neon, not '\(name)'.")
         }
         guard level.isSupported else {
-            throw UsageError("This processor has no \(name): leave --kernel out, or take scalar.")
+            throw UsageError("This CPU does not support \(name). Omit --kernel, or use scalar.")
         }
         return level
     }
@@ -210,7 +215,7 @@ extension Settings {
         .milliseconds(Int((try number(name, in: 0...86_400) ?? 0) * 1_000))
     }
 
-    /// First contacts, by name or address.
+    /// The bootstrap peers from `--peer`, as host names or addresses.
     func contactNames() throws(UsageError) -> [PeerName] {
         let texts = list("peer")
         guard texts.count <= Limits.firstContactCount else {
@@ -224,8 +229,8 @@ extension Settings {
         }
     }
 
-    /// Addresses of first contacts. A name without one is named: in a note where others have some,
-    /// else in the error.
+    /// Resolves the bootstrap peers. A name that fails to resolve produces a warning, or an error
+    /// if no name resolves.
     func contacts(exitCode: Int32 = 1) throws -> [PeerAddress] {
         var addresses: [PeerAddress] = []
         var failures: [ResolveError] = []
@@ -241,7 +246,7 @@ extension Settings {
         return addresses
     }
 
-    /// Where the owner says that peers reach this node.
+    /// The addresses from `--advertise`, at which peers can reach this node.
     func advertisedAddresses() throws(UsageError) -> [PeerAddress] {
         let texts = list("advertise")
         guard texts.count <= Limits.recordAddressCount else {
@@ -250,7 +255,7 @@ extension Settings {
         return try texts.map { text throws(UsageError) in
             guard let address = PeerAddress(text), !address.isUnspecified else {
                 throw UsageError(
-                    "--advertise takes the address and port that others reach, such as "
+                    "--advertise takes the address and port that peers connect to, such as "
                         + "203.0.113.7:7777, not '\(text)'.")
             }
             return address
@@ -259,18 +264,17 @@ extension Settings {
 }
 
 extension ResolveError {
-    /// What is wrong, and what to do.
+    /// An error message with the cause and a remedy.
     var sentence: String {
         switch self {
         case .malformed: "\(self)."
         case .unknown(let host):
-            "There is no host of the name '\(host)': is it spelt right? An address such as "
-                + "192.0.2.7 needs no name."
+            "Unknown host '\(host)'. Check the spelling, or use an IP address such as 192.0.2.7."
         case .temporary(let host) where !host.contains("."):
-            "Nothing is called '\(host)' here: has it started (docker compose up), and is the "
-                + "network on?"
+            "Cannot resolve '\(host)'. Check that it is running (docker compose up) and that the "
+                + "network is up."
         case .temporary(let host):
-            "No name server says which address '\(host)' has: is this machine's network on?"
+            "No DNS server answered for '\(host)'. Check this machine's network connection."
         }
     }
 }

@@ -1,5 +1,6 @@
-/// What shells complete behind `bored`, made from the same specifications as the help texts.
+/// Generates shell completion scripts from the same specifications as the help text.
 public enum Completions {
+    /// A shell for which completions can be generated.
     public enum Shell: String, CaseIterable, Sendable {
         case bash, zsh, fish
     }
@@ -12,7 +13,7 @@ public enum Completions {
         }
     }
 
-    /// Words that may follow `bored`, or `bored model`, with what they are for.
+    /// The words that can follow `bored`, or a group such as `bored model`, with their summaries.
     private static func words(
         after group: String?, of commands: [CommandSpecification]
     ) -> [(name: String, summary: String)] {
@@ -23,13 +24,13 @@ public enum Completions {
                 if parts.count == 2, parts[0] == group { words.append((parts[1], command.summary)) }
             } else if !words.contains(where: { $0.name == parts[0] }) {
                 let isGroup = parts.count > 1
-                words.append((parts[0], isGroup ? "commands about models" : command.summary))
+                words.append((parts[0], isGroup ? "\(parts[0]) commands" : command.summary))
             }
         }
         return words
     }
 
-    /// First words of commands of two words.
+    /// The first words of two-word commands, such as `model`.
     private static func groups(of commands: [CommandSpecification]) -> [String] {
         words(after: nil, of: commands).map(\.name)
             .filter { !words(after: $0, of: commands).isEmpty }
@@ -43,7 +44,7 @@ public enum Completions {
         ["model", "draft"].contains(option.name)
     }
 
-    /// What stands behind a command that is no option.
+    /// The kind of positional argument that a command takes.
     private enum Operand {
         case model, modelOrFile, file
     }
@@ -54,20 +55,20 @@ public enum Completions {
         return isModel ? .model : .file
     }
 
-    /// What prints the models' names, one a line.
+    /// The shell command that prints the model names, one per line.
     private static let models = "bored help --model-names 2> /dev/null"
 
-    /// In single quotes, as bash and zsh read them; fish reads `\'` inside of them instead.
+    /// Single-quotes a string for bash and zsh. Fish escapes a quote as `\'` instead.
     private static func quoted(_ text: String) -> String {
         "'" + text.replacing("'", with: "'\\''") + "'"
     }
 
     // MARK: bash
 
-    /// Bash takes words apart at colons and equal signs, and replaces only the last part of them.
+    /// Bash splits words at colons and equals signs, and replaces only the last part.
     private static let bashStart = #"""
         # bash completion for bored: bored help --completions bash
-        # Names of models, whatever the letter case. They may have blanks and colons.
+        # Completes model names, ignoring case. Names may contain spaces and colons.
         _bored_models() {
             local typed=$1 open= name rest
             case $typed in [\"\']*) open=${typed:0:1} typed=${typed:1} ;; esac
@@ -160,7 +161,7 @@ public enum Completions {
         }
         var lines = [
             "#compdef bored", "# zsh completion for bored: bored help --completions zsh",
-            "# Names of models, whatever the letter case.", "_bored_models() {",
+            "# Completes model names, ignoring case.", "_bored_models() {",
             "    local -a names", "    names=(\"${(@f)$(\(models))}\")",
             "    compadd -M 'm:{[:lower:][:upper:]}={[:upper:][:lower:]}' -a names", "}",
             "_bored_sources() {",
@@ -192,7 +193,7 @@ public enum Completions {
                 )
             }
             lines.append("    \(quoted(command.name))) _arguments \\")
-            lines += (options + ["'--help[this command'\\''s help]'"]).map { "        \($0) \\" }
+            lines += (options + ["'--help[show help]'"]).map { "        \($0) \\" }
             switch operand(of: command) {
             case .model: lines.append("        '1:model:_bored_models' ;;")
             case .modelOrFile: lines.append("        '1:model:_bored_sources' ;;")
@@ -213,12 +214,12 @@ public enum Completions {
         func quoted(_ text: String) -> String { "'" + text.replacing("'", with: "\\'") + "'" }
         var lines = [
             "# fish completion for bored: bored help --completions fish",
-            "# Whether the words so far are exactly these.", "function __bored_is",
+            "# True if the words typed so far equal the arguments.", "function __bored_is",
             "    set -l words (commandline -opc)[2..]", "    test \"$words\" = \"$argv\"", "end",
-            "# Whether the words so far begin with these.", "function __bored_in",
+            "# True if the words typed so far start with the arguments.", "function __bored_in",
             "    set -l words (commandline -opc)[2..]",
             "    string match -q -- \"$argv *\" \"$words \"", "end",
-            "# Names of models.", "function __bored_models", "    \(models)", "end",
+            "# Lists model names.", "function __bored_models", "    \(models)", "end",
             "complete -c bored -n '__bored_is' -f",
         ]
         for group in [nil] + groups(of: commands).map(Optional.some) {

@@ -1,16 +1,16 @@
 import Glibc
 
-/// Days of the calendar in UTC, written as 2027-01-31.
+/// Formats and parses UTC calendar dates, such as 2027-01-31.
 enum Day {
     static func text(_ seconds: UInt64) -> String {
         var (time, parts) = unsafe (time_t(clamping: seconds), tm())
-        // Both are this function's own.
+        // Both pointers refer to local variables.
         unsafe gmtime_r(&time, &parts)
         let numbers = unsafe [Int(parts.tm_year) + 1900, Int(parts.tm_mon) + 1, Int(parts.tm_mday)]
         return numbers.map { $0 < 10 ? "0\($0)" : "\($0)" }.joined(separator: "-")
     }
 
-    /// Its first second since 1970; nil where there is no such day.
+    /// The Unix time at which a date starts, or nil if the date is invalid.
     static func seconds(_ text: Substring) -> UInt64? {
         let numbers = text.split { "-/.".contains($0) }.map { Int16($0).map(Int32.init) ?? 0 }
         guard numbers.count == 3 else { return nil }
@@ -18,7 +18,7 @@ enum Day {
         unsafe (parts.tm_year, parts.tm_mon, parts.tm_mday) = (
             numbers[0] - 1900, numbers[1] - 1, numbers[2]
         )
-        // The structure is this function's own. The call makes March of a 30th of February.
+        // The struct is local. `timegm` normalizes February 30 to a day in March.
         let seconds = unsafe timegm(&parts)
         let isDay = unsafe parts.tm_mon == numbers[1] - 1 && parts.tm_mday == numbers[2]
         return isDay ? UInt64(exactly: seconds) : nil

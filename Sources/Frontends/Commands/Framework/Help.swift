@@ -1,6 +1,6 @@
-/// Help texts, aligned. They fit the terminal, or else one of the usual 80 columns.
+/// Formats help text to the terminal's width, or to 80 columns without a terminal.
 public enum Help {
-    /// Longer lines are hard to read, also where there is room.
+    /// Longer lines are hard to read, even on a wide terminal.
     private static let longestLine = 100
 
     private static var width: Int {
@@ -8,7 +8,7 @@ public enum Help {
         return max(40, min(width, longestLine))
     }
 
-    /// What `bored COMMAND --help` prints.
+    /// The output of `bored COMMAND --help`.
     public static func text(of command: CommandSpecification) -> String {
         let operands = command.operands.isEmpty ? "" : " " + command.operands
         var lines = ["usage: bored \(command.name)\(operands) [options]", "", command.summary]
@@ -18,17 +18,17 @@ public enum Help {
             let standard = option.standard.map { " [\($0)]" } ?? ""
             return (left, "\(option.help)\(standard) (\(option.environmentName))")
         }
-        rows.append(("--help", "this text"))
+        rows.append(("--help", "show this help"))
         lines += ["", "options:"] + table(rows)
         if !command.notes.isEmpty { lines += [""] + paragraphs(command.notes) }
         return text(lines)
     }
 
-    /// What `bored --help` prints.
+    /// The output of `bored --help`.
     public static func overview(_ commands: [CommandSpecification], about: String) -> String {
         var lines = ["usage: bored COMMAND [options]", "", about, "", "commands:"]
         lines += table(commands.map { ($0.name, $0.summary) })
-        lines += ["", "bored COMMAND --help tells more of each."]
+        lines += ["", "Run bored COMMAND --help for details."]
         return text(lines)
     }
 
@@ -36,7 +36,7 @@ public enum Help {
         lines.flatMap { TextLines.wrap($0, width: width) }.joined(separator: "\n") + "\n"
     }
 
-    /// Notes as one text, but for lines that stand by themselves: examples and exit codes.
+    /// Joins notes into paragraphs. Examples and exit codes start a paragraph of their own.
     static func paragraphs(_ notes: [String]) -> [String] {
         notes.reduce(into: []) { paragraphs, line in
             let standsAlone = ["exit codes:", "example:"].contains { line.hasPrefix($0) }
@@ -49,23 +49,23 @@ public enum Help {
         }
     }
 
-    /// The command of a name, or the sentence that names the nearest.
+    /// Finds a command by name. The error for an unknown name suggests the closest match.
     public static func command(_ name: String, among commands: [CommandSpecification])
         throws(UsageError) -> CommandSpecification
     {
         if let command = commands.first(where: { $0.name == name }) { return command }
         let near = nearest(to: name, among: commands.map(\.name))
-        let hint = near.map { ": did you mean bored \($0)?" } ?? ": see bored --help."
-        throw UsageError("There is no command '\(name)'\(hint)")
+        let hint = near.map { ". Did you mean bored \($0)?" } ?? ". See bored --help."
+        throw UsageError("Unknown command '\(name)'\(hint)")
     }
 
-    /// Two columns; the right one is broken between words.
+    /// Lays out two columns, word-wrapping the right one.
     static func table(_ rows: [(String, String)]) -> [String] {
         let longest = rows.map { $0.0.count }.max() ?? 0
         let column = min(32, longest + 4, width / 2)
         return rows.flatMap { left, right in
             let lines = TextLines.wrap(right, width: width - column)
-            // A long left text has its line for itself.
+            // A long left cell gets a line of its own.
             let isShort = left.count + 4 <= column
             let padding = String(repeating: " ", count: max(0, column - left.count - 2))
             let first = "  " + left + (isShort ? padding + (lines.first ?? "") : "")
@@ -77,21 +77,21 @@ public enum Help {
     }
 }
 
-/// `bored help`: the same texts for people, for `man` and for shells.
+/// `bored help`: prints help text, man pages and shell completions.
 enum HelpCommand: Command {
     static let specification = CommandSpecification(
-        "help", "shows what a command does and takes", operands: "[COMMAND]",
+        "help", "show help, man pages or shell completions", operands: "[COMMAND]",
         operandCount: 0...2,
         options: [
-            .init("manual", .flag, "the manual page, as man(1) reads it; of COMMAND, or of all"),
+            .init("manual", .flag, "print the man page for COMMAND, or for all commands"),
             .init(
                 "manuals", .value("DIR"),
-                "write all manual pages into a folder: bored.1, bored-prompt.1 and so on"),
-            .init("completions", .value("SHELL"), "completions for bash, zsh or fish"),
+                "write all man pages to DIR: bored.1, bored-prompt.1 and so on"),
+            .init("completions", .value("SHELL"), "print completions for bash, zsh or fish"),
             .init(
-                "model-names", .flag, "the names of models that can be asked, as shells want them"),
+                "model-names", .flag, "list available model names, for shell completion"),
         ],
-        notes: ["make install puts manual pages and completions where they are looked for."])
+        notes: ["make install puts the man pages and completions in their standard locations."])
 
     static func run(_ settings: Settings) throws -> Int32 {
         let commands = Program.specifications

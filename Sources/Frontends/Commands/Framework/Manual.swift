@@ -1,11 +1,11 @@
 import Runtime
 
-/// The manual page, made from the same specifications as the help texts (man(7)).
+/// Generates man(7) pages from the same specifications as the help text.
 public enum Manual {
     public static func page(of commands: [CommandSpecification]) -> String {
         var lines = [
             ".TH BORED 1 \"\" \"bored \(escaped(Program.version))\" \"User Commands\"",
-            ".SH NAME", "bored \\- large language models, run together by idle computers",
+            ".SH NAME", "bored \\- peer-to-peer LLM inference on idle computers",
             ".SH SYNOPSIS", ".B bored", ".I COMMAND", "[options]", ".br", ".B bored help",
             "[\\fICOMMAND\\fR]", ".br", ".B bored \\-\\-version", ".SH DESCRIPTION",
             escaped(Program.about), ".SH COMMANDS",
@@ -13,23 +13,24 @@ public enum Manual {
         for command in commands { lines += section(of: command) }
         lines += [
             ".SH CONFIGURATION",
-            "Every option can also be set in the environment, under the name in parentheses, or in",
-            "the JSON object that \\fB\\-\\-config\\fR or \\fBBORED_CONFIG\\fR names. The command",
-            "line comes first, then the environment, then the file. A list is an array in the",
-            "file, and has commas between its elements in the environment.",
+            "Every option can also be set by the environment variable shown in parentheses, or in",
+            "the JSON file named by \\fB\\-\\-config\\fR or \\fBBORED_CONFIG\\fR. The command line",
+            "overrides the environment, which overrides the file. Lists are arrays in the file and",
+            "comma-separated in the environment.",
             ".SH EXIT STATUS",
-            "0 on success, 1 on failure, 64 after a mistake in the command line, unless the",
-            "command says otherwise.",
+            "0 on success, 1 on failure and 64 on a usage error, unless the command documents",
+            "other codes.",
             ".SH FILES", ".TP", ".I ~/.bored",
             "Keys, peers and models, unless \\fB\\-\\-data\\fR names another directory.",
-            ".TP", ".I /var/lib/bored", "The same of the services bored\\-node and bored\\-serve.",
+            ".TP", ".I /var/lib/bored",
+            "The data directory of the bored\\-node and bored\\-serve services.",
             ".TP", ".I /etc/bored/node.env\\fR, \\fI/etc/bored/serve.env",
-            "Settings of these services, each explained.",
+            "Settings for these services, with comments.",
         ]
         return lines.joined(separator: "\n") + "\n"
     }
 
-    /// The page of one command: bored-prompt(1), as `man bored prompt` finds it, too.
+    /// The page for one command, such as bored-prompt(1), which `man bored prompt` also finds.
     public static func page(
         of command: CommandSpecification, among commands: [CommandSpecification]
     ) -> String {
@@ -45,10 +46,11 @@ public enum Manual {
         if !notes.isEmpty { lines.append(".SH DESCRIPTION") }
         for note in notes { lines += [".PP", escaped(note)] }
         lines += [".SH OPTIONS"] + options(of: command)
-        lines += [".TP", "\\fB\\-\\-help\\fR", "show the same in short"]
+        lines += [".TP", "\\fB\\-\\-help\\fR", "show this help"]
         lines += [
-            ".PP", "The names in parentheses are those of the same options in the environment; see",
-            "CONFIGURATION in \\fBbored\\fR(1).", ".SH SEE ALSO",
+            ".PP",
+            "The names in parentheses are the options' environment variables; see CONFIGURATION in",
+            "\\fBbored\\fR(1).", ".SH SEE ALSO",
         ]
         let group = command.name.split(separator: " ")[0]
         let others = commands.filter { other in
@@ -59,7 +61,7 @@ public enum Manual {
         return lines.joined(separator: "\n") + "\n"
     }
 
-    /// Writes the page of the program and those of its commands: `bored.1`, `bored-prompt.1`.
+    /// Writes the main page and one page per command: `bored.1`, `bored-prompt.1` and so on.
     static func write(_ commands: [CommandSpecification], into folder: String) throws {
         let pages =
             [("bored", page(of: commands))]
@@ -69,7 +71,7 @@ public enum Manual {
                 try TerminalFile.replace("\(folder)/\(name).1", with: text, mode: 0o644)
             }
         } catch {
-            throw CommandError("Manual pages can't be written to \(folder): \(error.reason).")
+            throw CommandError("Cannot write man pages to \(folder): \(error.reason).")
         }
     }
 
@@ -81,8 +83,8 @@ public enum Manual {
         let operands = command.operands.isEmpty ? "" : " \\fI\(escaped(command.operands))\\fR"
         var lines = [".SS bored \(escaped(command.name))\(operands)", escaped(command.summary)]
         lines += options(of: command)
-        if !command.notes.isEmpty { lines.append(".PP") }
-        return lines + command.notes.map(escaped)
+        for note in Help.paragraphs(command.notes) { lines += [".PP", escaped(note)] }
+        return lines
     }
 
     private static func options(of command: CommandSpecification) -> [String] {
@@ -96,8 +98,8 @@ public enum Manual {
         }
     }
 
-    /// Text as groff prints it: a plain hyphen would become another character, and a line that
-    /// begins with a dot or an apostrophe would be a request.
+    /// Escapes text for groff, which would render a plain hyphen as another character and treat a
+    /// line that starts with a dot or an apostrophe as a request.
     private static func escaped(_ text: String) -> String {
         let text = text.replacing("\\", with: "\\e").replacing("-", with: "\\-")
         return text.hasPrefix(".") || text.hasPrefix("'") ? "\\&" + text : text

@@ -2,7 +2,7 @@ import Glibc
 import Primitives
 import Runtime
 
-/// Something the command could not do, in one sentence.
+/// A command failure, with a message for the user and the process's exit code.
 struct CommandError: Error, CustomStringConvertible {
     var description: String
     var exitCode: Int32 = 1
@@ -13,17 +13,17 @@ struct CommandError: Error, CustomStringConvertible {
     }
 }
 
-/// A command of `bored`.
+/// A subcommand of `bored`.
 protocol Command: SendableMetatype {
-    /// The source of its help, of the manual page and of the completions.
+    /// The source of the command's help text, man page and completions.
     static var specification: CommandSpecification { get }
-    /// Runs it; the result is the exit code of the process.
+    /// Runs the command and returns the exit code.
     static func run(_ settings: Settings) throws -> Int32
 }
 
-/// Finds and runs the command that the arguments name.
+/// The CLI entry point, which dispatches the arguments to a command.
 public enum Program {
-    /// In the order in which the help shows them.
+    /// All commands, in the order that the help lists them.
     static let commands: [any Command.Type] = [
         DemoCommand.self, PromptCommand.self, ChatCommand.self, BatchCommand.self,
         ServeCommand.self, PageCommand.self, NodeCommand.self, InviteCommand.self,
@@ -43,17 +43,17 @@ public enum Program {
     public static var specifications: [CommandSpecification] { commands.map { $0.specification } }
 
     static let about =
-        "BoredMesh: large language models, run together by computers that would stand idle."
+        "BoredMesh: peer-to-peer LLM inference on idle computers."
 
-    /// Runs the command of this process; the result is its exit code.
+    /// Runs the command given by the process's arguments and returns the exit code.
     public static func run() -> Int32 {
         Console.fillClosedDescriptors()
         for index in 1..<max(1, Int(CommandLine.argc)) {
-            // The arguments live as long as the process, each with a zero at its end.
+            // The arguments are null-terminated and live as long as the process.
             if let word = unsafe CommandLine.unsafeArgv[index],
                 unsafe String(validatingCString: word) == nil
             {
-                Console.fail(UsageError("Argument \(index) is not UTF-8 text."))
+                Console.fail(UsageError("Argument \(index) is not valid UTF-8."))
                 Console.flush()
                 return UsageError.exitCode
             }
@@ -61,14 +61,14 @@ public enum Program {
         return run(Array(CommandLine.arguments.dropFirst()))
     }
 
-    /// Runs one command; the result is the exit code of the process.
+    /// Runs one command and returns the exit code.
     public static func run(_ arguments: [String]) -> Int32 {
         defer { Console.flush() }
         do {
             let code = try dispatch(arguments)
             Console.flush()
             if let reason = Console.failure {
-                throw CommandError("The output could not be written: \(reason).")
+                throw CommandError("Cannot write the output: \(reason).")
             }
             return code
         } catch let error as UsageError {
@@ -96,7 +96,7 @@ public enum Program {
         if first == "help", arguments.count > 1, !arguments[1].hasPrefix("-") {
             return try dispatch(arguments.dropFirst() + ["--help"])
         }
-        // `model import` is one name of two words.
+        // Some command names have two words, such as `model import`.
         let group = specifications.filter { $0.name.hasPrefix(first + " ") }
         if !group.isEmpty, arguments.count == 1 || arguments[1].hasPrefix("-") {
             Console.out(Help.overview(group, about: about))
@@ -112,7 +112,7 @@ public enum Program {
             return 0
         }
         guard let command = commands.first(where: { $0.specification.name == name }) else {
-            preconditionFailure("every specification is a command's")
+            preconditionFailure("every specification belongs to a command")
         }
         return try command.run(settings)
     }
@@ -120,10 +120,10 @@ public enum Program {
     static let version = "0.1.0"
 }
 
-/// A variable of the environment, or nil. Files of variables that were saved on Windows leave a
-/// carriage return at the end of each, which no value here has: it is taken off.
+/// Reads an environment variable. Strips the trailing carriage return left by env files saved on
+/// Windows, which is never part of a valid value.
 func environmentValue(_ name: String) -> String? {
-    // The string is copied before anybody can change the environment.
+    // The string is copied before the environment can change.
     let value = unsafe getenv(name).map { unsafe String(cString: $0) }
     return value.map { $0.hasSuffix("\r") ? String($0.dropLast()) : $0 }
 }

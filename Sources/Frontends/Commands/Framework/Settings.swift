@@ -2,21 +2,21 @@ import JSON
 public import Primitives
 import Runtime
 
-/// The settings of one command: defaults < configuration file < environment < command line.
+/// The resolved options of one command: defaults < config file < environment < command line.
 ///
-/// The file (`--config PATH` or `BORED_CONFIG`) is a JSON object of option names; a list option
-/// takes an array there, and in the environment words with commas between.
+/// The file (`--config PATH` or `BORED_CONFIG`) is a JSON object keyed by option name. A list
+/// option is an array in the file and comma-separated in the environment.
 public struct Settings: Sendable {
     public let command: CommandSpecification
     public let operands: [String]
     public let wantsHelp: Bool
     private let values: [String: [String]]
-    /// Options that somebody set, by any way.
+    /// The options set explicitly, by any source.
     private let setNames: Set<String>
-    /// Those of them on the command line.
+    /// The options set on the command line.
     let typedNames: Set<String>
 
-    /// Layers the sources. `readFile` gives a file's bytes, or nil where there is none.
+    /// Merges the sources. `readFile` returns a file's contents, or nil if it cannot be read.
     public init(
         _ command: CommandSpecification, arguments: [String],
         environment: (String) -> String?, readFile: (String) -> [UInt8]?
@@ -29,7 +29,7 @@ public struct Settings: Sendable {
         let path = parsed.values["config"]?.first ?? environment("BORED_CONFIG")
         if let path, !path.isEmpty, !wantsHelp {
             guard let bytes = readFile(path) else {
-                throw UsageError("The configuration file \(path) can't be read.")
+                throw UsageError("Cannot read the configuration file \(path).")
             }
             try Self.read(bytes, path: path, of: command, into: &values)
         }
@@ -51,9 +51,9 @@ public struct Settings: Sendable {
         self.values = values
     }
 
-    // MARK: reading them
+    // MARK: Accessors
 
-    /// Whether somebody set the option: otherwise it has its standard value, if there is one.
+    /// Whether the option was set explicitly. If not, it has its default value, if any.
     public func isSet(_ name: String) -> Bool { setNames.contains(name) }
     public func flag(_ name: String) -> Bool { values[name]?.last == "true" }
     public func string(_ name: String) -> String? { values[name]?.last }
@@ -78,25 +78,27 @@ public struct Settings: Sendable {
         return value
     }
 
-    /// A number that `lower` itself is too low for.
+    /// A number greater than `lower` and at most `upper`, or nil if the option is not set.
     public func number(_ name: String, above lower: Double, upTo upper: Double)
         throws(UsageError) -> Double?
     {
         guard let value = try number(name, in: lower...upper) else { return nil }
         guard value > lower else {
-            throw wrong(name, string(name) ?? "", "a number above \(lower), up to \(upper)")
+            throw wrong(name, string(name) ?? "", "a number above \(lower) and at most \(upper)")
         }
         return value
     }
 
-    /// A seed: any number of 64 bits.
+    /// A seed, which can be any unsigned 64-bit integer.
     public func seed(_ name: String) throws(UsageError) -> UInt64? {
         guard let text = string(name) else { return nil }
-        guard let value = UInt64(text) else { throw wrong(name, text, "an integer of 64 bits") }
+        guard let value = UInt64(text) else {
+            throw wrong(name, text, "an unsigned 64-bit integer")
+        }
         return value
     }
 
-    /// Bytes: `512`, `300M`, `2G`, `1.5GiB`; units are powers of 1024.
+    /// A size in bytes, such as `512`, `300M`, `2G` or `1.5GiB`. Units are powers of 1024.
     public func byteCount(_ name: String) throws(UsageError) -> Int? {
         guard let text = string(name) else { return nil }
         guard let count = Self.byteCount(of: text) else {
@@ -105,7 +107,7 @@ public struct Settings: Sendable {
         return count
     }
 
-    /// What a size says, in `usualUnit` where it names none; nil for what is no size.
+    /// Parses a size, using `usualUnit` if the text has no unit. Returns nil for invalid text.
     static func byteCount(of text: String, usualUnit: String = "") -> Int? {
         let digits = text.prefix { $0.isNumber || $0 == "." }
         let units = ["", "k", "m", "g", "t"]
@@ -118,7 +120,7 @@ public struct Settings: Sendable {
         return Int(amount * Double(1 << (10 * power)))
     }
 
-    /// An address to bind: `ADDR:PORT`, where only a port stands for every address.
+    /// An `ADDR:PORT` to bind. A bare port means all addresses.
     public func address(_ name: String) throws(UsageError) -> PeerAddress? {
         guard let text = string(name) else { return nil }
         guard let address = PeerAddress(text) else {
@@ -131,7 +133,7 @@ public struct Settings: Sendable {
         UsageError("--\(name) takes \(expected), not '\(text)'.")
     }
 
-    // MARK: sources
+    // MARK: Sources
 
     private static func value(_ text: String, of option: OptionSpecification) throws(UsageError)
         -> [String]
@@ -145,7 +147,7 @@ public struct Settings: Sendable {
 
     private static func flag(_ text: String, of name: String) throws(UsageError) -> [String] {
         guard let isSet = ["1": true, "true": true, "0": false, "false": false][text] else {
-            throw UsageError("\(name) is 1 or 0, not '\(text)'.")
+            throw UsageError("\(name) must be 1 or 0, not '\(text)'.")
         }
         return [isSet ? "true" : "false"]
     }
@@ -164,15 +166,15 @@ public struct Settings: Sendable {
             throw UsageError("The configuration file \(path) is not a JSON object.")
         }
         for (name, value) in zip(object.keys, object.values) {
-            // One file may serve several commands.
+            // Several commands can share one file.
             guard let option = command.option(name) else {
                 if Program.specifications.contains(where: { $0.option(name) != nil }) { continue }
-                throw UsageError("In \(path), '\(name)' is an option of no command.")
+                throw UsageError("In \(path), '\(name)' is not an option of any command.")
             }
             let texts = value.array?.map(text) ?? [text(value)]
             let isList = if case .list = option.kind { true } else { false }
             guard !texts.contains(nil), isList || value.array == nil else {
-                throw UsageError("In \(path), '\(name)' is \(value.kind): that is no value of it.")
+                throw UsageError("In \(path), '\(name)' cannot be \(value.kind).")
             }
             values[name] = texts.compactMap { $0 }
             if case .flag = option.kind, let text = texts.first ?? nil {
@@ -192,25 +194,25 @@ public struct Settings: Sendable {
     }
 }
 
-/// What an option takes behind its name.
+/// The kind of argument that an option takes.
 public enum OptionKind: Hashable, Sendable {
-    /// Nothing: it is there or not.
+    /// No argument.
     case flag
-    /// One value, called like this in the help: `ADDR:PORT`.
+    /// One value. The associated string names it in the help, such as `ADDR:PORT`.
     case value(String)
-    /// One value each time it is given.
+    /// One value per occurrence; the option can be repeated.
     case list(String)
 }
 
-/// One option of a command.
+/// Describes one option of a command, for the parser, help, man pages and completions.
 public struct OptionSpecification: Hashable, Sendable {
-    /// Without the dashes: `max-tokens`.
+    /// The name without leading dashes, such as `max-tokens`.
     public var name: String
     public var kind: OptionKind
     public var help: String
     /// The default value, shown in the help.
     public var standard: String?
-    /// The plural of a list's name, if it is not the name with an s.
+    /// The plural of a list option's name, if adding an s is wrong.
     public var plural: String?
 
     public init(
@@ -224,7 +226,7 @@ public struct OptionSpecification: Hashable, Sendable {
         self.standard = standard
     }
 
-    /// `max-tokens` is `BORED_MAX_TOKENS` in the environment; a list has its plural: `BORED_PEERS`.
+    /// The environment variable, such as `BORED_MAX_TOKENS`. Lists use the plural: `BORED_PEERS`.
     public var environmentName: String {
         let isList = if case .list = kind { true } else { false }
         let word = isList ? plural ?? name + "s" : name
@@ -232,15 +234,15 @@ public struct OptionSpecification: Hashable, Sendable {
     }
 }
 
-/// A command's name, purpose, operands and options.
+/// Describes a command: its name, summary, operands and options.
 public struct CommandSpecification: Hashable, Sendable {
     public var name: String
     public var summary: String
-    /// The operands after the name: `TEXT`, `PATH`; empty if there are none.
+    /// The operands as shown in the usage line, such as `TEXT` or `PATH`. Empty if there are none.
     public var operands: String
     public var operandCount: ClosedRange<Int>
     public var options: [OptionSpecification]
-    /// Lines below the options in the help: examples, exit codes.
+    /// Text shown below the options in the help, such as examples and exit codes.
     public var notes: [String]
 
     public init(
@@ -252,7 +254,7 @@ public struct CommandSpecification: Hashable, Sendable {
         self.summary = summary
         self.operands = operands
         self.operandCount = operandCount
-        // Whoever can join through a peer can do so in every way.
+        // `--peer` brings the other join options with it, and `--kernel` the GPU options.
         self.options = options.flatMap { $0 == .peers ? OptionSpecification.ways : [$0] }
             .flatMap { $0 == .kernel ? OptionSpecification.computing : [$0] }
         self.notes = notes
@@ -261,7 +263,7 @@ public struct CommandSpecification: Hashable, Sendable {
     func option(_ name: String) -> OptionSpecification? { options.first { $0.name == name } }
 }
 
-/// A mistake in the command line, in one sentence; the exit code is 64 (EX_USAGE of sysexits.h).
+/// An invalid command line. The process exits with 64 (EX_USAGE in sysexits.h).
 public struct UsageError: Error, Hashable, Sendable, CustomStringConvertible {
     public static let exitCode: Int32 = 64
     public let description: String
@@ -269,14 +271,14 @@ public struct UsageError: Error, Hashable, Sendable, CustomStringConvertible {
     public init(_ sentence: String) { description = sentence }
 }
 
-/// The arguments of one command, read: options by name, and operands.
+/// A parsed command line: option values by name, and operands.
 public struct ParsedArguments: Hashable, Sendable {
     public private(set) var operands: [String] = []
     private(set) var values: [String: [String]] = [:]
-    /// `--help` or `-h` was among them; nothing else was checked then.
+    /// Whether `--help` or `-h` was given, in which case nothing else is validated.
     public private(set) var wantsHelp = false
 
-    /// Reads `--name value`, `--name=value`, flags, and operands; `--` ends the options.
+    /// Parses `--name value`, `--name=value`, flags and operands. `--` ends the options.
     public init(_ arguments: [String], of command: CommandSpecification) throws(UsageError) {
         if arguments.prefix(while: { $0 != "--" }).contains(where: { $0 == "--help" || $0 == "-h" })
         {
@@ -291,7 +293,7 @@ public struct ParsedArguments: Hashable, Sendable {
                 operands += arguments[index...]
                 break
             }
-            // A single dash stands for the standard input.
+            // A single dash means standard input.
             guard argument.hasPrefix("-"), argument != "-", Double(argument) == nil else {
                 operands.append(argument)
                 continue
@@ -329,7 +331,9 @@ public struct ParsedArguments: Hashable, Sendable {
             values[option.name, default: []].append(value)
             return
         }
-        guard values[option.name] == nil else { throw UsageError("\(typed) is given twice.") }
+        guard values[option.name] == nil else {
+            throw UsageError("\(typed) was given more than once.")
+        }
         values[option.name] = [value]
     }
 
@@ -337,23 +341,22 @@ public struct ParsedArguments: Hashable, Sendable {
         if operands.count > command.operandCount.upperBound {
             let extra = operands[command.operandCount.upperBound]
             return UsageError(
-                "bored \(command.name) does not know what to do with '\(extra)': "
-                    + "see bored \(command.name) --help.")
+                "Unexpected argument '\(extra)'. See bored \(command.name) --help.")
         }
         return UsageError(
-            "bored \(command.name) needs \(command.operands): see bored \(command.name) --help.")
+            "bored \(command.name) needs \(command.operands). See bored \(command.name) --help.")
     }
 
     private func unknownOption(_ typed: String, of command: CommandSpecification) -> UsageError {
         let known = command.options.map { "--" + $0.name } + ["--help"]
         var sentence = "bored \(command.name) has no option \(typed)"
-        if let near = nearest(to: typed, among: known) { sentence += ": did you mean \(near)?" }
+        if let near = nearest(to: typed, among: known) { sentence += ". Did you mean \(near)?" }
         return UsageError(sentence.hasSuffix("?") ? sentence : sentence + ".")
     }
 }
 
 extension OptionSpecification {
-    /// The name of its value in the help.
+    /// The name of the option's value in the help.
     var form: String {
         switch kind {
         case .flag: ""
@@ -362,14 +365,14 @@ extension OptionSpecification {
     }
 }
 
-/// The nearest word of `known`; nil if more than a third of it would have to change.
+/// The closest word in `known`, or nil if more than a third of that word would have to change.
 public func nearest(to typed: String, among known: [String]) -> String? {
     let best = known.map { ($0, editDistance(typed, $0)) }.min { $0.1 < $1.1 }
     guard let (word, distance) = best, distance <= max(1, word.count / 3) else { return nil }
     return word
 }
 
-/// Levenshtein's distance between two words.
+/// The Levenshtein distance between two words.
 private func editDistance(_ left: String, _ right: String) -> Int {
     let right = Array(right)
     var row = Array(0...right.count)

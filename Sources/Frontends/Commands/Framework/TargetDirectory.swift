@@ -6,25 +6,25 @@ import Wire
 
 extension OptionSpecification {
     static let service = OptionSpecification(
-        "service", .flag, "the models of the installed service, instead of your own")
+        "service", .flag, "use the installed service's models instead of your own")
 }
 
-/// The data folder whose models and key a command reads or changes: that of `--data`, or with
-/// `--service` that of the installed service.
+/// The data directory whose models and key a command reads or changes: the one from `--data`, or
+/// the installed service's with `--service`.
 ///
-/// Root works in another user's folder as that user, so that nothing there comes to belong to root.
+/// In another user's directory, root acts as that user so that no file ends up owned by root.
 struct TargetDirectory {
     let path: String
     let isOfService: Bool
-    /// Whose folder it is, where this process is root and the folder is not.
+    /// The directory's owner, if this process runs as root and root is not the owner.
     private let owner: UserAccount?
     private let caller = UserAccount.caller(environment: environmentValue)
 
-    /// Whether there is an installed service with a folder of its own.
+    /// Whether an installed service has a data directory on this machine.
     static var isServiceHere: Bool { UserAccount.owner(of: ControlClient.service.path) != nil }
 
-    /// - Parameter isForChanges: whether the command brings in a model or takes one out. What the
-    ///   service serves is for root to say.
+    /// - Parameter isForChanges: Whether the command adds or removes a model. Only root may change
+    ///   the service's models.
     init(_ settings: Settings, isForChanges: Bool = false) throws {
         isOfService = settings.flag("service")
         path =
@@ -34,30 +34,30 @@ struct TargetDirectory {
         let found = UserAccount.owner(of: path)
         guard !isOfService || found != nil else {
             throw CommandError(
-                "No service is installed here, or it has never started: leave --service out, or "
-                    + "see systemctl status bored-node.")
+                "The service is not installed or has never started. Omit --service, or check "
+                    + "systemctl status bored-node.")
         }
         let isRoot = UserAccount.current.id == 0
         owner = isRoot && found?.id != 0 ? found : nil
         if isOfService, isForChanges, !isRoot { throw Self.needsRoot }
     }
 
-    /// Runs `body` with the folder as its owner.
+    /// Runs `body` on the directory, acting as the directory's owner.
     func change<Value>(_ body: (DataDirectory) throws -> Value) throws -> Value {
         guard let owner else { return try body(try DataDirectory(path)) }
         return try owner.act { try body(try DataDirectory(path)) }
     }
 
-    /// Runs `body`, which reads files of a person: as that person where it can be done, since homes
-    /// on other machines let in nobody else, not even root.
+    /// Runs `body`, which reads the invoking user's files, as that user if possible.
+    /// Network-mounted home directories can deny access to everyone else, including root.
     func read<Value>(_ body: () throws -> Value) throws -> Value {
         guard owner != nil, let value = try? caller.act(body) else { return try body() }
         return value
     }
 
-    /// The models, also for somebody who may only look.
+    /// The stored models. Read-only access to the directory is enough.
     func models() throws -> [StoredModel] {
-        // C strings for the length of the calls.
+        // The C strings outlive the calls.
         let isReadable = unsafe access(path, R_OK | X_OK) == 0
         let isWritable = unsafe access(path, W_OK) == 0
         if isOfService, !isReadable { throw Self.needsRoot }
@@ -69,12 +69,12 @@ struct TargetDirectory {
         }
     }
 
-    // MARK: fetching
+    // MARK: Downloading
 
-    /// Where files are fetched to until they are imported, by whom, and with which variables.
+    /// The staging directory, user and environment for a download.
     ///
-    /// For the folder of another user that is whoever wrote `sudo`: with the token and the copies
-    /// of that person, and no server's answer is read with the rights of root.
+    /// When the target directory belongs to another user, the download runs as the user who invoked
+    /// `sudo`. It uses that user's token and cache, and no server response is parsed as root.
     struct Desk {
         var folder: String
         var user: UserAccount
@@ -96,11 +96,11 @@ struct TargetDirectory {
 
     private static var needsRoot: CommandError {
         CommandError(
-            "The models of the installed service belong to its own user. Give the command by sudo:"
-                + "\n  \(commandForRoot)")
+            "The installed service's models belong to the service user. Run the command with "
+                + "sudo:\n  \(commandForRoot)")
     }
 
-    /// This command as root gives it, with the variables that sudo would leave out.
+    /// The current command line under `sudo`, preserving the variables that sudo would drop.
     private static var commandForRoot: String {
         let names = ["HF_ENDPOINT", "HF_TOKEN", "HF_HOME", "HF_HUB_CACHE", "https_proxy"]
             .filter { environmentValue($0)?.isEmpty == false }
@@ -115,28 +115,29 @@ struct TargetDirectory {
     }
 }
 
-// MARK: what the service serves
+// MARK: Served models
 
 extension TargetDirectory {
-    /// Has the service's node serve a model, now and after each start, and says so.
+    /// Makes the service's node serve a model, now and after restarts, and tells the user.
     func serve(_ model: ModelManifest) throws {
-        // The gateway makes vectors itself.
+        // The gateway computes embeddings itself.
         guard (try? ModelShape(decoding: model.shape))?.isEncoder != true else { return }
         var served = ServedModels()
         try served.add(model.digest)
         guard !Self.isChosenByHand else {
             Console.note(
-                "BORED_MODELS in \(Self.settingsPath) says what the service serves: add "
-                    + "'\(model.name)' there, then: sudo systemctl restart bored-node")
+                "BORED_MODELS in \(Self.settingsPath) sets the models that the service serves. Add "
+                    + "'\(model.name)' there, then run: sudo systemctl restart bored-node")
             return
         }
         Console.note(
             Self.restartNode()
-                ? "The service serves it now: bored chat '\(model.name)'"
-                : "The service serves it from its next start: sudo systemctl restart bored-node")
+                ? "The service now serves this model. Try: bored chat '\(model.name)'"
+                : "The service will serve this model after a restart: sudo systemctl restart "
+                    + "bored-node")
     }
 
-    /// Ends that, before a model goes.
+    /// Makes the service stop serving a model that is about to be removed.
     func stopServing(_ digest: Digest) throws {
         var served = ServedModels()
         guard isOfService, served.digests.contains(digest) else { return }
@@ -146,7 +147,7 @@ extension TargetDirectory {
 
     private static let settingsPath = ServedModels.folder + "/node.env"
 
-    /// Whether the administrator has named the service's models.
+    /// Whether the administrator has set `BORED_MODELS` for the service.
     private static var isChosenByHand: Bool {
         guard let bytes = try? FileBytes.read(settingsPath) else { return false }
         return String(decoding: bytes, as: UTF8.self).split(separator: "\n").contains { line in
@@ -154,9 +155,9 @@ extension TargetDirectory {
         }
     }
 
-    /// Starts the service's node anew if it runs; false where it doesn't, or nobody can do that.
+    /// Restarts the service's node if it is running. Returns false if it is not, or on failure.
     private static func restartNode() -> Bool {
-        // C string for the length of the call.
+        // The C string outlives the call.
         guard unsafe access("/run/systemd/system", F_OK) == 0 else { return false }
         return ["try-restart", "is-active"].allSatisfy { word in
             let process = try? ChildProcess(

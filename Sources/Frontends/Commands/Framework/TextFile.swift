@@ -3,25 +3,26 @@ import JSON
 import Primitives
 import Runtime
 
-/// Text as people save it, read part by part: UTF-8 or UTF-16, with or without a mark before it.
-/// What comes out is UTF-8 without a mark.
+/// An incremental decoder for text files. It accepts UTF-8 or UTF-16, with or without a byte order
+/// mark (BOM), and produces UTF-8 without a BOM.
 struct TextReader {
+    /// The encodings that the reader can detect.
     private enum Encoding: Sendable {
         case utf8
         case utf16(isHighFirst: Bool)
     }
 
-    /// Nil until the first bytes have told it.
+    /// Nil until detected from the first bytes.
     private var encoding: Encoding?
-    /// Bytes that the next part completes.
+    /// An incomplete sequence that the next chunk will complete.
     private var pending: [UInt8] = []
 
-    /// Whether what came was UTF-16.
+    /// Whether the input is UTF-16.
     var isUTF16: Bool { if case .utf16? = encoding { true } else { false } }
 
     mutating func read(_ part: [UInt8]) -> [UInt8] { take(part, isAtEnd: false) }
 
-    /// What was left over at the end.
+    /// Flushes the bytes still pending at the end of the input.
     mutating func finish() -> [UInt8] { take([], isAtEnd: true) }
 
     private mutating func take(_ part: [UInt8], isAtEnd: Bool) -> [UInt8] {
@@ -46,14 +47,14 @@ struct TextReader {
             let (first, second) = (UInt16(bytes[index]), UInt16(bytes[index + 1]))
             return isHighFirst ? first << 8 | second : second << 8 | first
         }
-        // The second half of a character may come with the next part.
+        // The second half of a surrogate pair may arrive in the next chunk.
         let isHalf = units.last.map { UTF16.isLeadSurrogate($0) } ?? false
         if isHalf, !isAtEnd { units.removeLast() }
         if !isAtEnd { pending = Array(bytes[(2 * units.count)...]) }
         return Array(String(decoding: units, as: UTF16.self).utf8)
     }
 
-    /// Nearly every text begins with a letter or sign of ASCII, whose other byte is zero in UTF-16.
+    /// Almost all text starts with an ASCII character, which has one zero byte in UTF-16.
     private static func unmarkedEncoding(of bytes: [UInt8]) -> Encoding {
         guard bytes.count > 1, (bytes[0] == 0) != (bytes[1] == 0) else { return .utf8 }
         return .utf16(isHighFirst: bytes[0] == 0)
@@ -65,39 +66,39 @@ struct TextReader {
     ]
 }
 
-/// Whole texts that people bring. Where one can't be read, the error says what to mend, and where.
+/// Reads the user's text and JSON files. Errors say where the problem is and how to fix it.
 enum TextFile {
-    /// The text of a file; `-` is the standard input.
+    /// Reads a text file; `-` means standard input.
     static func read(_ path: String) throws -> String {
         let limit = Limits.textFileByteCount
         guard path == "-" else { return try text(FileBytes.read(path, limit: limit), of: path) }
         guard let bytes = Console.readBytes(limit: limit) else {
-            throw CommandError("The standard input has more than 64 MiB.")
+            throw CommandError("Standard input exceeds the limit of 64 MiB.")
         }
-        return try text(bytes, of: "The standard input")
+        return try text(bytes, of: "Standard input")
     }
 
-    /// The JSON of a file; `-` is the standard input.
+    /// Reads a JSON file; `-` means standard input.
     static func json(_ path: String) throws -> JSONValue {
-        try json(Array(read(path).utf8), of: path == "-" ? "The standard input" : path)
+        try json(Array(read(path).utf8), of: path == "-" ? "Standard input" : path)
     }
 
-    /// - Parameter name: begins the sentence of an error.
+    /// - Parameter name: The subject that starts an error message.
     static func text(_ bytes: [UInt8], of name: String) throws(CommandError) -> String {
         var reader = TextReader()
         let bytes = reader.read(bytes) + reader.finish()
         guard let text = String(validating: bytes, as: UTF8.self) else {
             throw CommandError(
-                "\(name) is not in UTF-8 (line \(wrongLine(of: bytes))): save it in UTF-8.")
+                "\(name) is not valid UTF-8 (line \(wrongLine(of: bytes))). Save it as UTF-8.")
         }
-        // Other encodings of wide characters, and programs.
+        // Many zero bytes indicate another wide encoding or a binary file.
         guard 4 * bytes.count(where: { $0 == 0 }) <= bytes.count else {
-            throw CommandError("\(name) is no text: save it in UTF-8.")
+            throw CommandError("\(name) does not look like text. Save it as UTF-8.")
         }
         return text
     }
 
-    /// The same of JSON.
+    /// Decodes text like `text(_:of:)`, then parses it as JSON.
     static func json(_ bytes: [UInt8], of name: String) throws(CommandError) -> JSONValue {
         let text = Array(try text(bytes, of: name).utf8)
         do throws(JSONError) { return try JSONValue(parsing: text) } catch {
@@ -106,36 +107,36 @@ enum TextFile {
             let line = before.count { $0 == UInt8(ascii: "\n") } + 1
             let column = String(decoding: before[start...], as: UTF8.self).count + 1
             throw CommandError(
-                "\(name) is not JSON. Line \(line), character \(column): "
+                "\(name) is not valid JSON. Line \(line), column \(column): "
                     + reason(for: error, in: text) + ".")
         }
     }
 
-    /// What is wrong with a text that is nearly JSON, as a clause.
+    /// Explains a JSON syntax error as a clause, with specific hints for common mistakes.
     static func reason(for error: JSONError, in text: [UInt8]) -> String {
         let rest = text.dropFirst(error.offset)
         let before = text.prefix(error.offset).last { ![0x20, 0x09, 0x0A, 0x0D].contains($0) }
         if text.allSatisfy({ [0x20, 0x09, 0x0A, 0x0D].contains($0) }) { return "it is empty" }
-        if rest.isEmpty { return "it ends before it is complete" }
+        if rest.isEmpty { return "unexpected end of input" }
         if ["//", "/*", "#"].contains(where: { rest.starts(with: $0.utf8) }) {
-            return "JSON has no comments, so take this one out"
+            return "JSON does not allow comments"
         }
         if before == UInt8(ascii: ","), ["]", "}"].contains(where: { rest.starts(with: $0.utf8) }) {
-            return "the comma before it is one too many"
+            return "JSON does not allow trailing commas"
         }
         if ["'", "\u{201C}", "\u{201D}", "\u{201E}", "\u{2018}", "\u{2019}"].contains(where: {
             rest.starts(with: $0.utf8)
         }) {
-            return "texts and names stand between straight double quotation marks: \"like this\""
+            return "strings and keys need straight double quotes, \"like this\""
         }
-        if error.expected == "'\"'" { return "a name stands between double quotation marks" }
+        if error.expected == "'\"'" { return "keys need double quotes" }
         if rest.first == UInt8(ascii: "\n"), error.expected.contains("control character") {
-            return "a text has no end in this line (a line end within a text is written \\n)"
+            return "unterminated string (write a newline inside a string as \\n)"
         }
         return "expected \(error.expected), found \(error.found)"
     }
 
-    /// The line, counted from 1, of the first byte that is not UTF-8.
+    /// The 1-based line number of the first invalid UTF-8 byte.
     static func wrongLine(of bytes: [UInt8]) -> Int {
         var (rest, decoder, line) = (bytes.makeIterator(), UTF8(), 1)
         while case .scalarValue(let scalar) = decoder.decode(&rest) {

@@ -2,21 +2,22 @@ import Identity
 import Primitives
 import Runtime
 
-/// One thing that `bored doctor` has looked at. Neither sentence has a name, an address, a key or a
-/// path, so that people can show them to others.
+/// The result of one `bored doctor` check. Its text contains no names, addresses, keys or paths, so
+/// it is safe to share.
 struct Finding: Hashable, Sendable {
+    /// The severity of a finding.
     enum Outcome: String, Sendable {
         case good
-        /// Worth knowing; nothing has to change.
+        /// Worth knowing, but needs no action.
         case hint
-        /// In the way.
+        /// A problem that needs fixing.
         case fault
     }
 
     var subject: String
     var outcome: Outcome
     var sentence: String
-    /// What to do; empty where nothing has to be done.
+    /// The suggested fix, or empty if none is needed.
     var remedy: String
 
     init(_ subject: String, _ outcome: Outcome, _ sentence: String, _ remedy: String = "") {
@@ -27,39 +28,41 @@ struct Finding: Hashable, Sendable {
     }
 }
 
-/// What the mesh looks like from this computer.
+/// The state of the mesh as observed from this machine.
 struct MeshCondition: Hashable, Sendable {
-    /// How a node of this computer was found.
+    /// How the local node was found.
     enum Place: Hashable, Sendable {
-        /// By its data folder.
+        /// Through its data directory.
         case folder
-        /// Something has the usual port: the service's node, where its folder can't be read.
+        /// The default port is in use, presumably by the service's node, whose directory is
+        /// unreadable.
         case port
         case none
     }
 
     var place = Place.folder
-    /// Whether others were named by `--peer`.
+    /// Whether `--peer` was given.
     var hasPeers = false
     var answers = true
-    /// Nodes beside the one here, and how many of them answer this computer.
+    /// The number of other known nodes. `reachedCount` is how many of them responded.
     var otherCount = 0
     var reachedCount = 0
-    /// Where peers are told to reach the node here.
+    /// The addresses that the local node advertises.
     var addresses: [PeerAddress] = []
     var reach: Reach?
     /// Whether none of its bootstrap peers on the internet responds.
     var isCutOff = false
-    /// Models of which some layers have no idle holder.
+    /// The number of known models. `incompleteModelCount` is how many have layers with no idle
+    /// holder.
     var modelCount = 0
     var incompleteModelCount = 0
-    /// Whether the node here keeps to its owner now; then its own layers are among those missing.
+    /// Whether the local node is currently reserved for its owner, so its layers count as missing.
     var isHeld = false
-    /// How far the clocks of other nodes are ahead of this one, at least.
+    /// A lower bound on how far this machine's clock is behind other nodes' clocks.
     var clockLagMilliseconds: UInt64 = 0
 }
 
-/// Who answers at the usual port of `bored serve`.
+/// What is listening on the default port of `bored serve`.
 enum GatewayCondition: Hashable, Sendable {
     case answers
     /// Another program.
@@ -67,42 +70,42 @@ enum GatewayCondition: Hashable, Sendable {
     case none
 }
 
-/// Turns what was measured into findings.
+/// Turns the measurements of `bored doctor` into findings.
 enum Diagnosis {
     static func data(_ data: DataDirectoryStatus) -> [Finding] {
         var findings: [Finding] = []
         if !data.isWritable {
             findings.append(
                 Finding(
-                    "data folder", .fault, "It can't be written.",
-                    "Make room on its disk, or name another folder by --data."))
+                    "data folder", .fault, "Not writable.",
+                    "Free up disk space, or choose another directory with --data."))
         } else if !data.hasLocks {
             findings.append(
                 Finding(
-                    "data folder", .hint, "Its file system knows no locks.",
-                    "Use it from one machine at a time."))
+                    "data folder", .hint, "The file system does not support locks.",
+                    "Use the directory from one machine at a time."))
         } else {
-            findings.append(Finding("data folder", .good, "It can be read, written and locked."))
+            findings.append(Finding("data folder", .good, "Readable, writable and lockable."))
         }
         switch data.key {
-        case .absent: findings.append(Finding("key", .good, "The first start makes it."))
+        case .absent: findings.append(Finding("key", .good, "Will be created on first start."))
         case .good where data.keepsPermissions:
-            findings.append(Finding("key", .good, "Only its owner can read it."))
+            findings.append(Finding("key", .good, "Readable only by its owner."))
         case .good:
             findings.append(
                 Finding(
-                    "key", .hint, "Its file system can't keep it from other users.",
-                    "On a computer with other users, name a folder on its own disk by --data."))
+                    "key", .hint, "The file system cannot hide it from other users.",
+                    "On a shared computer, use --data to choose a directory on a local disk."))
         case .exposed:
             findings.append(
                 Finding(
-                    "key", .fault, "Other users can read it.",
-                    "Run chmod 600 on the file `key` of the data folder, or move it away to get a "
-                        + "new one."))
+                    "key", .fault, "Readable by other users.",
+                    "Run chmod 600 on the file `key` in the data directory, or move it away to get "
+                        + "a new key."))
         case .unusable:
             findings.append(
                 Finding(
-                    "key", .fault, "The file is damaged, or another user's.",
+                    "key", .fault, "The file is corrupt or belongs to another user.",
                     "Restore it, or move it away to start with a new identity."))
         }
         return findings + [disk(data)].compactMap { $0 }
@@ -110,45 +113,45 @@ enum Diagnosis {
 
     private static func disk(_ data: DataDirectoryStatus) -> Finding? {
         guard let free = data.freeByteCount, let whole = data.wholeByteCount else { return nil }
-        let sentence = "\(size(free)) of \(size(whole)) are free."
+        let sentence = "\(size(free)) of \(size(whole)) free."
         guard free < min(Limits.scarceDiskByteCount, whole / 20) else {
             return Finding("disk", .good, sentence)
         }
         return Finding(
-            "disk", .fault, sentence, "Make room: no models can be fetched or imported.")
+            "disk", .fault, sentence, "Free up disk space to download or import models.")
     }
 
     /// - Parameters:
-    ///   - wall: milliseconds since 1970.
-    ///   - noted: the lowest number that a node may sign next, which is a past time.
+    ///   - wall: Unix time in milliseconds.
+    ///   - noted: The lowest sequence number that the node may sign next, which is a past time.
     static func clock(wall: UInt64, noted: UInt64, lag: UInt64) -> Finding {
         let behind = max(lag, noted > wall ? noted - wall : 0)
         guard behind >= Limits.clockToleranceMilliseconds else {
             return Finding(
-                "clock", .good, "It is not behind other nodes or the last start.")
+                "clock", .good, "Not behind other nodes or the last start.")
         }
         return Finding(
-            "clock", .fault, "It is at least \(behind / 60_000) minutes slow.",
-            "Set it, best by a time service such as systemd-timesyncd.")
+            "clock", .fault, "At least \(behind / 60_000) minutes slow.",
+            "Set the clock, preferably with a time service such as systemd-timesyncd.")
     }
 
-    /// Power, load, warmth and all else that keeps a computer from working for others: the owner
-    /// comes first, so nothing of it is a fault.
+    /// Reports power, load, temperature and anything else that stops the node from serving others.
+    /// The owner takes priority, so none of these is a fault.
     static func presence(_ report: PresenceReport, isRunning: Bool) -> [Finding] {
         let held = report.reasons.filter { $0.outcome == "held" || $0.outcome == "resting" }
         guard !held.isEmpty else {
             return [
                 Finding(
                     "idleness", .good,
-                    isRunning ? "The node works for others." : "A node would work for others.")
+                    isRunning ? "The node is serving others." : "A node would serve others.")
             ]
         }
         return held.map { reason in
             isRunning
                 ? Finding(
-                    "idleness", .hint, "The node works only for you now: \(reason.name).",
+                    "idleness", .hint, "The node is serving only you: \(reason.name).",
                     reason.remedy)
-                : Finding("idleness", .hint, "A node would not work now: \(reason.name).")
+                : Finding("idleness", .hint, "A node would not serve others now: \(reason.name).")
         }
     }
 
@@ -156,12 +159,12 @@ enum Diagnosis {
         guard mesh.place != .none || mesh.hasPeers else {
             return [
                 Finding(
-                    "node", .hint, "None runs here: this computer only asks.",
-                    "To lend it to others, start one with bored node.")
+                    "node", .hint, "Not running: this computer is only a client.",
+                    "To serve others, start a node with bored node.")
             ]
         }
         guard mesh.answers else { return [silence(mesh)] }
-        var findings = [Finding("node", .good, "It answers.")]
+        var findings = [Finding("node", .good, "Responding.")]
         if let reach = mesh.reach, reach.isHidden {
             findings.append(behindNAT(reach))
         } else if !mesh.addresses.isEmpty {
@@ -172,51 +175,51 @@ enum Diagnosis {
             findings.append(
                 Finding(
                     "models in the mesh", mesh.isHeld ? .hint : .fault,
-                    "\(mesh.incompleteModelCount) of \(mesh.modelCount) lack layers: nobody idle "
-                        + "has them.",
-                    "Lend more by --memory or --layers, or start more nodes; bored health shows "
-                        + "which layers."))
+                    "\(mesh.incompleteModelCount) of \(mesh.modelCount) have layers that no idle "
+                        + "node holds.",
+                    "Raise --memory or --layers, or start more nodes. bored health lists the "
+                        + "missing layers."))
         } else if mesh.modelCount > 0 {
             findings.append(
-                Finding("models in the mesh", .good, "\(mesh.modelCount), with all layers."))
+                Finding("models in the mesh", .good, "\(mesh.modelCount), all complete."))
         }
         return findings
     }
 
-    /// Why nobody answers.
+    /// The finding for when no node responds.
     private static func silence(_ mesh: MeshCondition) -> Finding {
         if mesh.hasPeers {
             return Finding(
-                "node", .fault, "Nobody answers where --peer says.",
-                "Look whether a node runs there, in the same swarm, and whether a firewall drops "
+                "node", .fault, "No response from the --peer addresses.",
+                "Check that a node in the same swarm is running there and that no firewall blocks "
                     + "UDP.")
         }
         guard mesh.place == .folder else {
             return Finding(
-                "node", .fault, "Something has its usual port, but does not answer.",
-                "A node of another swarm? Name that by --swarm. Beside another program, start one "
-                    + "with bored node --listen [::]:7778.")
+                "node", .fault, "The default port is in use, but no node responds.",
+                "If the node is in another swarm, pass --swarm. If another program has the port, "
+                    + "run bored node --listen [::]:7778.")
         }
         return Finding(
-            "node", .fault, "It runs, but does not answer.", "Start it anew, and look into its log."
+            "node", .fault, "Running, but not responding.", "Restart the node and check its log."
         )
     }
 
-    /// - Parameter isInstalled: whether the service should run.
+    /// - Parameter isInstalled: Whether the service is installed and so should be running.
     static func gateway(_ gateway: GatewayCondition, isInstalled: Bool) -> Finding {
         switch gateway {
         case .answers:
-            Finding("gateway", .good, "It answers the programs and browsers of this computer.")
+            Finding("gateway", .good, "Serving local API clients and browsers.")
         case .other:
             Finding(
-                "gateway", .hint, "Another program has its usual port.",
-                "Give it one of its own: bored serve --listen 127.0.0.1:7778")
+                "gateway", .hint, "Another program is using the default port.",
+                "Use another port: bored serve --listen 127.0.0.1:7778")
         case .none:
             Finding(
-                "gateway", .hint, "None answers at the usual port.",
+                "gateway", .hint, "No response on the default port.",
                 isInstalled
-                    ? "systemctl status bored-serve says why."
-                    : "For programs and browsers, start one with bored serve.")
+                    ? "Check systemctl status bored-serve."
+                    : "For API clients and the web UI, start it with bored serve.")
         }
     }
 
@@ -230,13 +233,13 @@ enum Diagnosis {
         }
         if mesh.otherCount == 0 {
             return Finding(
-                "other nodes", .hint, "It knows none.",
-                "To join others, name one of them by --peer.")
+                "other nodes", .hint, "None known.",
+                "To join a mesh, specify one of its nodes with --peer.")
         }
-        let sentence = "\(mesh.reachedCount) of \(mesh.otherCount) answer this computer."
+        let sentence = "\(mesh.reachedCount) of \(mesh.otherCount) reachable."
         guard mesh.reachedCount == 0 else { return Finding("other nodes", .good, sentence) }
         return Finding(
-            "other nodes", .fault, sentence, "Let UDP out of this computer and its network.")
+            "other nodes", .fault, sentence, "Allow outbound UDP on this computer and its network.")
     }
 
     private static func behindNAT(_ reach: Reach) -> Finding {
@@ -244,32 +247,33 @@ enum Diagnosis {
         if reach.anchors.isEmpty {
             return Finding(
                 "network", .hint,
-                "It is behind NAT or a firewall, and knows no public node to relay for it.", remedy)
+                "Behind NAT or a firewall, with no public node to act as a relay.", remedy)
         }
         if reach.ipv4 == .hard {
             return Finding(
                 "network", .hint,
-                "It is behind a symmetric NAT: traffic with other nodes behind NAT is relayed.",
+                "Behind a symmetric NAT: traffic with other nodes behind NAT is relayed.",
                 remedy)
         }
         return Finding(
-            "network", .good, "It is behind NAT or a firewall: peers reach it by hole punching.")
+            "network", .good, "Behind NAT or a firewall: peers connect by hole punching.")
     }
 
     private static func addresses(_ addresses: [PeerAddress]) -> Finding {
         if addresses.allSatisfy(\.isLoopback) {
             return Finding(
                 "network", .hint, "Only programs on this computer can reach the node.",
-                "For others, connect to a network, and let --listen name no address of 127.0.0.0/8."
+                "To accept other computers, connect to a network and --listen on an address "
+                    + "outside 127.0.0.0/8."
             )
         }
         if addresses.allSatisfy(\.isPrivate) {
             return Finding(
-                "network", .hint, "Nodes in the same home or company network can reach it.",
-                "For others, forward its UDP port in the router, and name the outer address by "
-                    + "--advertise.")
+                "network", .hint, "Reachable from the local network.",
+                "For access from outside, forward the node's UDP port in the router and pass the "
+                    + "public address to --advertise.")
         }
-        return Finding("network", .good, "Nodes anywhere are told how to reach it.")
+        return Finding("network", .good, "Advertising a public address.")
     }
 
     static func store(_ models: [StoredModel]) -> Finding {
@@ -277,20 +281,20 @@ enum Diagnosis {
         if unreadable > 0 {
             return Finding(
                 "stored models", .fault,
-                "\(unreadable) of \(models.count) are of a kind that this version can't read.",
-                "Import them again; bored model list shows which.")
+                "\(unreadable) of \(models.count) are in a format that this version cannot read.",
+                "Import them again; bored model list shows which ones.")
         }
         let whole = models.count(where: \.hasAllPieces)
         let sentence =
             models.isEmpty
-            ? "None yet: the first start brings a small one."
-            : "\(models.count), and \(whole) of them with all layers."
+            ? "None yet. A small model is added on first start."
+            : "\(models.count) stored, \(whole) with all layers."
         return Finding("stored models", .good, sentence)
     }
 
-    /// Settings in the environment, by name: what a service manager or a container passes.
+    /// Lists the options set in the environment, typically by a service manager or a container.
     static func environment(_ names: [String]) -> [Finding] {
         names.isEmpty
-            ? [] : [Finding("environment", .hint, "It sets \(names.joined(separator: ", ")).")]
+            ? [] : [Finding("environment", .hint, "Sets \(names.joined(separator: ", ")).")]
     }
 }

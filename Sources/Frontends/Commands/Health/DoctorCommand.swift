@@ -9,28 +9,30 @@ import Service
 import Tensors
 import Wire
 
-/// `bored doctor`: what is in the way on this computer, and what to do.
+/// `bored doctor`: diagnoses problems on this machine and suggests fixes.
 enum DoctorCommand: Command {
     static let specification = CommandSpecification(
-        "doctor", "says what is in the way here, and what to do",
+        "doctor", "diagnose problems on this computer and suggest fixes",
         options: [
             .peers, .swarm, .data,
-            .init("wait", .value("SECONDS"), "how long to wait for a first answer", standard: "5"),
+            .init(
+                "wait", .value("SECONDS"), "how long to wait for a first response", standard: "5"),
         ] + OptionSpecification.policy + [.config, .json],
         notes: [
-            "Looks at data folder, disk, clock, power, load, network, models and gateway, and at",
-            "the node that runs here, also the installed service's. What it prints has no names,",
-            "addresses, keys or paths: show it to whoever helps you.",
-            "exit codes: 0 nothing is in the way, 1 something is, 2 nobody answers.",
+            "Checks the data directory, disk, clock, power, load, network, models, gateway and",
+            "local node, including the installed service. The output contains no names, addresses,",
+            "keys or paths, so it is safe to share.",
+            "exit codes: 0 no problems, 1 problems found, 2 no node responded.",
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
         let here = Surroundings(settings)
         guard here.directory != nil || here.running != nil else {
-            // The error itself has the path.
+            // The underlying error contains the path, so it is not shown.
             let finding = Finding(
-                "data folder", .fault, "It can't be made or used.",
-                "Name a folder of your own by --data; bored key says what is wrong with this one.")
+                "data folder", .fault, "Cannot be created or used.",
+                "Choose a directory that you own with --data. Run bored key to see the exact error."
+            )
             print([finding], settings)
             return 1
         }
@@ -52,13 +54,15 @@ enum DoctorCommand: Command {
         return findings.contains { $0.outcome == .fault } ? 1 : 0
     }
 
-    /// What there is to look at: this user's folder, and a node, which may be the service's.
+    /// The subjects of the checks: this user's data directory and the local node, which may be the
+    /// installed service's.
     private struct Surroundings {
         var directory: DataDirectory?
-        /// The folder of the node that runs.
+        /// The control client of the running node.
         var node: ControlClient?
         var running: RunningNode?
-        /// Of that node, or of a service that this user may not ask: everybody reads its models.
+        /// The running node's model directory, or the service's, which is readable even by users
+        /// who cannot query its node.
         private let modelsPath: String
 
         init(_ settings: Settings) {
@@ -74,20 +78,20 @@ enum DoctorCommand: Command {
             node = running == nil ? nil : other
         }
 
-        /// The models of the node, or of this user where there is none or they can't be read.
+        /// The node's model store, or this user's if the node's is missing or unreadable.
         var store: ModelStore? {
-            // C string for the length of the call.
+            // The C string outlives the call.
             if unsafe access(modelsPath, R_OK | X_OK) == 0 { return ModelStore(path: modelsPath) }
             return directory.map { ModelStore(in: $0) }
         }
     }
 
-    /// What is found in this user's data folder.
+    /// The findings for this user's data directory.
     private static func folder(_ here: Surroundings, lag: UInt64) -> [Finding] {
         let wall = wallMilliseconds()
         guard let directory = here.directory else {
             return [
-                Finding("data folder", .good, "It is another user's, whose node runs."),
+                Finding("data folder", .good, "Belongs to another user, whose node is running."),
                 Diagnosis.clock(wall: wall, noted: 0, lag: lag),
             ]
         }
@@ -103,7 +107,7 @@ enum DoctorCommand: Command {
         return here.directory.map { PresenceReport.measure(policy, $0) }
     }
 
-    /// Who has the gateway's usual port.
+    /// Probes the gateway's default port.
     private static var gateway: GatewayCondition {
         let address = PeerAddress(127, 0, 0, 1, port: 7777)
         let answer = HTTPProbe.get("/health", at: address, patience: .seconds(1))
@@ -114,9 +118,9 @@ enum DoctorCommand: Command {
         Console.out(settings.wantsJSON ? json(findings) : text(findings))
     }
 
-    // MARK: looking
+    // MARK: Probing
 
-    /// The variables that set an option of any command.
+    /// The names of the set environment variables that configure any command.
     private static var environmentNames: [String] {
         let options = Program.specifications.flatMap(\.options)
         return Set(options.map(\.environmentName)).sorted().filter { name in
@@ -124,7 +128,7 @@ enum DoctorCommand: Command {
         }
     }
 
-    /// Asks the node here, or those that `--peer` names.
+    /// Queries the local node, or the nodes from `--peer`.
     private static func look(_ settings: Settings, _ here: Surroundings) throws -> MeshCondition {
         let names = try settings.contactNames()
         var mesh = MeshCondition()
@@ -134,7 +138,7 @@ enum DoctorCommand: Command {
             mesh.place = .folder
             if names.isEmpty { contacts = [running.reachableAddress] }
         } else if settings.string("data") == nil,
-            // The service's, for those who may not look into its folder.
+            // Finds the service's node for users who cannot read its directory.
             let usual = ClientNode.ownNode(nil, swarm: try settings.swarmName())
         {
             mesh.place = .port
@@ -166,7 +170,7 @@ enum DoctorCommand: Command {
             known
             ?? states.first { $0.record.addresses.contains(where: usual.contains) }?.state.id
         let others = report.nodes.filter { $0.state.id != own }
-        // For those who may not ask the node itself.
+        // A fallback for users who cannot query the node directly.
         let asked = report.nodes.filter { own == nil || $0.state.id == own }
         mesh.isHeld = asked.allSatisfy { $0.state.presence != .idle }
         mesh.otherCount = others.count
@@ -176,18 +180,19 @@ enum DoctorCommand: Command {
         let record = states.first { $0.state.id == own }?.record
         mesh.addresses = record?.addresses ?? []
         mesh.reach = record?.reach
-        // Numbers of states begin at the clock of whoever signs them, and never run ahead of it.
+        // A state's sequence number starts at its signer's clock and never runs ahead of that
+        // clock.
         let times = states.filter { $0.state.id != own }.map(\.state.sequence).sorted()
         let (median, wall) = (times.isEmpty ? 0 : times[times.count / 2], wallMilliseconds())
         mesh.clockLagMilliseconds = median > wall ? median - wall : 0
     }
 
-    // MARK: telling
+    // MARK: Output
 
     private static var system: String {
         let memory = size(MachineMemory.byteCount)
         return "bored \(Program.version) on \(MachineDescription.text), \(KernelLevel.detected), "
-            + "processors for \(MachineCPUs.count) threads, \(memory) of memory"
+            + "\(counted(MachineCPUs.count, "CPU")), \(memory) of memory"
     }
 
     static func text(_ findings: [Finding]) -> String {
@@ -200,8 +205,8 @@ enum DoctorCommand: Command {
             if !finding.remedy.isEmpty { lines.append("       " + finding.remedy) }
         }
         let count = findings.count { $0.outcome == .fault }
-        let sum = count == 1 ? "One thing is in the way." : "\(count) things are in the way."
-        lines += ["", count == 0 ? "Nothing is in the way." : sum]
+        let sum = count == 1 ? "1 problem found." : "\(count) problems found."
+        lines += ["", count == 0 ? "No problems found." : sum]
         return lines.joined(separator: "\n") + "\n"
     }
 

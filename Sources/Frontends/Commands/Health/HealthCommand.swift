@@ -6,20 +6,22 @@ import Runtime
 import Service
 import Wire
 
-/// `bored health`: nodes, models, and layers that few nodes have.
+/// `bored health`: shows nodes, models and the layers that have too few holders.
 enum HealthCommand: Command {
     static let specification = CommandSpecification(
-        "health", "shows the mesh: nodes, models, layers at risk",
+        "health", "show the mesh's nodes, models and layers at risk",
         options: [
             .peers, .swarm, .data,
-            .init("here", .flag, "ask this computer's node, whatever its port and swarm are"),
+            .init("here", .flag, "query the local node, whatever its port and swarm"),
             .init("watch", .flag, "refresh every two seconds"),
-            .init("all", .flag, "ask every node of the swarm, not only one neighbourhood"),
+            .init("all", .flag, "query every node in the swarm, not just one neighborhood"),
             SwarmHealth.option,
-            .init("wait", .value("SECONDS"), "how long to wait for a first answer", standard: "5"),
+            .init(
+                "wait", .value("SECONDS"), "how long to wait for a first response", standard: "5"),
             .config, .json,
         ],
-        notes: ["exit codes: 0 every known model is complete, 1 one is not, 2 nobody answers."])
+        notes: ["exit codes: 0 all known models are complete, 1 some are not, 2 no node responded."]
+    )
 
     static func run(_ settings: Settings) throws -> Int32 {
         let settings = settings.flag("here") ? try ofOwnNode(settings) : settings
@@ -39,7 +41,7 @@ enum HealthCommand: Command {
             if settings.wantsJSON {
                 Console.line(report.json.text)
             } else {
-                // Clears the screen and goes home, so that the table stands still.
+                // Clear the screen and home the cursor so that the table redraws in place.
                 let isStill = settings.flag("watch") && Console.isScreen
                 Console.out((isStill ? "\u{1B}[2J\u{1B}[H" : "") + report.table)
                 if settings.flag("watch"), !isStill { Console.out("\n") }
@@ -54,12 +56,12 @@ enum HealthCommand: Command {
         return 0
     }
 
-    /// The same settings with the port and the swarm of the node that runs here.
+    /// A copy of the settings that targets the local node's port and swarm.
     private static func ofOwnNode(_ settings: Settings) throws -> Settings {
         let directory = try settings.dataDirectory()
         guard let node = directory.runningNode() else {
             throw CommandError(
-                "No node runs here: start one with bored node, or name its --data directory.",
+                "No local node is running. Start one with bored node, or pass --data DIR.",
                 exitCode: 2)
         }
         var arguments = ["--data", directory.path, "--swarm", node.swarm]
@@ -72,10 +74,10 @@ enum HealthCommand: Command {
             specification, arguments: arguments, environment: { _ in nil }, readFile: { _ in nil })
     }
 
-    /// Asks peers for the states that they know, then measures the round trip to each node; nil if
-    /// no peer answered in time.
+    /// Asks peers for the node states that they know, then measures the round-trip time to each
+    /// node. Returns nil if no peer responds in time.
     ///
-    /// - Parameter isSurvey: asks all nodes of the swarm instead of one neighbourhood.
+    /// - Parameter isSurvey: Whether to query the whole swarm instead of one neighborhood.
     static func look(_ loop: inout NodeLoop, patience: Interval, isSurvey: Bool = false) throws
         -> HealthReport?
     {
@@ -94,7 +96,7 @@ enum HealthCommand: Command {
         for id in ids.prefix(Limits.healthReachCount) {
             loop.with { node, now, outbox in node.reach(id, at: now, into: &outbox) }
         }
-        // What has not arrived by then, names of models and round trips, is shown as unknown.
+        // Model names and round-trip times that miss this deadline are shown as unknown.
         let end = SystemClock.now() + Limits.healthReachTime
         while SystemClock.now() < end, !loop.isSignalled {
             _ = try loop.turn(until: end)
@@ -118,11 +120,12 @@ enum HealthCommand: Command {
     }
 }
 
-/// Finds all nodes of a swarm: asks every known node for the states that it knows, until there are
-/// no new ones. One neighbourhood has at most `GossipSettings.neighbourhoodLimit` nodes.
+/// Crawls a swarm by asking every known node for the states that it knows until no new nodes
+/// appear. A single neighborhood holds at most `GossipSettings.neighbourhoodLimit` nodes.
 struct Survey {
+    /// The state of the query to one node.
     private enum Progress {
-        /// Found, but there is no session yet.
+        /// The node is known, but there is no session with it yet.
         case connecting(until: Instant, nextDial: Instant)
         case asked(until: Instant)
         case done
@@ -132,13 +135,13 @@ struct Survey {
     private(set) var states = OrderedTable<NodeID, SignedState>()
     private var progress = OrderedTable<NodeID, Progress>()
 
-    /// - Parameter answered: peers that have just sent their states, and would ignore a second
+    /// - Parameter answered: Peers that have just sent their states and would ignore a second
     ///   request so soon.
     init(answered: [NodeID]) {
         for peer in answered { progress[peer] = .done }
     }
 
-    /// Runs until every node was asked, or until `deadline`.
+    /// Runs until every node has been queried, or until `deadline`.
     mutating func run(_ loop: inout NodeLoop, until deadline: Instant) throws {
         take(loop.node.knownStates)
         while advance(&loop), SystemClock.now() < deadline, !loop.isSignalled {
@@ -160,7 +163,7 @@ struct Survey {
         }
     }
 
-    /// Connects to and asks as many nodes as allowed at once; false when none are left.
+    /// Dials and queries nodes up to the concurrency limit. Returns false when none are left.
     private mutating func advance(_ loop: inout NodeLoop) -> Bool {
         let now = SystemClock.now()
         var openCount = 0
@@ -178,7 +181,7 @@ struct Survey {
                 progress[id] = .connecting(until: end, nextDial: now + Limits.surveyDialInterval)
                 openCount += 1
             case .connecting(let end, _), .asked(let end):
-                // A node that does not answer in time is shown as others know it.
+                // An unresponsive node is shown with the state that its peers report.
                 if end <= now { progress[id] = .done } else { openCount += 1 }
             }
         }
@@ -194,16 +197,16 @@ struct Survey {
     }
 }
 
-/// The report for people.
+/// The human-readable form of the report.
 extension HealthReport {
     var table: String {
         let count = max(nodeCountEstimate, nodes.count)
         var lines = ["nodes seen: \(nodes.count), idle: \(idleCount)"]
         if count > nodes.count { lines[0] += ", about \(count) in the swarm" }
         lines.append("")
-        var rows = [["node", "presence", "layers", "requests", "memory", "us/layer", "away"]]
+        var rows = [["node", "presence", "layers", "requests", "memory", "us/layer", "RTT"]]
         rows += nodes.map(row)
-        // Nodes of one local network have no uplink between them.
+        // Uplink figures do not exist between nodes on the same local network.
         if nodes.contains(where: { $0.uplink != nil }) {
             rows = zip(rows, [["uplink", "loss"]] + nodes.map(uplinkCells)).map { $0 + $1 }
         }
@@ -212,8 +215,9 @@ extension HealthReport {
         let hiddenCount = nodes.count { $0.isOpen == false }
         if hiddenCount > 0 {
             let sentence =
-                "\(hiddenCount) of them can't be called by strangers: others reach them by way of "
-                + "a common peer. bored presence says why there, and what helps."
+                "Behind NAT or a firewall: \(hiddenCount) of these nodes. Peers connect to them "
+                + "through a relay first. Run bored presence on such a node for the cause and "
+                + "a fix."
             lines += [""] + TextLines.wrap(sentence, width: width, indent: 0)
         }
         for model in models {
@@ -226,7 +230,7 @@ extension HealthReport {
     private func row(_ line: NodeLine) -> [String] {
         let state = line.state
         let ready = state.holdings.filter { !$0.layers.isEmpty }.map { name($0) }
-        let coming = state.pending.filter { !$0.layers.isEmpty }.map { name($0) + " coming" }
+        let coming = state.pending.filter { !$0.layers.isEmpty }.map { name($0) + " loading" }
         let layers = (ready + coming).joined(separator: ", ")
         return [
             state.id.short + (line.region.isEmpty ? "" : " " + line.region),
@@ -244,7 +248,7 @@ extension HealthReport {
         ]
     }
 
-    /// `0.3 of 11.8 GiB`: both in the unit of the second.
+    /// Formats both values in the unit of the total, as in `0.3 of 11.8 GiB`.
     private func memory(used: some BinaryInteger, of whole: some BinaryInteger) -> String {
         let isLarge = whole >= 1_024
         let (unit, digits) = isLarge ? (1_024.0, 1) : (1, 0)
@@ -252,7 +256,7 @@ extension HealthReport {
             + (isLarge ? " GiB" : " MiB")
     }
 
-    /// The model is named where there are several.
+    /// A holding's layers, prefixed with the model's name if there are several models.
     private func name(_ holding: Holding) -> String {
         let layers = list(Array(holding.layers.range))
         guard models.count != 1 else { return layers }
@@ -266,17 +270,19 @@ extension HealthReport {
         if !model.missing.isEmpty {
             let missing = Terminal.styled("MISSING", .fault)
             return [
-                "\(title) \(missing) layers \(list(model.missing)), so the mesh can't answer"
+                "\(title) \(missing) layers \(list(model.missing)), so the mesh cannot run it"
             ]
         }
         guard !model.atRisk.isEmpty else {
-            return ["\(title) complete, each on \(model.holderCounts.min() ?? 0) nodes or more"]
+            return [
+                "\(title) complete, every layer on at least \(model.holderCounts.min() ?? 0) nodes"
+            ]
         }
         let atRisk = Terminal.styled("at risk", .warning)
-        return ["\(title) complete; \(atRisk), on one node alone: layers \(list(model.atRisk))"]
+        return ["\(title) complete; \(atRisk), with only one holder: layers \(list(model.atRisk))"]
     }
 
-    /// `0-3, 7`
+    /// Formats layers as inclusive ranges, such as `0-3, 7`.
     private func list(_ layers: [Int]) -> String {
         var runs: [ClosedRange<Int>] = []
         for layer in layers {
@@ -291,7 +297,15 @@ extension HealthReport {
     }
 }
 
-/// `1 node`, `2 nodes`.
+extension LayerRange {
+    /// The inclusive form shown to users, such as `0-5`, or `3` for a single layer.
+    var inclusiveText: String {
+        if isEmpty { return "none" }
+        return count == 1 ? "\(lower)" : "\(lower)-\(upper - 1)"
+    }
+}
+
+/// A count with a pluralized noun, such as `1 node` or `2 nodes`.
 func counted(_ count: Int, _ noun: String) -> String {
     "\(count) \(noun)\(count == 1 ? "" : "s")"
 }

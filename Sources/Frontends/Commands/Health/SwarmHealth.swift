@@ -5,16 +5,16 @@ import Primitives
 import Runtime
 import Wire
 
-/// `bored health --swarm-wide`: estimates all nodes of a swarm from some of them, without anybody
-/// who knows them all.
+/// `bored health --swarm-wide`: estimates statistics for a whole swarm from a sample of its nodes,
+/// with no central registry.
 enum SwarmHealth {
     static let option = OptionSpecification(
-        "swarm-wide", .flag, "estimate the whole swarm, however large, from some hundred nodes")
+        "swarm-wide", .flag, "estimate a swarm of any size from a sample of a few hundred nodes")
 
     static func run(_ settings: Settings) throws -> Int32 {
         for other in ["all", "watch"] where settings.flag(other) {
             throw UsageError(
-                "--swarm-wide looks once, at a part of the nodes: leave --\(other) out.")
+                "--swarm-wide takes a single sample and cannot be combined with --\(other).")
         }
         let contacts = try ClientNode.contacts(settings, try? settings.dataDirectory())
         var loop = try start(settings)
@@ -37,7 +37,7 @@ enum SwarmHealth {
             try loop.leave()
             if loop.isSignalled { return 0 }
             throw CommandError(
-                "Too few nodes answered in time: ask all of them with bored health --all.",
+                "Too few nodes responded in time. Query them all with bored health --all.",
                 exitCode: 2)
         }
         let names = report.models.map { risk in
@@ -63,15 +63,15 @@ enum SwarmHealth {
     }
 }
 
-/// A report, and what it cost, for people and programs.
+/// Formats a swarm report, and the time and traffic that it took, as text or JSON.
 struct SwarmFindings {
     var report: SwarmReport
-    /// Of the models, in the report's order.
+    /// The model names, in the report's order.
     var names: [String]
     var time: Interval
     var byteCount: Int
 
-    // MARK: for people
+    // MARK: Text
 
     var text: String {
         let width = Terminal.columnCount() ?? Terminal.usualColumnCount
@@ -79,16 +79,15 @@ struct SwarmFindings {
         let count = number(report.nodeCount.value)
         let title =
             report.isCounted
-            ? "Everybody who can be reached was counted, in \(cost): "
+            ? "Counted all reachable nodes in \(cost): "
                 + counted(Int(report.nodeCount.value), "node") + "."
-            : "About \(count) nodes can be reached, as estimated from "
-                + "\(report.nodeCount.sampleCount) of them in \(cost)."
+            : "About \(count) nodes are reachable, estimated from a sample of "
+                + "\(report.nodeCount.sampleCount) in \(cost)."
         var lines = TextLines.wrap(title, width: width)
         if report.isDisputed, let zones = report.zoneNodeCount {
             let words =
-                "estimates disagree: \(count) nodes by the density of their ids, "
-                + "\(number(zones.value)) by the census of zones. Ids lie closer together in some "
-                + "places than chance explains."
+                "estimates disagree: \(count) nodes by ID density, \(number(zones.value)) by zone "
+                + "census. Node IDs are more clustered than chance would explain."
             lines += TextLines.wrap(Terminal.styled(words, .warning), width: width)
         }
         lines.append("")
@@ -96,8 +95,8 @@ struct SwarmFindings {
         if !report.models.isEmpty {
             lines.append("")
             let title =
-                "Blocks of \(Topic.layersPerBlock) layers, by how many nodes in reach hold the "
-                + "rarest layer of each:"
+                "Blocks of \(Topic.layersPerBlock) layers, by the number of reachable holders of "
+                + "each block's rarest layer:"
             lines += TextLines.wrap(title, width: width)
             lines.append("")
             lines += columns(modelRows, width: width)
@@ -107,7 +106,7 @@ struct SwarmFindings {
 
     private var rows: [[String]] {
         let (nodesAge, statesAge) = (age(report.nodesAge), age(report.statesAge))
-        var rows = [["", "", "95 % interval", "sample", "method", "age"]]
+        var rows = [["", "", "95% interval", "sample", "method", "age"]]
         func add(
             _ name: String, _ figure: Estimate?, _ method: String, _ age: String, isShare: Bool
         ) {
@@ -119,17 +118,17 @@ struct SwarmFindings {
             let sample = "\(figure.sampleCount)"
             rows.append([name, word(figure.value), interval, sample, method, age])
         }
-        let method = report.isCounted ? "counted" : "density of ids"
+        let method = report.isCounted ? "counted" : "ID density"
         add("nodes", report.nodeCount, method, nodesAge, isShare: false)
-        add("", report.zoneNodeCount, "census of zones", nodesAge, isShare: false)
-        add("no answer", report.silentShare, "named by others", nodesAge, isShare: true)
-        add("idle", report.idleShare, "asked", statesAge, isShare: true)
-        add("tokens/s", report.tokensPerSecond, "speeds told", statesAge, isShare: false)
+        add("", report.zoneNodeCount, "zone census", nodesAge, isShare: false)
+        add("unresponsive", report.silentShare, "listed by peers", nodesAge, isShare: true)
+        add("idle", report.idleShare, "queried", statesAge, isShare: true)
+        add("tokens/s", report.tokensPerSecond, "self-reported", statesAge, isShare: false)
         return rows
     }
 
     private var modelRows: [[String]] {
-        let header = ["model", "layers", "0", "1", "2-3", "4+", "not searched", "holders met"]
+        let header = ["model", "layers", "0", "1", "2-3", "4+", "not searched", "holders found"]
         return [header]
             + zip(names, report.models).map { name, risk in
                 let counts = risk.blockCounts.map { "\($0)" }
@@ -140,9 +139,9 @@ struct SwarmFindings {
 
     private func age(_ age: Interval) -> String { "\(decimal(age.seconds, 0)) s" }
 
-    private func share(_ value: Double) -> String { "\(decimal(100 * value, 0)) %" }
+    private func share(_ value: Double) -> String { "\(decimal(100 * value, 0))%" }
 
-    /// Three digits that count, with commas between thousands.
+    /// Formats a number with thousands separators, rounding estimates to three significant digits.
     private func number(_ value: Double) -> String {
         var unit = 1.0
         while !report.isCounted, value / unit >= 1_000 { unit *= 10 }
@@ -155,7 +154,7 @@ struct SwarmFindings {
         return text
     }
 
-    // MARK: for programs
+    // MARK: JSON
 
     var json: JSONLine {
         var line = JSONLine()
@@ -204,7 +203,8 @@ struct SwarmFindings {
 }
 
 extension ModelRisk {
-    /// Blocks whose rarest layer has 0, 1, 2 to 3, and 4 or more holders, and those not searched.
+    /// The number of blocks whose rarest layer has 0, 1, 2-3 and 4 or more holders, followed by the
+    /// number not searched.
     fileprivate var blockCounts: [Int] {
         let bounds = [0...0, 1...1, 2...3, 4...Int.max]
         return bounds.map { range in

@@ -4,23 +4,23 @@ import Runtime
 import Tensors
 import Transformers
 
-/// `bored bench`: how fast a model runs here, compared with this machine's limits.
+/// `bored bench`: measures a model's speed against this machine's hardware limits.
 enum BenchCommand: Command {
     static let specification = CommandSpecification(
-        "bench", "measures a model's speed, and this machine's limits",
+        "bench", "benchmark a model against this machine's hardware limits",
         operands: "[SOURCE]", operandCount: 0...1,
         options: [
             .init(
                 "shape", .value("NAME"),
-                "a model with random weights instead: llama-1b or llama-110m"),
+                "use a model with random weights: llama-1b or llama-110m"),
             .init("tokens", .value("N"), "tokens to generate", standard: "32"),
-            .init("requests", .value("N,.."), "also measure so many requests at once"),
+            .init("requests", .value("N,.."), "also measure these numbers of concurrent requests"),
             .threads, .kernel, .data, .config, .json,
         ],
         notes: [
-            "First measures how fast this machine multiplies and reads memory. Prompts are shown",
-            "beside the speed of multiplying, single tokens beside that of reading memory, and",
-            "steps of several requests beside the slower of the two.",
+            "First measures this machine's peak compute and memory bandwidth. Prefill is compared",
+            "with peak compute, decoding with memory bandwidth, and concurrent decoding with",
+            "whichever of the two is the bottleneck.",
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
@@ -32,10 +32,10 @@ enum BenchCommand: Command {
         let isJSON = settings.wantsJSON
         if !isJSON {
             Console.line(
-                "\(kernels.level.rawValue), \(counted(pool.threadCount, "thread")); memory read "
-                    + "\(decimal(limits.readBytesPerSecond / 1e9, 1)) GB/s,")
+                "\(kernels.level.rawValue), \(counted(pool.threadCount, "thread")); memory "
+                    + "bandwidth \(decimal(limits.readBytesPerSecond / 1e9, 1)) GB/s,")
             Console.line(
-                "multiply peak \(decimal(limits.operationsPerSecond / 1e9, 0)) GFLOP/s, of bytes "
+                "peak compute \(decimal(limits.operationsPerSecond / 1e9, 0)) GFLOP/s, int8 "
                     + "\(decimal(limits.byteOperationsPerSecond / 1e9, 0)) Gop/s")
         }
         let bench = ModelBench(model, kernels: kernels, pool: pool, limits: limits)
@@ -53,8 +53,8 @@ enum BenchCommand: Command {
         }
         if isAboveLimit, !isJSON {
             Console.note(
-                "(Above a limit: the model is so small that it stays in the processor's cache, or "
-                    + "other programs were at work while the limit was measured.)")
+                "(A result exceeds its limit: either the model fits in the CPU cache, or other "
+                    + "programs were running while the limit was measured.)")
         }
         return 0
     }
@@ -69,7 +69,7 @@ enum BenchCommand: Command {
         }
     }
 
-    /// The model that was named, or a random one of a shape.
+    /// The named model, or a random-weight model of the shape from `--shape`.
     private static func model(_ settings: Settings) throws -> (String, LocalModel) {
         if let shape = settings.string("shape") {
             guard settings.operands.isEmpty else {
@@ -79,7 +79,7 @@ enum BenchCommand: Command {
                 let names = BenchShape.allCases.map(\.rawValue).joined(separator: " or ")
                 throw UsageError("--shape takes \(names), not '\(shape)'.")
             }
-            Console.note("Making a random model of the shape \(shape) ...")
+            Console.note("Creating a random \(shape) model ...")
             return (shape, RandomModel.make(shape: try known.shape(), seed: 1))
         }
         guard let word = settings.operands.first else {
@@ -100,15 +100,15 @@ enum BenchCommand: Command {
             Console.line(line.text)
         } else {
             let share =
-                result.share > 1 ? "above the" : "\(decimal(100 * result.share, 1)) % of the"
+                result.share > 1 ? "above" : "\(decimal(100 * result.share, 1))% of"
             Console.line(
                 "\(result.test): \(decimal(result.tokensPerSecond, 1)) tokens/s, \(share) "
-                    + result.limit)
+                    + result.limitLabel)
         }
     }
 }
 
-/// Shapes of usual models, for measurements with random weights.
+/// Typical model shapes, for benchmarks with random weights.
 enum BenchShape: String, CaseIterable {
     case oneBillion = "llama-1b"
     case small = "llama-110m"
@@ -127,9 +127,9 @@ enum BenchShape: String, CaseIterable {
     }
 }
 
-/// This machine's speed of reading memory and multiplying, with the threads that a model gets.
+/// This machine's memory bandwidth and peak compute, measured with the threads that a model uses.
 struct MachineLimits {
-    /// More memory than any cache holds, for probes.
+    /// The buffer for bandwidth probes, which is larger than any CPU cache.
     let memory: WeightBytes
     let readBytesPerSecond: Double
     let operationsPerSecond: Double
@@ -137,7 +137,7 @@ struct MachineLimits {
 
     init(kernels: Kernels, pool: ThreadPool) {
         memory = WeightBytes(byteCount: 256 << 20) { (span: inout MutableRawSpan) in
-            // Pages never written would all be the same page of zeros.
+            // Pages that were never written would all map to the same zero page.
             for offset in stride(from: 0, to: span.byteCount, by: 4_096) {
                 span.write([1, 60], at: offset)
             }
@@ -161,7 +161,7 @@ struct MachineLimits {
         byteOperationsPerSecond = peak(true)
     }
 
-    /// Bytes per second of one reading of the probe's memory.
+    /// Reads the probe buffer once and returns the bandwidth in bytes per second.
     static func readProbe(_ memory: WeightBytes, _ kernels: Kernels, _ pool: ThreadPool) -> Double {
         let partSize = 2 << 20
         let start = SystemClock.now()
@@ -172,18 +172,22 @@ struct MachineLimits {
     }
 }
 
-/// Prefill and decode of one model, each beside its limit.
+/// Benchmarks a model's prefill and decode speed against the hardware limits.
 struct ModelBench {
     let model: LocalModel
     let kernels: Kernels
     let pool: ThreadPool
     let limits: MachineLimits
 
+    /// One measurement, with the fraction of the hardware limit that it reached.
     struct Result {
         var test: String
         var tokensPerSecond: Double
         var share: Double
+        /// The limit's name in JSON output.
         var limit: String
+        /// The limit's name in text output.
+        var limitLabel: String
     }
 
     private let costs: [LayerCost]
@@ -196,14 +200,14 @@ struct ModelBench {
         costs = model.layers.map { $0.cost(shape: model.shape) }
     }
 
-    /// Multiplications of weights for one position in all layers.
+    /// The number of weight multiplications per token, over all layers.
     private var layerWork: Double {
         costs.reduce(0) { $0 + Double($1.mixingWork + $1.outputWork) }
     }
 
-    /// Float32 multiplications without weights for a prompt of `count` tokens: each position has a
-    /// product with the keys and with the values of all up to its own, or with a state. In the last
-    /// layer only the last one's are wanted.
+    /// The number of Float32 multiplications that involve no weights, for a prompt of `count`
+    /// tokens. Each position is multiplied with the keys and values up to that position, or with a
+    /// recurrent state. The last layer computes only the last position.
     private func mixingWork(_ count: Int) -> Double {
         let (shape, attention) = (model.shape, model.shape.attention)
         return (0..<shape.layerCount).reduce(0) { sum, layer in
@@ -216,21 +220,21 @@ struct ModelBench {
             case .latentAttention(let latent):
                 sum + Double(attention.headCount * (2 * latent.rank + shape.rotatedSize) * reached)
             case .deltaNet(let net):
-                // Read once to correct it, corrected, and read again.
+                // The state is read to compute the update, updated, and read again.
                 sum + Double(3 * net.valueSize * net.headSize * count)
             case .convolution: sum
             }
         }
     }
 
-    /// The best of a few runs of a prompt of `count` tokens, logits of its last token included.
+    /// The fastest of several prefills of `count` tokens, including the last token's logits.
     func prefill(_ count: Int) -> Result {
         let rowCount = min(count, Limits.rowsPerStep)
         var best = Double.infinity
         var run = LocalRun(
             model, kernels: kernels, positionCount: count, rowCountMaximum: rowCount)
         let ids = ids(0, count)
-        // The first try takes memory.
+        // The first run also allocates memory.
         for _ in 0..<4 {
             run.truncate(to: 0)
             let start = SystemClock.now()
@@ -245,20 +249,21 @@ struct ModelBench {
         let unwanted = Double(costs.last?.outputWork ?? 0) * Double(count - 1)
         let work = layerWork * Double(count) - unwanted
         let peak = isBytes ? limits.byteOperationsPerSecond : limits.operationsPerSecond
-        // Scores and sums over values are Float32 whatever the weights are.
+        // Attention scores and value sums are Float32 for every weight format.
         let leastSeconds = 2 * work / peak + 2 * mixingWork(count) / limits.operationsPerSecond
         return Result(
             test: "prefill \(count)", tokensPerSecond: Double(count) / best,
             share: leastSeconds / best,
-            limit: isBytes ? "multiply peak of bytes" : "multiply peak")
+            limit: isBytes ? "multiply peak of bytes" : "multiply peak",
+            limitLabel: isBytes ? "peak int8 compute" : "peak compute")
     }
 
-    /// Positions that requests at once hold before the first measured step.
+    /// The number of tokens that each request prefills before the first measured step.
     private static let promptRowCount = 16
 
-    /// Steps of `requestCount` requests at once, one token each, a reading of memory between each
-    /// two steps: the medians of both. The limit is the slower of reading and multiplying. Without
-    /// a count, one request is measured by itself.
+    /// Decodes `requestCount` concurrent requests, one token each per step, with a bandwidth probe
+    /// between steps, and reports medians. The limit is the slower of memory reads and compute. A
+    /// nil `requestCount` measures a single request.
     func decode(_ count: Int, requestCount: Int? = nil) -> Result {
         let (shape, isAlone) = (model.shape, requestCount == nil)
         let requestCount = requestCount ?? 1
@@ -306,14 +311,15 @@ struct ModelBench {
             tokensPerSecond: Double(requestCount) / times.sorted()[count / 2],
             share: shares.sorted()[count / 2],
             limit: isAlone
-                ? "memory read between its tokens" : "slower of reading memory and multiplying")
+                ? "memory read between its tokens" : "slower of reading memory and multiplying",
+            limitLabel: isAlone ? "memory bandwidth" : "the bandwidth or compute limit")
     }
 
     private var headWork: Double {
         Double(model.shape.hiddenSize * model.shape.vocabularySize)
     }
 
-    /// Some ids of the vocabulary, other ones from other places.
+    /// Arbitrary valid token IDs, which vary with `first`.
     private func ids(_ first: Int, _ count: Int) -> ArraySlice<Int> {
         ArraySlice((first..<first + count).map { $0 * 7_919 % model.shape.vocabularySize })
     }

@@ -7,10 +7,10 @@ import Tokenizers
 import Transformers
 import Wire
 
-/// `bored embed`: a text's vector, by an encoder model.
+/// `bored embed`: computes a text's embedding with an encoder model.
 enum EmbedCommand: Command {
     static let specification = CommandSpecification(
-        "embed", "turns a text into a vector by an encoder model", operands: "SOURCE",
+        "embed", "compute a text's embedding with an encoder model", operands: "SOURCE",
         operandCount: 1...1,
         options: ModelSource.textOptions + [.data, .threads, .kernel, .config, .json],
         notes: [ModelSource.note])
@@ -23,14 +23,14 @@ enum EmbedCommand: Command {
         var ids = try tokenizer.encodeWhole(
             settings.text(), addSpecial: true, parseSpecial: true)
         guard !ids.isEmpty else {
-            throw CommandError("The text has no tokens for \(source.name): give another one.")
+            throw CommandError("The text has no tokens for \(source.name). Try a different text.")
         }
         guard ids.allSatisfy({ $0 < encoder.shape.vocabularySize }) else {
-            throw CommandError("The tokenizer of \(source.name) does not fit the model.")
+            throw CommandError("The tokenizer of \(source.name) does not match the model.")
         }
         let limit = encoder.tokenCountMaximum
         if ids.count > limit {
-            Console.note("(the text has \(ids.count) tokens: the first \(limit) are used)")
+            Console.note("(the text has \(ids.count) tokens; using the first \(limit))")
             ids = tokenizer.shortened(ids, to: limit)
         }
         let pool = try ThreadPool(threadCount: try settings.threadCount())
@@ -48,7 +48,7 @@ enum EmbedCommand: Command {
 }
 
 extension ModelSource {
-    /// Loads the whole encoder. Throws if the model is none.
+    /// Loads the whole model as an encoder. Throws if it is not an encoder.
     fileprivate func encoder(_ kernels: Kernels) throws -> Encoder {
         do {
             switch self {
@@ -62,7 +62,7 @@ extension ModelSource {
                     try ModelStore.builder(of: checkpoint), kernels: kernels)
             }
         } catch let error as ModelError {
-            throw CommandError("\(name) can't be used: \(ModelStore.sentence(of: error)).")
+            throw CommandError("Cannot use \(name): \(ModelStore.sentence(of: error)).")
         }
     }
 }

@@ -4,19 +4,20 @@ import Runtime
 import Tokenizers
 import Transformers
 
-/// `bored model generate`: ids in, ids and text out, greedy unless asked otherwise.
+/// `bored model generate`: continues a sequence of token IDs, with greedy sampling by default.
 enum GenerateCommand: Command {
     static let specification = CommandSpecification(
-        "model generate", "continues tokens", operands: "SOURCE", operandCount: 1...1,
+        "model generate", "continue a sequence of token IDs", operands: "SOURCE",
+        operandCount: 1...1,
         options: OptionSpecification.joined(
             [
-                .init("tokens", .value("ID,ID,..."), "token ids to continue"),
-                .init("max-tokens", .value("N"), "length of the answer at most", standard: "64"),
+                .init("tokens", .value("ID,ID,..."), "token IDs to continue"),
+                .init("max-tokens", .value("N"), "maximum tokens to generate", standard: "64"),
             ], SamplingOptions.all(temperature: "0", topP: "1"),
             [
-                .init("seed", .value("S"), "the same seed gives the same answer", standard: "0"),
+                .init("seed", .value("S"), "seed for reproducible output", standard: "0"),
                 .likelihood,
-                .init("ignore-end", .flag, "go on after the model's end token"),
+                .init("ignore-end", .flag, "continue past the end-of-sequence token"),
                 .data, .threads, .kernel, .config, .json,
             ]), notes: [ModelSource.note])
 
@@ -69,7 +70,7 @@ enum GenerateCommand: Command {
             let sampling = try settings.sampling(seed: try settings.seed("seed") ?? 0)
             if let bias = sampling.biases.first(where: { $0.id >= shape.vocabularySize }) {
                 throw UsageError(
-                    "--logit-bias names the id \(bias.id), and the model has ids from 0 to "
+                    "--logit-bias uses token ID \(bias.id), but the model's IDs range from 0 to "
                         + "\(shape.vocabularySize - 1).")
             }
             return try Generation(

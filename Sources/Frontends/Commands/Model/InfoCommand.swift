@@ -6,10 +6,10 @@ import Tensors
 import Transformers
 import Wire
 
-/// `bored model info`: what a model is and how much memory it takes.
+/// `bored model info`: shows a model's architecture and memory requirements.
 enum InfoCommand: Command {
     static let specification = CommandSpecification(
-        "model info", "shows what a model is and how much memory it takes", operands: "SOURCE",
+        "model info", "show a model's architecture and memory requirements", operands: "SOURCE",
         operandCount: 1...1, options: [.data, .config, .json], notes: [ModelSource.note])
 
     static func run(_ settings: Settings) throws -> Int32 {
@@ -18,7 +18,7 @@ enum InfoCommand: Command {
         do {
             outline = try source.outline()
         } catch {
-            // What the file is can be told all the same; the error says what is missing.
+            // Describe the file anyway. The error explains what is unsupported.
             if case .checkpoint(let checkpoint, _) = source {
                 show(CheckpointSummary(checkpoint), settings, missing: "\(error)")
             }
@@ -60,21 +60,21 @@ enum InfoCommand: Command {
             ["name", source.name],
             ["architecture", shape.architecture.name],
             ["parameters", "\(outline.parameterCount)"],
-            ["quantisation", outline.quantisation],
+            ["quantization", outline.quantisation],
             [
                 "shape",
-                "\(shape.layerCount) layers, \(shape.hiddenSize) wide, "
-                    + "\(shape.attention.headCount) heads of \(shape.attention.headSize) on "
-                    + "\(shape.attention.keyValueHeadCount) of keys and values, "
+                "\(shape.layerCount) layers, hidden size \(shape.hiddenSize), "
+                    + "\(shape.attention.headCount) heads of size \(shape.attention.headSize), "
+                    + "\(shape.attention.keyValueHeadCount) KV heads, "
                     + feedForward(shape) + ", vocabulary \(shape.vocabularySize)",
             ],
             ["context", context(shape)],
-            ["memory of the ends", size(UInt64(outline.layouts[0].byteCount))],
-            ["memory of a layer", range(of: layerByteCounts)],
-            ["memory of the MTP layer", mtpLayer(outline)],
-            ["memory of 1024 positions", size(UInt64(cacheByteCount))],
-            ["licence", outline.license.isEmpty ? "-" : outline.license],
-            ["advised sampling", sampling(outline.advisedSampling)],
+            ["embedding and head memory", size(UInt64(outline.layouts[0].byteCount))],
+            ["memory per layer", range(of: layerByteCounts)],
+            ["MTP layer memory", mtpLayer(outline)],
+            ["KV cache per 1024 tokens", size(UInt64(cacheByteCount))],
+            ["license", outline.license.isEmpty ? "-" : outline.license],
+            ["recommended sampling", sampling(outline.advisedSampling)],
         ]
         for line in columns(rows) { Console.line(line) }
         return 0
@@ -82,7 +82,7 @@ enum InfoCommand: Command {
 }
 
 extension InfoCommand {
-    /// What the files of a model say that can't be run here.
+    /// Prints the metadata of a model that this program cannot run.
     private static func show(
         _ model: CheckpointSummary, _ settings: Settings, missing: String
     ) {
@@ -103,19 +103,19 @@ extension InfoCommand {
             return Console.line(line.text)
         }
         let shape = [
-            model.layerCount.map { "\($0) layers" }, model.hiddenSize.map { "\($0) wide" },
+            model.layerCount.map { "\($0) layers" }, model.hiddenSize.map { "hidden size \($0)" },
             model.expertCount.map { "\($0) experts" },
         ].compactMap(\.self).joined(separator: ", ")
         let rows = [
             ["name", settings.operands[0]],
             ["architecture", model.architecture],
             ["parameters", "\(model.parameterCount)"],
-            ["quantisation", types],
+            ["quantization", types],
             ["shape", shape],
-            ["context", model.contextLength.map { "\($0) positions" } ?? ""],
+            ["context", model.contextLength.map { "\($0) tokens" } ?? ""],
             ["weights", size(UInt64(model.byteCount))],
-            ["licence", model.license],
-            ["runs here", "no"],
+            ["license", model.license],
+            ["supported", "no"],
         ]
         for line in columns(rows.map { [$0[0], $0[1].isEmpty ? "-" : $0[1]] }) {
             Console.line(line)
@@ -123,14 +123,14 @@ extension InfoCommand {
     }
 }
 
-/// `68.6 KiB to 69.1 KiB`
+/// Formats a range of sizes, such as `68.6 KiB to 69.1 KiB`.
 private func range(of byteCounts: [Int]) -> String {
     let (least, most) = (byteCounts.min() ?? 0, byteCounts.max() ?? 0)
     return least == most
         ? size(UInt64(most)) : "\(size(UInt64(least))) to \(size(UInt64(most)))"
 }
 
-/// `temperature 0.6, top-k 20`, as the options are called.
+/// Formats sampling defaults with their option names, such as `temperature 0.6, top-k 20`.
 private func sampling(_ advice: SamplingDefaults) -> String {
     let parts = advice.values.map { name, value in
         let digits = JSONText.number(value)
@@ -144,14 +144,14 @@ private func mtpLayer(_ outline: ModelOutline) -> String {
     outline.mtpByteCount > 0 ? size(UInt64(outline.mtpByteCount)) : "none"
 }
 
-/// `4096 positions, of which 3 of 6 layers see the last 1024`
+/// For example `4096 tokens; 3 of 6 layers use a sliding window of 1024`.
 private func context(_ shape: ModelShape) -> String {
     let count = shape.attention.windowedLayers.count { $0 }
     guard count > 0, let window = shape.attention.window else {
-        return "\(shape.contextLength) positions"
+        return "\(shape.contextLength) tokens"
     }
-    return "\(shape.contextLength) positions, of which \(count) of \(shape.layerCount) layers see "
-        + "the last \(window)"
+    return "\(shape.contextLength) tokens; \(count) of \(shape.layerCount) layers use a sliding "
+        + "window of \(window)"
 }
 
 private func feedForward(_ shape: ModelShape) -> String {
@@ -162,11 +162,11 @@ private func feedForward(_ shape: ModelShape) -> String {
     let count = experts.denseLayers.count { $0 }
     guard count > 0 else { return text }
     let layers = count == 1 ? "1 layer" : "\(count) layers"
-    return "\(text) (\(layers): one of \(experts.denseSize))"
+    return "\(text) (dense in \(layers), size \(experts.denseSize))"
 }
 
 extension ModelSource {
-    /// Throws where the model is not one that can be run.
+    /// Throws if this program cannot run the model.
     fileprivate func outline() throws -> ModelOutline {
         switch self {
         case .stored(let model, let store): try ModelOutline(model, store: store)

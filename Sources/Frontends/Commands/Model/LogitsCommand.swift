@@ -3,16 +3,17 @@ import Runtime
 import Tokenizers
 import Transformers
 
-/// `bored model logits`: the model's scores for the next token.
+/// `bored model logits`: prints next-token logits for a token sequence.
 enum LogitsCommand: Command {
     static let specification = CommandSpecification(
-        "model logits", "shows the logits behind tokens", operands: "SOURCE", operandCount: 1...1,
+        "model logits", "print next-token logits for a token sequence", operands: "SOURCE",
+        operandCount: 1...1,
         options: [
-            .init("tokens", .value("ID,ID,..."), "token ids"),
-            .init("all", .flag, "at every position; by default at the last one"),
+            .init("tokens", .value("ID,ID,..."), "token IDs"),
+            .init("all", .flag, "print logits at every position, not just the last"),
             .init(
                 "top", .value("K"),
-                "the K highest with their ids; by default all, in the order of ids"),
+                "print only the top K (default: all, in token ID order)"),
             .activations, .data, .threads, .kernel, .config, .json,
         ], notes: [ModelSource.note])
 
@@ -60,7 +61,7 @@ enum LogitsCommand: Command {
         return 0
     }
 
-    /// The ids of the `count` highest logits, the highest first, of equal ones the lower id.
+    /// The IDs of the `count` highest logits, highest first. Ties go to the lower ID.
     private static func best(_ logits: [Float], _ count: Int) -> [Int] {
         let order = logits.indices.sorted {
             logits[$0] > logits[$1] || (logits[$0] == logits[$1] && $0 < $1)

@@ -6,18 +6,18 @@ import Runtime
 import Transformers
 import Wire
 
-/// `bored model import`: brings a file or a folder into the store.
+/// `bored model import`: imports a model file or directory into the store.
 enum ImportCommand: Command {
     static let specification = CommandSpecification(
-        "model import", "puts a GGUF file or a safetensors directory into the store",
+        "model import", "import a GGUF file or a safetensors directory into the store",
         operands: "PATH", operandCount: 1...1,
         options: [
-            .init("name", .value("NAME"), "the model's name; by default the one in its file"),
+            .init("name", .value("NAME"), "model name (default: the name in the file)"),
             .data, .service, .config, .json,
         ],
         notes: [
             "example: sudo bored model import my-model.gguf --service",
-            "With --service the installed service serves it from then on, which takes sudo.",
+            "With --service, which requires sudo, the installed service starts serving the model.",
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
@@ -25,14 +25,14 @@ enum ImportCommand: Command {
             settings.operands[0], into: TargetDirectory(settings, isForChanges: true), settings)
     }
 
-    /// Brings what is at a path into the store of a folder, and says what was done.
+    /// Imports the model at `path` into a data directory's store and prints a summary.
     static func bring(_ path: String, into folder: TargetDirectory, _ settings: Settings) throws
         -> Int32
     {
         if let name = settings.string("name"), !ModelStore.isUsableName(name) {
             throw UsageError(
-                "--name takes 1 to \(Limits.modelNameByteCount) bytes without '/' and control "
-                    + "characters, that do not begin with '-' or '.', or end in .gguf, .json or "
+                "--name takes 1 to \(Limits.modelNameByteCount) bytes without '/' or control "
+                    + "characters. It must not start with '-' or '.', or end in .gguf, .json or "
                     + ".model.")
         }
         let (checkpoint, source) = try folder.read {
@@ -48,8 +48,8 @@ enum ImportCommand: Command {
             template.utf8.count > Limits.chatTemplateByteCount
         {
             Console.note(
-                "(the model's chat template is left out: it has \(template.utf8.count) bytes, and "
-                    + "\(Limits.chatTemplateByteCount) is the limit)")
+                "(skipping the model's chat template: it has \(template.utf8.count) bytes, and the "
+                    + "limit is \(Limits.chatTemplateByteCount))")
         }
         let manifest = signed.manifest
         let conversions = checkpoint.conversions(keepsMXFP4: manifest.version > 1)
@@ -74,12 +74,13 @@ enum ImportCommand: Command {
         return 0
     }
 
-    /// What an import did with the matrices of one type.
+    /// Describes how an import converted the matrices of one type.
     private static func sentence(_ conversion: Conversion) -> String {
         let (from, to) = (conversion.from.rawValue, conversion.to.rawValue)
-        let count = "\(conversion.tensorCount) matrices of \(from)"
-        if from == to { return "\(count) stay as they are" }
-        return "\(count) become \(to), " + (conversion.isExact ? "exactly" : "rounded")
+        let count = "\(conversion.tensorCount) \(from) matrices"
+        if from == to { return "\(count) kept unchanged" }
+        return "\(count) converted to \(to), "
+            + (conversion.isExact ? "losslessly" : "with rounding")
     }
 
     private static func object(_ conversion: Conversion) -> JSONLine {
@@ -93,7 +94,7 @@ enum ImportCommand: Command {
 }
 
 extension ModelStore {
-    /// Imports by hand what was opened, and shows how far it is unless it `isQuiet`.
+    /// Imports an opened checkpoint at the user's request, showing progress unless `isQuiet`.
     func importFiles(
         _ checkpoint: Checkpoint, from source: ModelFiles.Source?, name: String? = nil,
         keys: NodeKeys, isQuiet: Bool = false
@@ -120,7 +121,7 @@ extension ModelStore {
         }
     }
 
-    /// `1.2 MiB of 3.4 MiB, 2 s left`
+    /// For example `1.2 MiB of 3.4 MiB, 2 s left`.
     private static func bytes(_ progress: ImportProgress, after seconds: Double) -> String {
         let rest = Double(progress.totalByteCount - progress.byteCount)
         let left = rest * seconds / Double(max(1, progress.byteCount))
@@ -129,10 +130,10 @@ extension ModelStore {
     }
 }
 
-/// `bored model list`: what is in the store.
+/// `bored model list`: lists the models in the store.
 enum ListCommand: Command {
     static let specification = CommandSpecification(
-        "model list", "lists the models of the store", options: [.data, .service, .config, .json])
+        "model list", "list the models in the store", options: [.data, .service, .config, .json])
 
     static func run(_ settings: Settings) throws -> Int32 {
         let models = try TargetDirectory(settings).models()
@@ -151,7 +152,7 @@ enum ListCommand: Command {
             }
             return 0
         }
-        let header = [["name", "digest", "layers", "size", "pieces here", "license"]]
+        let header = [["name", "digest", "layers", "size", "local pieces", "license"]]
         let rows = models.map { model in
             let manifest = model.manifest
             return [
@@ -164,16 +165,16 @@ enum ListCommand: Command {
         for line in columns(header + rows) { Console.line(line) }
         if settings.string("data") == nil, !settings.flag("service"), TargetDirectory.isServiceHere
         {
-            Console.note("(The installed service has its own: bored model list --service)")
+            Console.note("(For the installed service's models, run: bored model list --service)")
         }
         return 0
     }
 }
 
-/// `bored model remove`: takes a model out of the store, and what only that one used.
+/// `bored model remove`: removes a model, and the data that only that model uses, from the store.
 enum RemoveCommand: Command {
     static let specification = CommandSpecification(
-        "model remove", "takes a model out of the store", operands: "NAME", operandCount: 1...1,
+        "model remove", "remove a model from the store", operands: "NAME", operandCount: 1...1,
         options: [.data, .service, .config, .json])
 
     static func run(_ settings: Settings) throws -> Int32 {
@@ -182,7 +183,7 @@ enum RemoveCommand: Command {
         let model = try folder.change { directory in
             guard let model = try ModelStore(in: directory).model(named: name) else {
                 let list = "bored model list" + (folder.isOfService ? " --service" : "")
-                throw CommandError("The store has no model '\(name)': see \(list).")
+                throw CommandError("Model '\(name)' is not in the store. See \(list).")
             }
             return model
         }

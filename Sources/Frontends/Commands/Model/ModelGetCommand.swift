@@ -6,23 +6,23 @@ import Runtime
 import Synchronization
 import Wire
 
-/// `bored model get`: fetches a model from a hub and imports it.
+/// `bored model get`: downloads a model from Hugging Face and imports it.
 enum GetCommand: Command {
     static let specification = CommandSpecification(
-        "model get", "fetches a model by the name on its page, and puts it into the store",
+        "model get", "download a model from Hugging Face into the store",
         operands: "NAME", operandCount: 1...1,
         options: [
-            .init("name", .value("NAME"), "the model's name here; by default the one in its file"),
+            .init("name", .value("NAME"), "local model name (default: the name in the file)"),
             .data, .service, .config, .json,
         ],
         notes: [
             "example: sudo bored model get Qwen/Qwen3-4B-GGUF:Q4_K_M --service",
-            "NAME is owner/repository, with :Q4_K_M, :FILE or @REVISION behind it, the address of",
-            "a page or a file, or a file of yours. Without --service the model is for your own",
-            "commands; with it the installed service serves it from then on, which takes sudo.",
-            "The environment says where to ask, and as whom: HF_ENDPOINT, by default",
-            "\(HubSettings.standardEndpoint), HF_TOKEN, HF_HOME, HF_HUB_CACHE, HF_HUB_OFFLINE,",
-            "https_proxy. A download that was stopped goes on when the command is given again.",
+            "NAME is OWNER/REPOSITORY with an optional :Q4_K_M, :FILE or @REVISION suffix, the URL",
+            "of a model page or file, or a local file. By default the model is for your own",
+            "commands. With --service, which requires sudo, the installed service starts serving",
+            "it. Downloads honor HF_ENDPOINT (default: \(HubSettings.standardEndpoint)), HF_TOKEN,",
+            "HF_HOME, HF_HUB_CACHE, HF_HUB_OFFLINE and https_proxy. To resume an interrupted",
+            "download, run the command again.",
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
@@ -33,8 +33,8 @@ enum GetCommand: Command {
             !folder.isOfService
         {
             Console.note(
-                "(For your own commands. The installed service gets it by "
-                    + "sudo bored model get \(name) --service)")
+                "(This model is for your own commands. For the installed service, run: sudo bored "
+                    + "model get \(name) --service)")
         }
         try folder.change { try checkName(settings, for: ModelStore(in: $0)) }
         let desk = try folder.desk()
@@ -49,14 +49,14 @@ enum GetCommand: Command {
                 throw error
             }
             throw CommandError(
-                "\(error)\nThe files that were fetched stay in \(desk.folder): the same command "
-                    + "takes them from there, and whoever doesn't want them removes the folder.")
+                "\(error)\nThe downloaded files remain in \(desk.folder). Run the same command to "
+                    + "reuse them, or delete that directory.")
         }
         if code == 0 { model.remove() }
         return code
     }
 
-    /// Whether a word can only mean a file or a folder of this machine.
+    /// Whether `word` can only be a local path.
     private static func isFile(_ word: String) -> Bool {
         ["/", "./", "../", "~/"].contains { word.hasPrefix($0) } || word == "." || word == ".."
             || word.split(separator: "/").count < 2 && ModelFiles.isThere(word)
@@ -72,7 +72,7 @@ enum GetCommand: Command {
                 into: desk.folder, environment: desk.environment, now: SystemClock.now,
                 refusal: refusal
             ) { event in
-                // Before there is progress, a signal has nothing to save.
+                // Until there is progress to save, signals keep their default action.
                 if case .progress = event { Interruption.watch() }
                 display.show(event)
                 return !Interruption.hasCome
@@ -82,28 +82,28 @@ enum GetCommand: Command {
             let isPoorer = environmentValue("SUDO_UID") != nil && error.isOutOfReach
             let hint =
                 isPoorer
-                ? "\nsudo drops HF_ENDPOINT and https_proxy unless it is told to keep them: "
-                    + "sudo --preserve-env=HF_ENDPOINT,https_proxy bored ..." : ""
+                ? "\nsudo drops HF_ENDPOINT and https_proxy by default. To keep them, run: sudo "
+                    + "--preserve-env=HF_ENDPOINT,https_proxy bored ..." : ""
             throw CommandError("\(error)\(hint)", exitCode: Interruption.hasCome ? 130 : 1)
         }
     }
 
-    /// Refuses a name that the import would refuse, before anything is fetched.
+    /// Rejects an invalid or duplicate `--name` before the download starts.
     private static func checkName(_ settings: Settings, for store: ModelStore) throws {
         guard let name = settings.string("name") else { return }
         guard ModelStore.isUsableName(name) else {
             throw UsageError(
-                "--name takes 1 to \(Limits.modelNameByteCount) bytes without '/', and no name "
-                    + "that looks like an option or a file.")
+                "--name takes 1 to \(Limits.modelNameByteCount) bytes without '/', and must not "
+                    + "look like an option or a file name.")
         }
         guard !store.models(matching: name).contains(where: { $0.manifest.name == name }) else {
             throw CommandError(
-                "The store has a model '\(name)' already: take it out with bored model remove, or "
-                    + "give this one another --name.")
+                "Model '\(name)' is already in the store. Remove it with bored model remove, or "
+                    + "choose another --name.")
         }
     }
 
-    /// Why a file or a folder is no model that this program runs; nil where it is one.
+    /// The reason that this program cannot run the model at `path`, or nil if it can.
     private static func refusal(of path: String) -> String? {
         do {
             _ = try ModelOutline(try ModelFiles.open(path))
@@ -112,7 +112,7 @@ enum GetCommand: Command {
     }
 }
 
-/// Ctrl-C, or SIGTERM, while a download runs: it notes what it has and ends.
+/// Catches Ctrl-C and SIGTERM during a download so that it can save its progress and stop.
 private enum Interruption {
     private static let count = Atomic<Int>(0)
     private static let isWatching = Atomic<Bool>(false)
@@ -121,26 +121,26 @@ private enum Interruption {
 
     static func watch() {
         guard !isWatching.exchange(true, ordering: .relaxed) else { return }
-        // Made before a signal can come: a handler must not make it.
+        // Initialize the lazy static now, because doing so in a signal handler is unsafe.
         _ = hasCome
-        // Whoever started this process may have blocked them, and a mask is inherited.
+        // The parent process may have blocked these signals, and the mask is inherited.
         var wanted = sigset_t()
         unsafe sigemptyset(&wanted)
         for number in [SIGINT, SIGTERM] { _ = unsafe sigaddset(&wanted, number) }
         _ = unsafe pthread_sigmask(SIG_UNBLOCK, &wanted, nil)
         for number in [SIGINT, SIGTERM] {
-            // The handler only counts; whoever presses twice doesn't want to wait.
+            // The handler only counts signals. A second signal exits immediately.
             _ = signal(number) { _ in
                 if Interruption.count.add(1, ordering: .relaxed).newValue > 1 { _exit(130) }
             }
         }
     }
 
-    /// The signals end this process again.
+    /// Restores the signals' default action, which terminates the process.
     static func ignore() { for number in [SIGINT, SIGTERM] { _ = signal(number, SIG_DFL) } }
 }
 
-/// Shows a download: a bar on a terminal, and elsewhere a line now and then.
+/// Shows download progress: a bar on a terminal, and periodic lines elsewhere.
 private final class DownloadDisplay {
     private let hasBar: Bool
     private var bar = ProgressBar()
@@ -160,23 +160,23 @@ private final class DownloadDisplay {
                 return
             }
             let now = SystemClock.now()
-            // Whatever takes less than a moment needs no line.
+            // Short downloads print no progress lines.
             guard now.since(lineTime ?? now) >= .seconds(10) else {
                 lineTime = lineTime ?? now
                 return
             }
             lineTime = now
-            Console.note("\(Int(100 * share)) %, " + Self.words(progress))
+            Console.note("\(Int(100 * share))%, " + Self.words(progress))
         }
     }
 
-    /// Takes the bar away.
+    /// Clears the progress bar.
     func finish() { bar.clear() }
 
-    /// `1.7 of 4.1 GiB, 84.1 MiB/s, 29 s left`
+    /// For example `1.7 of 4.1 GiB, 84.1 MiB/s, 29 s left`.
     private static func words(_ progress: DownloadProgress) -> String {
         var text = sizeText(progress.byteCount) + " of " + sizeText(progress.totalByteCount)
-        if progress.step == .checking { return text + " checked" }
+        if progress.step == .checking { return text + " verified" }
         if let speed = progress.bytesPerSecond { text += ", \(sizeText(Int(speed)))/s" }
         if let seconds = progress.secondsLeft {
             text += ", \(durationText(seconds: Int(min(seconds, 1e9)))) left"

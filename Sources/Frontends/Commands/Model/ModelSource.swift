@@ -7,14 +7,13 @@ import Tokenizers
 import Transformers
 import Wire
 
-/// The model that the operand SOURCE names: one of the store, or files at a path.
+/// The model named by a SOURCE operand: either a stored model or files at a path.
 ///
-/// An operand with a slash, or that ends in `.gguf`, `.json` or `.model`, is a path; any other one
-/// is looked up in the store first, then in the current directory.
+/// An operand that contains a slash or ends in `.gguf`, `.json` or `.model` is a path. Any other is
+/// looked up in the store first, then in the current directory.
 enum ModelSource {
     case stored(StoredModel, ModelStore)
-    /// A GGUF file, also one with a vocabulary alone, a Hugging Face directory, or the files of a
-    /// tokenizer.
+    /// A GGUF file (possibly vocabulary-only), a Hugging Face directory, or tokenizer files.
     case checkpoint(Checkpoint, name: String)
 
     static func open(_ word: String, _ settings: Settings) throws -> ModelSource {
@@ -31,27 +30,27 @@ enum ModelSource {
         guard ModelFiles.isThere(word) else {
             throw CommandError(
                 isPath
-                    ? "There is no file or folder \(word)."
-                    : "Neither the store nor this folder has a model '\(word)': see bored model "
-                        + "list, or bring one in with bored model import PATH.")
+                    ? "No such file or directory: \(word)"
+                    : "Model '\(word)' is not in the store or the current directory. See bored "
+                        + "model list, or add it with bored model import PATH.")
         }
         return .checkpoint(try ModelFiles.open(word), name: word)
     }
 
-    /// Whether a word can only be a path, and no name of a model.
+    /// Whether `word` can only be a path, not a model name.
     static func isPath(_ word: String) -> Bool {
         word.contains("/") || word == "." || word == ".."
             || [".gguf", ".json", ".model"].contains { word.hasSuffix($0) }
     }
 
-    /// What commands that take a source say about it.
+    /// The help note for commands that take a SOURCE.
     static let note =
-        "SOURCE is a model of the store, a GGUF file or a safetensors folder. No node is needed."
+        "SOURCE is a stored model, a GGUF file or a safetensors directory. No node is needed."
 
-    /// For commands that read a text: see `Settings.text`.
+    /// The options of commands that read text. See `Settings.text`.
     static let textOptions: [OptionSpecification] = [
-        .init("text", .value("TEXT"), "the text"),
-        .init("file", .value("FILE"), "the text, in a file; - reads the standard input"),
+        .init("text", .value("TEXT"), "input text"),
+        .init("file", .value("FILE"), "read the input text from FILE; - for standard input"),
     ]
 
     var name: String {
@@ -61,7 +60,7 @@ enum ModelSource {
         }
     }
 
-    /// The data of the tokenizer.
+    /// Loads the tokenizer's data.
     func tokenizerModel() throws -> TokenizerModel {
         switch self {
         case .stored(let model, let store):
@@ -77,8 +76,8 @@ enum ModelSource {
         case .stored(let model, let store):
             guard model.hasAllPieces else {
                 throw CommandError(
-                    "The store has \(model.isComplete.count { $0 }) of the "
-                        + "\(model.isComplete.count) pieces of \(name): bring it in with bored "
+                    "The store has only \(model.isComplete.count { $0 }) of the "
+                        + "\(model.isComplete.count) pieces of \(name). Add the rest with bored "
                         + "model import PATH.")
             }
             return try LocalGeneration.load(
@@ -90,21 +89,21 @@ enum ModelSource {
 }
 
 extension ModelStore {
-    /// The model of this name, or whose digest begins with these digits, or that was imported from
-    /// a file of this name; nil if there is none. Throws if there are several.
+    /// Finds a model by name, digest prefix or original file name. Returns nil if there is no
+    /// match, and throws if there are several.
     func model(named word: String) throws(CommandError) -> StoredModel? {
         var found = models(matching: word)
         if found.isEmpty { found = models(fromFile: word) }
         guard found.count < 2 else {
             throw CommandError(
-                "\(found.count) models of the store are called '\(word)': name one by its digest, "
-                    + "as bored model list shows it.")
+                "\(found.count) stored models match '\(word)'. Specify one by its digest, as shown "
+                    + "by bored model list.")
         }
         return found.first
     }
 
-    /// What `--model` names, for `model(named:)` and for peers: a name as its owner wrote it; files
-    /// at a path are imported unless they were before, and become the digest of their model.
+    /// Normalizes the value of `--model` for `model(named:)` and for peers. A name resolves to its
+    /// exact spelling. A path resolves to the model's digest, and is imported first if necessary.
     func nameOfModel(_ word: String, keys: NodeKeys) throws -> String {
         let isName =
             try !ModelSource.isPath(word)
@@ -112,7 +111,7 @@ extension ModelStore {
         if isName { return writtenName(of: word) }
         guard let source = ModelFiles.Source(word) else {
             guard let stored = try model(named: word) else {
-                throw CommandError("There is no file or folder \(word).")
+                throw CommandError("No such file or directory: \(word)")
             }
             return stored.manifest.digest.description
         }
@@ -122,7 +121,7 @@ extension ModelStore {
     }
 }
 
-/// A model in this process, for commands that work without a mesh.
+/// A model loaded into this process, for commands that work without a mesh.
 struct OfflineModel {
     let name: String
     let model: LocalModel
@@ -130,7 +129,7 @@ struct OfflineModel {
     let pool: ThreadPool
     let activations: ActivationFormat
 
-    /// The model that the command's first operand names.
+    /// Loads the model named by the command's first operand.
     init(_ settings: Settings) throws {
         activations = try settings.activations()
         let source = try ModelSource.open(settings.operands[0], settings)
@@ -142,7 +141,7 @@ struct OfflineModel {
 
     func tokenizer() throws -> Tokenizer {
         do { return try model.ends.makeTokenizer() } catch {
-            throw CommandError("The tokenizer of \(name) can't be used: \(error).")
+            throw CommandError("Cannot use the tokenizer of \(name): \(error).")
         }
     }
 
@@ -166,7 +165,8 @@ struct OfflineModel {
 }
 
 extension Settings {
-    /// The ids behind `--tokens`: at least one, each of the vocabulary, no more than the context.
+    /// The token IDs from `--tokens`. They must be in the vocabulary and fit in the context, and
+    /// there must be at least one.
     func tokens(for shape: ModelShape) throws -> [Int] {
         guard let text = string("tokens") else {
             throw UsageError("bored \(command.name) needs --tokens ID,ID,...")
@@ -177,19 +177,20 @@ extension Settings {
             guard parts.count == 1, let id = Int(parts[0]), (0..<shape.vocabularySize).contains(id)
             else {
                 throw UsageError(
-                    "--tokens takes ids from 0 to \(shape.vocabularySize - 1) with commas between, "
-                        + "not '\(word)'.")
+                    "--tokens takes comma-separated token IDs from 0 to "
+                        + "\(shape.vocabularySize - 1), not '\(word)'.")
             }
             ids.append(id)
         }
         guard ids.count <= shape.contextLength else {
             throw UsageError(
-                "--tokens has \(ids.count) ids, and the model's context is \(shape.contextLength).")
+                "--tokens has \(ids.count) IDs, but the model's context length is "
+                    + "\(shape.contextLength).")
         }
         return ids
     }
 
-    /// The text behind `--text`, or in the file behind `--file`; `-` is the standard input.
+    /// The text from `--text` or `--file`; `-` means standard input.
     func text() throws -> String {
         if let text = string("text") {
             guard string("file") == nil else {

@@ -5,20 +5,20 @@ import Runtime
 import Tokenizers
 import Transformers
 
-/// `bored model perplexity`: how well a model predicts a text.
+/// `bored model perplexity`: measures how well a model predicts a text.
 ///
-/// The exponential of the mean negative log-likelihood of every token but the first, each given all
-/// tokens before it. The text is encoded with the model's begin token. One that is longer than a
-/// window (the context, if no other length is wanted) is cut, and each window scored on its own.
+/// Perplexity is the exponential of the mean negative log-likelihood of each token after the first,
+/// given the preceding tokens. The text is encoded with the model's BOS token. Text longer than the
+/// window (by default the context length) is split, and each window is scored independently.
 enum PerplexityCommand: Command {
     static let specification = CommandSpecification(
-        "model perplexity", "measures how likely a text is to a model", operands: "SOURCE",
+        "model perplexity", "measure a model's perplexity on a text", operands: "SOURCE",
         operandCount: 1...1,
         options: ModelSource.textOptions + [
             .init(
                 "window", .value("TOKENS"),
-                "cut a longer text into windows and score each on its own; by default as long as "
-                    + "the model's context"),
+                "split longer text into windows of this size and score each separately (default: "
+                    + "the context length)"),
             .activations, .data, .threads, .kernel, .config, .json,
         ], notes: [ModelSource.note])
 
@@ -28,10 +28,11 @@ enum PerplexityCommand: Command {
         let ids = try tokenizer.encodeWhole(
             settings.text(), addSpecial: true, parseSpecial: true)
         guard ids.count > 1 else {
-            throw CommandError("A perplexity needs a text of at least two tokens.")
+            throw CommandError("Perplexity needs a text of at least two tokens.")
         }
         for id in ids where id >= offline.model.shape.vocabularySize {
-            throw CommandError("The tokenizer gives the id \(id), which the model does not have.")
+            throw CommandError(
+                "The tokenizer produced ID \(id), which is outside the model's vocabulary.")
         }
         let context = offline.model.shape.contextLength
         let length = try settings.integer("window", in: 2...max(2, context)) ?? context
@@ -64,7 +65,7 @@ enum PerplexityCommand: Command {
         return log(sum) + highest - Double(logits[id])
     }
 
-    /// The whole text, or parts that fill a window, each after the begin token, if there is one.
+    /// Splits the tokens into windows, each starting with the BOS token if the model uses one.
     private static func windows(
         of ids: [Int], _ tokenizer: Tokenizer, _ length: Int
     ) -> [ArraySlice<Int>] {

@@ -4,18 +4,18 @@ import Runtime
 import Templates
 import Tokenizers
 
-/// `bored model tokenize`: a text in, ids and their pieces out.
+/// `bored model tokenize`: prints a text's token IDs and their pieces.
 enum TokenizeCommand: Command {
     static let specification = CommandSpecification(
-        "model tokenize", "turns a text into tokens", operands: "SOURCE", operandCount: 1...1,
+        "model tokenize", "split a text into tokens", operands: "SOURCE", operandCount: 1...1,
         options: ModelSource.textOptions + [
-            .init("special", .flag, "recognise special tokens in the text"),
-            .init("begin", .flag, "add the model's begin and end tokens, as for a prompt"),
+            .init("special", .flag, "parse special tokens in the text"),
+            .init("begin", .flag, "add the model's BOS and EOS tokens, as for a prompt"),
             .data, .config, .json,
         ],
         notes: [
             ModelSource.note,
-            "It may be a tokenizer alone, too: a GGUF file, a tokenizer.json or its folder.",
+            "SOURCE can also be just a tokenizer: a GGUF file, a tokenizer.json or its directory.",
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
@@ -38,28 +38,28 @@ enum TokenizeCommand: Command {
 }
 
 extension ModelSource {
-    /// The tokenizer alone: nothing else of the model is read.
+    /// Loads only the tokenizer, without reading the rest of the model.
     func tokenizer() throws -> Tokenizer {
         let model = try tokenizerModel()
         do throws(TokenizerError) {
             return try Tokenizer(model)
         } catch {
-            throw CommandError("The tokenizer of \(name) can't be used. \(error)")
+            throw CommandError("Cannot use the tokenizer of \(name). \(error)")
         }
     }
 }
 
-/// `bored model render`: a chat in, the text and the ids that a model sees out.
+/// `bored model render`: prints the text and token IDs that a model sees for a chat.
 enum RenderCommand: Command {
     static let specification = CommandSpecification(
-        "model render", "shows a chat as the model's template writes it", operands: "SOURCE",
+        "model render", "render a chat with the model's chat template", operands: "SOURCE",
         operandCount: 1...1,
         options: [
             .init(
                 "messages", .value("FILE"),
                 "a JSON list of messages, or an object with \"messages\" and \"tools\""),
             .init(
-                "no-generation-prompt", .flag, "leave out the beginning of the assistant's answer"),
+                "no-generation-prompt", .flag, "omit the start of the assistant's turn"),
             .data, .config, .json,
         ], notes: [ModelSource.note])
 
@@ -71,7 +71,8 @@ enum RenderCommand: Command {
         let tokenizer = try ModelSource.open(settings.operands[0], settings).tokenizer()
         guard let template = ChatTemplate(tokenizer.model) else {
             throw CommandError(
-                "\(settings.operands[0]) has no chat template, and its tokens tell no family.")
+                "\(settings.operands[0]) has no chat template, and its tokens match no known model "
+                    + "family.")
         }
         let text: String
         do throws(TemplateError) {

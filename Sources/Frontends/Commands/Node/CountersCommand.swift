@@ -3,17 +3,18 @@ import MeshNode
 import Primitives
 import Runtime
 
-/// `bored counters`: the counters of this computer's node, and what its work cost.
+/// `bored counters`: shows the local node's counters and energy cost.
 enum CountersCommand: Command {
     static let specification = CommandSpecification(
-        "counters", "shows what this computer's node did, what it dropped and why, and its energy",
+        "counters", "show the local node's activity, drop and energy counters",
         options: [
-            .init("all", .flag, "also counters that are 0"), .watts, .price, .data, .config, .json,
+            .init("all", .flag, "include counters that are 0"), .watts, .price, .data, .config,
+            .json,
         ],
         notes: [
-            "Counted since the node's start, under their names in the code, and up to",
-            "\(RuntimeSettings.metricsInterval.milliseconds) ms old.",
-            "A token passes the layers of every node of its chain: it costs the sum of theirs.",
+            "Counters reset when the node starts, and can be up to",
+            "\(RuntimeSettings.metricsInterval.milliseconds) ms old. A token passes through every",
+            "node in its chain, so its total cost is the sum over those nodes.",
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
@@ -21,7 +22,7 @@ enum CountersCommand: Command {
             let refusal = settings.string("data") == nil ? ControlClient.service.refusal : nil
             throw CommandError(
                 refusal
-                    ?? "No node runs here: start one with bored node, or name its --data directory."
+                    ?? "No local node is running. Start one with bored node, or pass --data DIR."
             )
         }
         let energy = EnergyCounters(in: modules, watts: try settings.watts())
@@ -44,13 +45,15 @@ enum CountersCommand: Command {
         return columns([["module", "counter", "count"]] + rows).joined(separator: "\n") + "\n"
     }
 
-    /// What the node's work cost; nil where there was none, and where nobody asks.
+    /// Summarizes the node's energy cost. Nil if the node did no work, or if its energy is unknown
+    /// and no price was given.
     static func sentence(_ energy: EnergyCounters, price: Double?) -> String? {
         guard let each = energy.positionsPerJoule else {
             guard price != nil, energy.positions > 0 else { return nil }
-            return "This machine's energy can't be read: give its power at full load by --watts."
+            return
+                "Cannot measure this machine's energy use. Pass its full-load power with --watts."
         }
-        let text = "\(decimal(each, each < 10 ? 3 : 0)) tokens for each joule"
+        let text = "\(decimal(each, each < 10 ? 3 : 0)) tokens per joule"
         guard let price, let million = energy.price(ofMillionAt: price) else { return text }
         return text + "; a million tokens cost \(decimal(million, million < 1 ? 4 : 2))"
     }
@@ -68,9 +71,9 @@ enum CountersCommand: Command {
 extension OptionSpecification {
     static let watts = OptionSpecification(
         "watts", .value("N"),
-        "this machine's power at full load, where it can't measure its energy")
+        "this machine's power draw at full load, used if it cannot be measured")
     static let price = OptionSpecification(
-        "price", .value("P"), "price of a kilowatt hour, to tell what a million tokens cost")
+        "price", .value("P"), "price per kWh, for reporting the cost of a million tokens")
 }
 
 extension Settings {

@@ -6,19 +6,19 @@ import Service
 import Synchronization
 import Tensors
 
-/// `bored devices`: what could compute beside the processor.
+/// `bored devices`: lists the OpenCL devices, and tests and benchmarks each one.
 enum DevicesCommand: Command {
     static let specification = CommandSpecification(
-        "devices", "lists graphics cards, and tries them",
+        "devices", "list and test GPUs",
         options: [
             .threads,
-            .init("serve", .value("NUMBER"), "be a device's process; the program does that itself"),
+            .init("serve", .value("NUMBER"), "run as a device's worker process (internal)"),
             .config, .json,
         ])
 
-    /// This very program, also after an upgrade has replaced its file.
+    /// The path of the running executable, which stays valid after an upgrade replaces the file.
     fileprivate static let program = ChildProcess.ownPath
-    fileprivate static let advice = "install your card's OpenCL driver, and ocl-icd-libopencl1"
+    fileprivate static let advice = "install your GPU's OpenCL driver and ocl-icd-libopencl1"
 
     static func run(_ settings: Settings) throws -> Int32 {
         if let number = try settings.integer("serve", in: 0...255) {
@@ -44,13 +44,12 @@ enum DevicesCommand: Command {
             Console.sentence(
                 "   "
                     + (fault.map { "not used: it \($0)" }
-                        ?? "self-test: the same bits as the processor"))
+                        ?? "self-test: bit-identical to the CPU"))
             for speed in speeds {
                 Console.line(
-                    "   \(speed.format.name), "
-                        + "\(speed.rowCount == 1 ? "single tokens" : "prompts"): "
+                    "   \(speed.format.name), \(speed.rowCount == 1 ? "decode" : "prefill"): "
                         + "\(decimal(2 * speed.device / 1e9, 1)) GFLOP/s, "
-                        + "\(decimal(speed.device / speed.processor, 2)) times the processor")
+                        + "\(decimal(speed.device / speed.processor, 2))x the CPU")
             }
         }
         return 0
@@ -80,22 +79,22 @@ enum DevicesCommand: Command {
 }
 
 extension OptionSpecification {
-    /// What computes: every command that has the first has all.
+    /// The compute options. Every command that takes `--kernel` takes all of them.
     static let computing: [OptionSpecification] = [
         .kernel,
         .init(
             "device", .value("NAME"),
-            "a graphics card to compute with: none, auto, or a number or name of bored devices",
+            "GPU to use: none, auto, or a number or name from bored devices",
             standard: "none"),
-        .init("device-memory", .value("SIZE"), "its memory to use; by default three quarters"),
+        .init("device-memory", .value("SIZE"), "GPU memory to use (default: three quarters)"),
     ]
 }
 
 extension Settings {
-    /// A process has one device, whoever asks for it; nil until somebody does.
+    /// The process's single device, shared by all callers. The outer nil means not chosen yet.
     private static let chosen = Mutex<Device??>(nil)
 
-    /// What `--kernel` and `--device` say.
+    /// The kernels selected by `--kernel` and `--device`.
     func kernels() throws -> Kernels {
         let word = string("device")?.trimmingSpaces.lowercased() ?? "none"
         let device = try Self.chosen.withLock { chosen -> Device? in
@@ -109,7 +108,7 @@ extension Settings {
         return Kernels(level: try kernelLevel(), device: device)
     }
 
-    /// The one with most memory of those that are meant and pass.
+    /// Picks the matching device with the most memory that passes the self-test.
     private func choose(_ word: String) throws -> Device? {
         let all = DeviceDescription.all(program: DevicesCommand.program)
         let meant = all.filter { device in
@@ -120,8 +119,8 @@ extension Settings {
                 ? device.isGraphicsCard : word.count > 1 && device.name.lowercased().contains(word)
         }
         guard !meant.isEmpty || word == "auto" else {
-            let help = all.isEmpty ? DevicesCommand.advice : "bored devices lists them"
-            throw CommandError("There is no device '\(word)': \(help).")
+            let help = all.isEmpty ? DevicesCommand.advice : "run bored devices to list them"
+            throw CommandError("Device '\(word)' was not found: \(help).")
         }
         for description in meant.sorted(by: { $0.memoryByteCount > $1.memoryByteCount }) {
             do {

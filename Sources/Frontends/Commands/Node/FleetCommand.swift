@@ -5,20 +5,21 @@ import MeshNode
 import Primitives
 import Runtime
 
-/// `bored fleet new`: a swarm with a lock.
+/// `bored fleet new`: creates a fleet, a swarm that only members can join.
 enum FleetNewCommand: Command {
     static let specification = CommandSpecification(
-        "fleet new", "makes a mesh that only members can join", operands: "NAME",
+        "fleet new", "create a private mesh that only members can join", operands: "NAME",
         operandCount: 1...1,
         options: Admission.terms + [.data, .config, .json],
-        notes: ["This computer has the key, and is the first member."])
+        notes: ["This computer holds the fleet key and becomes the first member."])
 
     static func run(_ settings: Settings) throws -> Int32 {
         let directory = try settings.dataDirectory()
         let lock = try directory.lockRoster()
         if let old = try directory.roster() {
             throw CommandError(
-                "This folder has the key of the fleet \(old.name): make another with --data DIR."
+                "This data directory already holds the key of fleet \(old.name). Use --data DIR to "
+                    + "create another fleet."
             )
         }
         var roster = Roster(
@@ -28,21 +29,21 @@ enum FleetNewCommand: Command {
         try directory.keep(own)
         FleetListCommand.show(roster, settings)
         Console.note(
-            "(Keep a copy of \(directory.rosterPath), and keep it secret. Next: bored node, "
-                + "then bored fleet invite.)")
+            "(Back up \(directory.rosterPath) and keep it secret. Next, run bored node, then bored "
+                + "fleet invite.)")
         return 0
     }
 }
 
-/// `bored fleet admit`: a certificate for a node that exists.
+/// `bored fleet admit`: issues a certificate for an existing node.
 enum FleetAdmitCommand: Command {
     static let specification = CommandSpecification(
-        "fleet admit", "lets a node into the fleet, or stay longer", operands: "NODE",
+        "fleet admit", "admit a node to the fleet, or extend its membership", operands: "NODE",
         operandCount: 1...1,
         options: Admission.options,
         notes: [
-            "NODE is the id that bored key prints there. There, type: bored node --join LINE",
-            "The line is of no use to any other computer.",
+            "NODE is the ID that bored key prints on that computer. The code works only there.",
+            "example: bored node --join CODE",
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
@@ -52,14 +53,15 @@ enum FleetAdmitCommand: Command {
     }
 }
 
-/// `bored fleet invite`: a certificate, and its member's key with it.
+/// `bored fleet invite`: issues a certificate together with a new member key.
 enum FleetInviteCommand: Command {
     static let specification = CommandSpecification(
-        "fleet invite", "prints a line that brings a new computer into the fleet",
+        "fleet invite", "print an invite code that adds a computer to the fleet",
         options: Admission.options,
         notes: [
-            "There, type: bored node --join LINE",
-            "The line is a password: whoever has it is this member. Make one for each computer.",
+            "Treat the code as a password: anyone who has it is this member. Create one code per "
+                + "computer, and use it there to join.",
+            "example: bored node --join CODE",
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
@@ -68,12 +70,12 @@ enum FleetInviteCommand: Command {
     }
 }
 
-/// `bored fleet join`: keeps an invitation without starting a node.
+/// `bored fleet join`: saves an invitation without starting a node.
 enum FleetJoinCommand: Command {
     static let specification = CommandSpecification(
-        "fleet join", "makes this computer a member, also without a node", operands: "LINE",
+        "fleet join", "join a fleet without starting a node", operands: "CODE",
         operandCount: 1...1, options: [.data, .config, .json],
-        notes: ["If LINE is -, reads the standard input, which other users can't see."])
+        notes: ["If CODE is -, it is read from standard input, which hides it from other users."])
 
     static func run(_ settings: Settings) throws -> Int32 {
         var text = settings.operands[0]
@@ -85,7 +87,7 @@ enum FleetJoinCommand: Command {
         let invitation = try Joining.read(text)
         guard let fleet = Fleet(swarm: invitation.swarm), let certificate = invitation.certificate
         else {
-            throw CommandError("This line invites to no fleet: give it to bored node --join.")
+            throw CommandError("This invite code is not for a fleet. Pass it to bored node --join.")
         }
         let directory = try settings.dataDirectory()
         try directory.door(of: fleet, certificate, invitation.secret, certificate.member)
@@ -96,16 +98,18 @@ enum FleetJoinCommand: Command {
         Console.line(
             settings.wantsJSON
                 ? line.text
-                : "Member of the fleet \(fleet.key.short) until \(Day.text(certificate.until)).")
-        if directory.runningNode() != nil { Console.note("(Start this computer's node again.)") }
+                : "Member of fleet \(fleet.key.short) until \(Day.text(certificate.until)).")
+        if directory.runningNode() != nil {
+            Console.note("(Restart the local node to apply this.)")
+        }
         return 0
     }
 }
 
-/// `bored fleet list`.
+/// `bored fleet list`: shows the fleet's key and members.
 enum FleetListCommand: Command {
     static let specification = CommandSpecification(
-        "fleet list", "shows the fleet's key and members", options: [.data, .config, .json])
+        "fleet list", "show the fleet's key and members", options: [.data, .config, .json])
 
     static func run(_ settings: Settings) throws -> Int32 {
         show(try Admission.roster(in: try settings.dataDirectory()), settings)
@@ -142,14 +146,14 @@ enum FleetListCommand: Command {
     }
 }
 
-/// `bored fleet revoke`: shuts a member out, and tells the fleet.
+/// `bored fleet revoke`: revokes a member and notifies the fleet.
 enum FleetRevokeCommand: Command {
     static let specification = CommandSpecification(
-        "fleet revoke", "shuts a member out of the fleet", operands: "MEMBER", operandCount: 1...1,
+        "fleet revoke", "revoke a member of the fleet", operands: "MEMBER", operandCount: 1...1,
         options: Admission.ways,
         notes: [
-            "MEMBER is a name or an id from bored fleet list.",
-            "exit codes: 0 the fleet was told, 1 not: run it again when a node can be reached.",
+            "MEMBER is a name or an ID from bored fleet list.",
+            "exit codes: 0 the fleet was notified, 1 it was not (retry when a node is reachable).",
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
@@ -164,16 +168,17 @@ enum FleetRevokeCommand: Command {
         }
         guard meant.count == 1 else {
             throw CommandError(
-                "'\(word)' names \(meant.count) members: take an id from bored fleet list.")
+                "'\(word)' matches \(meant.count) members. Use an ID from bored fleet list.")
         }
         roster.members[meant[0]].isRevoked = true
         let now = WallTime.now().seconds
         let revoked = roster.members.filter { $0.isRevoked && $0.until > now }.map(\.id)
         guard revoked.count <= Limits.revokedMemberCount else {
             throw CommandError(
-                "\(Limits.revokedMemberCount) members are shut out already: make a new fleet.")
+                "The limit of \(Limits.revokedMemberCount) revoked members has been reached. "
+                    + "Create a new fleet.")
         }
-        // By the clock, so that an old copy of the roster still makes the newest list.
+        // Use the clock, so that even an old copy of the roster produces the newest list.
         roster.sequence = max(roster.sequence + 1, now)
         try directory.keep(roster, holding: lock)
         try directory.keep(
@@ -183,8 +188,8 @@ enum FleetRevokeCommand: Command {
         return 0
     }
 
-    /// Whoever is met gets the list, and hands it on. The key certifies its own visit, so that this
-    /// works whatever has become of this computer's membership.
+    /// Sends the revocation list to the peers it reaches, which forward it. The fleet key certifies
+    /// a temporary member for this, so it works whatever the state of this machine's membership.
     private static func tell(_ roster: Roster, _ settings: Settings) throws {
         let (directory, secret) = (try settings.dataDirectory(), Bytes32(SystemEntropy.bytes(32)))
         var invitation = Invitation(swarm: roster.fleet.swarmName, addresses: [])
@@ -202,7 +207,7 @@ enum FleetRevokeCommand: Command {
         var end = SystemClock.now() + (try settings.seconds("wait"))
         while SystemClock.now() < end, !loop.isSignalled {
             _ = try loop.turn(until: end)
-            // Time for a packet that was lost.
+            // Allow time to retransmit a lost packet.
             if !loop.node.knownStates.isEmpty { end = min(end, SystemClock.now() + .seconds(1)) }
         }
         guard loop.node.peerCount > 0 else { throw ClientNode.nobodyAnswers(at: contacts) }
@@ -210,18 +215,18 @@ enum FleetRevokeCommand: Command {
     }
 }
 
-/// How the holder of a fleet's key lets somebody in.
+/// The options and logic with which the holder of a fleet key admits members.
 private enum Admission {
     static let terms: [OptionSpecification] = [
-        .init("name", .value("NAME"), "what bored fleet list calls the member"),
-        .init("region", .value("NAME"), "where the member is, in up to 8 characters"),
+        .init("name", .value("NAME"), "the member's name in bored fleet list"),
+        .init("region", .value("NAME"), "the member's region, up to 8 characters"),
         .init(
             "until", .value("DAY"),
-            "when the membership ends, such as 2027-01-31; by default in a year"),
+            "date the membership expires, such as 2027-01-31 (default: in a year)"),
     ]
     static let ways: [OptionSpecification] = [
-        .init("peer", .list("ADDR:PORT"), "a node of the fleet; by default this computer's"),
-        .init("wait", .value("SECONDS"), "how long to wait for the node's answer", standard: "5"),
+        .init("peer", .list("ADDR:PORT"), "a node in the fleet (default: the local node)"),
+        .init("wait", .value("SECONDS"), "how long to wait for the node", standard: "5"),
         .data, .config, .json,
     ]
     static let options = terms + ways
@@ -244,14 +249,16 @@ private enum Admission {
         Console.line(settings.wantsJSON ? line.text : invitation.text)
         if invitation.addresses.isEmpty {
             Console.note(
-                "(No node of the fleet answers here, so the line has no address: --peer adds one.)")
+                "(No local fleet node responded, so the code contains no address. Add one with "
+                    + "--peer.)")
         }
         return 0
     }
 
     static func roster(in directory: DataDirectory) throws -> Roster {
         guard let roster = try directory.roster() else {
-            throw CommandError("This computer has no fleet's key: bored fleet new NAME makes one.")
+            throw CommandError(
+                "This computer has no fleet key. Create one with bored fleet new NAME.")
         }
         return roster
     }
@@ -259,21 +266,23 @@ private enum Admission {
     static func name(_ typed: String) throws -> String {
         let name = String(typed.trimmingSpaces)
         guard name.isPlain, name.utf8.count <= Limits.clientNameByteCount else {
-            throw UsageError("A name has up to \(Limits.clientNameByteCount) bytes of plain text.")
+            throw UsageError(
+                "A name must be plain text of at most \(Limits.clientNameByteCount) bytes.")
         }
         return name
     }
 
-    /// Who is a member already keeps name and region, unless others are given.
+    /// Admits a node. An existing member keeps its name and region unless new ones are given.
     static func admit(_ id: NodeID, to roster: inout Roster, _ settings: Settings) throws
         -> Invitation
     {
         let known = roster.members.first { $0.id == id }
         guard known?.isRevoked != true else {
             throw CommandError(
-                "\(id.short) was shut out, and its key stays so: use bored fleet invite.")
+                "\(id.short) was revoked, and its key cannot be readmitted. Use bored fleet invite."
+            )
         }
-        // In a file or in the environment it says where this computer is.
+        // A region from the config file or the environment describes this machine, not the member.
         let typed = settings.typedNames.contains("region") ? settings.string("region") : nil
         let region = typed?.trimmingSpaces.lowercased() ?? known?.region ?? ""
         guard region.utf8.count <= Certificate.regionByteCount,
@@ -285,7 +294,7 @@ private enum Admission {
         let day = settings.string("until") ?? Day.text(now + 365 * 86_400)
         guard let until = Day.seconds(day.trimmingSpaces), until > now else {
             throw UsageError(
-                "--until takes a day after \(Day.text(now)), written like that, not '\(day)'.")
+                "--until takes a date after \(Day.text(now)), in that format, not '\(day)'.")
         }
         let name = try settings.string("name").map(name) ?? known?.name ?? ""
         roster.members.removeAll { $0.id == id }

@@ -6,20 +6,21 @@ import Primitives
 import Runtime
 import Wire
 
-/// `bored invite`: what others need to join the swarm of this computer's node.
+/// `bored invite`: prints an invite code for the local node's swarm.
 enum InviteCommand: Command {
     static let specification = CommandSpecification(
-        "invite", "prints a line by which others join this computer's mesh",
+        "invite", "print an invite code for joining this computer's mesh",
         options: [
             .swarm, .data,
             .init(
-                "wait", .value("SECONDS"), "how long to wait for the node's answer", standard: "5"),
+                "wait", .value("SECONDS"), "how long to wait for the node", standard: "5"),
             .config, .json,
         ],
         notes: [
-            "The others type: bored node --join LINE",
-            "The line is no password, and tells the addresses of this computer's node.",
-            "exit codes: 0 printed, 1 no node runs here, or nobody else can reach it.",
+            "The code contains the local node's addresses and is not a password. Use it on another "
+                + "computer to join.",
+            "example: bored node --join CODE",
+            "exit codes: 0 success, 1 no local node is running or others cannot reach it.",
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
@@ -27,14 +28,15 @@ enum InviteCommand: Command {
         let node = try runningNode(settings, directory)
         guard Fleet(swarm: node.swarm) == nil else {
             throw CommandError(
-                "This node is in a fleet: who has its key invites by bored fleet invite.")
+                "This node is in a fleet. The holder of the fleet key can invite members with "
+                    + "bored fleet invite.")
         }
         let known = try addresses(of: node, settings)
         let addresses = known.filter { !$0.isLoopback && !$0.isUnspecified }
         guard !addresses.isEmpty else {
             throw CommandError(
-                "Nobody else can reach the node of this computer: it has no network, or listens on "
-                    + "this machine alone. Start it with --listen [::]:7777.")
+                "Other computers cannot reach the local node: it has no network or listens only on "
+                    + "loopback. Start it with --listen [::]:7777.")
         }
         let invitation = Invitation(swarm: node.swarm, addresses: addresses)
         if settings.wantsJSON {
@@ -53,13 +55,13 @@ enum InviteCommand: Command {
         }
         if addresses.allSatisfy(\.isPrivate) {
             Console.note(
-                "(It leads to \(BootstrapPeers.list(addresses)): computers in other networks don't "
-                    + "get there.)")
+                "(The code points to \(BootstrapPeers.list(addresses)), which other networks "
+                    + "cannot reach.)")
         }
         return 0
     }
 
-    /// Where this computer's node is reached; nothing where none runs in the swarm.
+    /// The local node's addresses, or none if no local node is running in the swarm.
     static func addresses(in swarm: String, _ settings: Settings) throws -> [PeerAddress] {
         guard let node = settings.askedNode(try settings.dataDirectory()), node.swarm == swarm
         else { return [] }
@@ -67,10 +69,12 @@ enum InviteCommand: Command {
             of: Place(address: node.reachableAddress, swarm: swarm, id: node.id), settings)
     }
 
+    /// The address, swarm and ID of the local node.
     private struct Place {
         var address: PeerAddress
         var swarm: String
-        /// Nil where only the port is known: the service's node speaks to its group alone.
+        /// Nil if only the port is known, because the service's node answers only members of its
+        /// group.
         var id: NodeID?
     }
 
@@ -85,11 +89,10 @@ enum InviteCommand: Command {
             return Place(address: address, swarm: swarm)
         }
         throw CommandError(
-            "No node runs here: start one with bored node, or name its --data directory.")
+            "No local node is running. Start one with bored node, or pass --data DIR.")
     }
 
-    /// What the node's record says of where it is reached. Where strangers can't call it, its
-    /// anchors connect them with it.
+    /// The addresses in the node's record, preceded by its home relays if it is behind NAT.
     private static func addresses(of place: Place, _ given: Settings) throws -> [PeerAddress] {
         let settings = try Settings.visiting(place.swarm, from: given.string("data"))
         let patience = try given.seconds("wait")

@@ -3,10 +3,10 @@ import JSON
 import Primitives
 import Runtime
 
-/// `bored key`: who this node is.
+/// `bored key`: shows this node's ID and public keys.
 enum KeyCommand: Command {
     static let specification = CommandSpecification(
-        "key", "shows who this node is", options: [.data, .config, .json])
+        "key", "show this node's ID and public keys", options: [.data, .config, .json])
 
     static func run(_ settings: Settings) throws -> Int32 {
         let (keys, running) = try TargetDirectory(settings).change { directory in

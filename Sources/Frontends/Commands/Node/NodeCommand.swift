@@ -17,47 +17,48 @@ import Wire
 /// `bored node`: runs a node of the mesh on this computer.
 enum NodeCommand: Command {
     static let specification = CommandSpecification(
-        "node", "lends this computer to the mesh",
+        "node", "run a node that shares this computer with the mesh",
         options: [
             .init(
                 "listen", .value("ADDR:PORT"),
-                "the address to listen on, by default all of IPv6 and IPv4; port 0 is any free one",
+                "address to listen on; [::] covers IPv6 and IPv4, and port 0 picks a free port",
                 standard: "[::]:7777"),
             .init(
                 "advertise", .list("ADDR:PORT"),
-                "where others reach this node, if it can't know: a published or forwarded port",
+                "public address, if the node cannot detect it: a published or forwarded port",
                 plural: "advertise"),
-            .init("no-port-mapping", .flag, "don't ask this home's router to open a port"),
-            .init("no-relay", .flag, "don't carry packets between others who can't meet"),
+            .init("no-port-mapping", .flag, "don't ask the router for a port mapping"),
+            .init("no-relay", .flag, "don't relay traffic between other peers"),
             .peers, .swarm, .data,
             .init(
                 "model", .list("NAME"),
-                "a model to run layers of, by name or digest; by default the embedded one"),
+                "model to serve, by name or digest (default: the embedded model)"),
             .init(
                 "memory", .value("SIZE"),
-                "memory for weights; by default half of this machine's"),
+                "memory for weights (default: half of RAM)"),
             .init(
-                "disk", .value("SIZE"), "disk space for models from peers; by default without limit"
+                "disk", .value("SIZE"),
+                "disk space for models fetched from peers (default: unlimited)"
             ),
-            .init("layers", .value("N"), "layers of each model to run at most"),
+            .init("layers", .value("N"), "maximum layers to run per model"),
             .init(
                 "cache", .value("SIZE"),
-                "memory for KV caches; by default 1G, or a quarter of this machine's if less"
+                "memory for KV caches (default: 1G or a quarter of RAM, whichever is less)"
             ),
             .init(
                 "keep", .value("SECONDS"),
-                "how long to keep the KV cache of a request for the same client's next one",
+                "how long to keep a request's KV cache for the same client's next request",
                 standard: "600"),
-            .init("region", .value("NAME"), "where this computer is, in up to 8 characters"),
+            .init("region", .value("NAME"), "this computer's region, up to 8 characters"),
             .threads, .kernel,
         ] + OptionSpecification.policy + OptionSpecification.watching + [.config, .json],
         notes: [
             "example: bored node --peer 192.0.2.7:7777 --model boredling",
-            "SIGTERM and SIGINT make it leave in order.",
+            "SIGTERM and SIGINT shut the node down gracefully.",
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
-        // First, so that a mistake in an address ends the command before anything starts.
+        // Parse addresses first, so that an invalid one fails before anything starts.
         var contacts = ContactSearch(try settings.contactNames())
         let directory = try settings.dataDirectory()
         let lock = try directory.lock()
@@ -85,7 +86,7 @@ enum NodeCommand: Command {
         try directory.announce(running, holding: lock)
         log.write("listening", "node \(keys.id.short) on \(loop.address), swarm \(swarm)")
         if loop.address.isIPv4, try settings.address("listen")?.isIPv4 == false {
-            log.write("listening", "on IPv4 alone: this machine has no IPv6")
+            log.write("listening", "on IPv4 only: this machine has no IPv6")
         }
         if let metrics {
             log.write("metrics", "at http://\(metrics.address)/metrics")
@@ -153,13 +154,12 @@ enum NodeCommand: Command {
         }
         loop.presence = presence
         loop.directory = directory
-        // A machine that always works for others needs no low priority.
+        // A dedicated machine does not need to run at low priority.
         loop.isBackground = presence.policy.mode != .always
         return loop
     }
 
-    /// Adds the models that `--model` names, from the store or else from peers, and returns their
-    /// names.
+    /// Adds the models from `--model`, using the store or else peers, and returns their names.
     private static func addModels(
         _ settings: Settings, keys: NodeKeys, store: ModelStore, log: NodeLog,
         loop: inout NodeLoop
@@ -174,7 +174,7 @@ enum NodeCommand: Command {
             log.write(
                 "left out",
                 others.joined(separator: ", ")
-                    + ": a node serves \(Limits.modelsPerNode) models at most")
+                    + ": a node serves at most \(Limits.modelsPerNode) models")
         }
         return try names.prefix(Limits.modelsPerNode).map { word in
             let name = try store.nameOfModel(word, keys: keys)
@@ -187,7 +187,7 @@ enum NodeCommand: Command {
                 }
                 return model.manifest.name
             }
-            log.write("searching", "model \(name) among the peers")
+            log.write("searching", "for model \(name) on peers")
             let query = ManifestQuery(name)
             loop.with { node, now, outbox in
                 node.findModel(query, isServed: true, at: now, into: &outbox)
@@ -196,17 +196,19 @@ enum NodeCommand: Command {
         }
     }
 
-    /// The next start needs no `--join`.
+    /// Saves the invitation so that the next start does not need `--join`.
     private static func remember(
         _ invitation: Invitation?, in directory: DataDirectory, _ log: NodeLog
     ) {
         guard let invitation else { return }
         do { try directory.keep(invitation) } catch {
-            log.write("join", "the next start needs --join again: \(error)")
+            log.write(
+                "join",
+                "cannot save the invite code, so the next start needs --join again: \(error)")
         }
     }
 
-    /// Nil for a node that only this machine reaches, and where nobody wants it.
+    /// Starts local discovery. Returns nil if it is disabled or the node listens only on loopback.
     private static func localNetwork(
         _ settings: Settings, swarm: String, log: NodeLog, _ loop: borrowing NodeLoop
     ) -> LocalNetwork? {
@@ -216,7 +218,7 @@ enum NodeCommand: Command {
                 loop.node.id, swarm: SwarmKey(name: swarm), bound: loop.address,
                 doorbell: loop.doorbell)
         } catch {
-            log.write("local", "nodes of this network are not looked for: \(error)")
+            log.write("local", "network discovery is unavailable: \(error)")
             return nil
         }
     }
@@ -231,7 +233,7 @@ enum NodeCommand: Command {
             metrics?.update(loop.node, at: SystemClock.now())
             local?.note(isAlone: loop.node.peerCount == 0)
             while let address = local?.next() {
-                log.write("found", "a node of this network at \(address)")
+                log.write("found", "a node on the local network at \(address)")
                 loop.with { node, now, outbox in node.meet([address], at: now, into: &outbox) }
             }
             let nextLook = try contacts.advance(&loop, log)
@@ -248,10 +250,10 @@ enum NodeCommand: Command {
     }
 }
 
-/// Resolves the names of `--peer`, again and again as long as the node has no peers: the other
-/// containers of a service may start later than this one.
+/// Resolves the `--peer` names repeatedly while the node has no peers, because other containers of
+/// a service may start later than this one.
 ///
-/// Resolving can block for seconds, so a thread of its own does it.
+/// Resolution can block for seconds, so it runs on its own thread.
 struct ContactSearch: ~Copyable {
     private let names: [PeerName]
     private let answers = Mailbox<Answer>(capacity: 1)
@@ -260,6 +262,7 @@ struct ContactSearch: ~Copyable {
     private var wait = Interval.milliseconds(200)
     private var hasComplained = false
 
+    /// The result of resolving all names once.
     private struct Answer: Sendable {
         var addresses: [PeerAddress] = []
         var error: ResolveError?
@@ -280,7 +283,7 @@ struct ContactSearch: ~Copyable {
         return question == nil ? nextQuestion : now + Self.lookInterval
     }
 
-    /// The machine is in another network: names may have addresses now.
+    /// Retries immediately after a network change, when the names may have become resolvable.
     mutating func hurry() {
         nextQuestion = SystemClock.now()
         wait = .milliseconds(200)
@@ -319,7 +322,7 @@ struct ContactSearch: ~Copyable {
                 hasComplained = true
                 log.write(
                     "waiting",
-                    "for a peer: \(other) has IPv6 alone, and this node IPv4: start it with "
+                    "for a peer: \(other) is IPv6-only, but this node is on IPv4. Start it with "
                         + "--listen [::]:\(loop.address.port)")
             }
         }
@@ -327,7 +330,7 @@ struct ContactSearch: ~Copyable {
     }
 }
 
-/// Writes down where the node is, when that changes, and whether another one has its key.
+/// Logs changes in the node's addresses and reachability, and warns if another node uses its key.
 struct NetworkChangeLog {
     private var addresses: [PeerAddress]
     private var reach: String?
@@ -335,15 +338,15 @@ struct NetworkChangeLog {
 
     init(_ node: borrowing Node) { addresses = node.record.addresses }
 
-    /// True where the node is reached at other addresses than before.
+    /// Logs any changes. Returns true if the node's addresses changed.
     mutating func write(_ node: borrowing Node, to log: NodeLog) -> Bool {
         if node.findings.isKeyUsedElsewhere, !isKeyUsedElsewhere {
             isKeyUsedElsewhere = true
             let place = node.findings.otherUser.map { " at \($0)" } ?? ""
             log.write(
                 "key",
-                "another node\(place) has the same key, so others take the two for one: was this "
-                    + "data folder copied? Give one of them a folder of its own with --data DIR")
+                "another node\(place) has the same key, so peers treat the two as one. If this "
+                    + "data directory was copied, give one of them its own with --data DIR")
         }
         let sentence = node.record.reach?.sentence
         if let sentence, sentence != reach { log.write("reach", sentence) }
@@ -356,13 +359,13 @@ struct NetworkChangeLog {
     }
 }
 
-/// The log of a node, on the standard error.
+/// A node's log, written to standard error.
 struct NodeLog {
     let isJSON: Bool
     let swarm: String
 
-    /// Writes `12:34:56 event  text`, without the time where the journal has it, or one JSON
-    /// object.
+    /// Writes `12:34:56 event  text` or one JSON object. The text form omits the time under
+    /// journald.
     func write(_ event: String, _ text: String) {
         let time = clockText()
         if isJSON {
@@ -377,11 +380,11 @@ struct NodeLog {
         }
     }
 
-    /// Whether the lines go to systemd's journal, which notes the time of each itself
-    /// (systemd.exec(5), JOURNAL_STREAM).
+    /// Whether standard error goes to the systemd journal, which adds its own timestamps. See
+    /// JOURNAL_STREAM in systemd.exec(5).
     private static let isJournal: Bool = {
         var status = stat()
-        // The structure is this closure's own.
+        // The pointer refers to a local variable.
         guard unsafe fstat(STDERR_FILENO, &status) == 0 else { return false }
         return environmentValue("JOURNAL_STREAM") == "\(status.st_dev):\(status.st_ino)"
     }()
@@ -391,44 +394,45 @@ struct NodeLog {
         case .met(let id, let address): write("met", "\(id.short) at \(address)")
         case .lost(let id): write("lost", id.short)
         case .bootstrapSilent(let address):
-            write("silent", "nobody of the swarm \(swarm) answers at \(address)")
-        case .chosen(let model, let layers): write("chosen", "\(model) layers \(layers)")
+            write("silent", "no node of swarm \(swarm) responds at \(address)")
+        case .chosen(let model, let layers):
+            write("chosen", "\(model) layers \(layers.inclusiveText)")
         case .fetching(let model, let count):
             write("fetching", "\(count) pieces of \(model) from peers")
-        case .ready(let model, let layers): write("ready", "\(model) layers \(layers)")
+        case .ready(let model, let layers):
+            write("ready", "\(model) layers \(layers.inclusiveText)")
         case .loadFailed(let model, let layers):
             write(
                 "failed",
-                "\(model) layers \(layers) can't be loaded: what is damaged is fetched again, "
-                    + "or import it again")
+                "cannot load \(model) layers \(layers.inclusiveText): damaged pieces will be "
+                    + "fetched again, or you can reimport the model")
         case .layersLost(let model):
             write(
                 "failed",
-                "\(model) can't be read any more: its disk has failed or is gone, or a file was "
-                    + "cut short. Other nodes take over; check the disk")
+                "\(model) is no longer readable: the disk failed or was removed, or a file was "
+                    + "truncated. Other nodes will take over; check the disk")
         case .released(let model): write("released", model)
-        case .stageOpened(let layers): write("stage", "layers \(layers)")
+        case .stageOpened(let layers): write("stage", "layers \(layers.inclusiveText)")
         case .stageClosed: write("closed", "a stage")
         case .addressLearned(let address): write("address", "peers see this node at \(address)")
         case .evicted(let model, let count):
-            write("evicted", "\(count) pieces of \(model): others hold them, and room was needed")
+            write("evicted", "\(count) pieces of \(model) to free space; peers still hold them")
         case .diskFull(let model):
             write(
                 "disk",
-                "no room for more of \(model): make room on the disk, lend more by "
-                    + "--disk, or remove models")
-        case .chunkRefused(let root): write("fetch", "piece \(root.short) can't be had just now")
+                "no space for more of \(model). Free up disk space, raise --disk, or remove models")
+        case .chunkRefused(let root): write("fetch", "piece \(root.short) is currently unavailable")
         case .migrated(let id, let source, let successor):
             write("handoff", "\(id) from \(source.short) to \(successor.short)")
         case .presence(let presence): write("presence", presence.word)
         }
     }
 
-    /// Local time of day.
+    /// The local time of day.
     private func clockText() -> String {
         var seconds = time(nil)
         var parts = unsafe tm()
-        // Both structures are this function's own.
+        // Both pointers refer to local variables.
         unsafe localtime_r(&seconds, &parts)
         return unsafe [parts.tm_hour, parts.tm_min, parts.tm_sec].map { part in
             part < 10 ? "0\(part)" : "\(part)"
@@ -437,15 +441,14 @@ struct NodeLog {
 }
 
 extension OptionSpecification {
-    /// Who else may ask the node how it is, and what they are told of its energy.
+    /// Options for monitoring a node: access by other users, metrics and energy cost.
     static let watching: [OptionSpecification] = [
         .init(
             "group", .value("NAME"),
-            "members of this group may pause the node and see its counters, as its owner may"),
+            "let members of this group pause the node and read its counters"),
         .init(
             "metrics", .value("ADDR:PORT"),
-            "tell Prometheus how the node is, at /metrics of this address; a port alone is one of "
-                + "this machine's own, 127.0.0.1"),
+            "serve Prometheus metrics at /metrics on this address; a bare port binds to 127.0.0.1"),
         .watts, .price,
     ]
 }
@@ -455,12 +458,12 @@ extension Settings {
         guard let name = string("group") else { return nil }
         guard let group = UserGroup(named: name) else {
             throw UsageError(
-                "--group takes a group of this machine: there is none named '\(name)'.")
+                "--group takes a group on this machine, but '\(name)' does not exist.")
         }
         return group
     }
 
-    /// A port alone is one of loopback: what watches a node is rarely meant for everybody.
+    /// The address from `--metrics`. A bare port binds to loopback, as metrics are rarely public.
     func metricsAddress() throws -> PeerAddress? {
         guard let text = string("metrics") else { return nil }
         guard let address = PeerAddress(UInt16(text) == nil ? text : "127.0.0.1:" + text) else {

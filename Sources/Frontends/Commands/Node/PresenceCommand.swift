@@ -5,16 +5,16 @@ import Primitives
 import Runtime
 import Wire
 
-/// `bored presence`: whether this computer is idle, and why.
+/// `bored presence`: shows whether this machine is idle, and why.
 enum PresenceCommand: Command {
     static let specification = CommandSpecification(
-        "presence", "shows whether this computer is idle, and why",
+        "presence", "show whether this computer is idle, and why",
         options: [
-            .init("explain", .flag, "show every condition, and what would have to change"), .data,
+            .init("explain", .flag, "show every condition and what would have to change"), .data,
         ] + OptionSpecification.policy + [.config, .json],
         notes: [
-            "Asks the running node of the data directory; if none runs, reads the sensors itself.",
-            "exit codes: 0 idle, 1 not.",
+            "Queries the data directory's node, or reads the sensors directly if none is running.",
+            "exit codes: 0 idle, 1 not idle.",
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
@@ -37,9 +37,9 @@ enum PresenceCommand: Command {
         var lines =
             isRunning
             ? ["the node is \(state) (for \(durationText(seconds: report.seconds)))"]
-            : ["no node runs here; it would be \(state)"]
-        // What nothing here can tell is for those who ask for every condition.
-        // How others reach the node is a sentence, and stands below the table.
+            : ["no local node is running; it would be \(state)"]
+        // Unavailable signals appear only with `--explain`. Reachability is a full sentence, so it
+        // goes below the table.
         let reach = report.signals.filter { $0.name == PresenceReport.reachSignal }
         let signals = report.signals.filter {
             (explains || ($0.value != "-" && $0.isTelling)) && !reach.contains($0)
@@ -58,7 +58,7 @@ enum PresenceCommand: Command {
         }
         lines.append("")
         lines += columns(
-            [["reason", "stands", "it is asked that"]]
+            [["reason", "status", "requirement"]]
                 + report.reasons.map { [$0.name, $0.outcome, $0.demand] })
         let remedies = report.reasons.filter { !$0.remedy.isEmpty }
         lines += ["", "what would have to change:"]
@@ -73,21 +73,21 @@ enum PresenceCommand: Command {
 }
 
 extension SignalReading {
-    /// Whether there is something to tell: most computers are no vehicles.
+    /// Whether the signal is worth showing. Most computers receive no vehicle signals.
     fileprivate var isTelling: Bool { name != "vehicle lines" || !value.hasPrefix("0 taken, 0 ") }
 }
 
-/// `bored pause`: writes the pause to the data directory, and tells the running node.
+/// `bored pause`: records a pause in the data directory and notifies the running node.
 enum PauseCommand: Command {
     static let specification = CommandSpecification(
-        "pause", "makes this computer's node stop working for others",
+        "pause", "stop the local node from serving others",
         options: [
             .init(
                 "for", .value("TIME"),
-                "how long, as 90s, 30m, 8h or 2d; by default until bored resume"),
+                "duration, such as 90s, 30m, 8h or 2d (default: until bored resume)"),
             .data, .config, .json,
         ],
-        notes: ["The pause also holds after a restart, and for a node that is started later."])
+        notes: ["The pause survives restarts and also applies to a node started later."])
 
     static func run(_ settings: Settings) throws -> Int32 {
         let time = try settings.time("for")
@@ -115,7 +115,7 @@ enum PauseCommand: Command {
             line.add("nodeTold", isTold)
             Console.line(line.text)
         } else {
-            Console.line(isTold ? sentence : sentence + "; no node runs here now")
+            Console.line(isTold ? sentence : sentence + "; no local node is running")
         }
     }
 }
@@ -123,7 +123,7 @@ enum PauseCommand: Command {
 /// `bored resume`: ends a pause.
 enum ResumeCommand: Command {
     static let specification = CommandSpecification(
-        "resume", "ends a pause", options: [.data, .config, .json])
+        "resume", "let the local node serve others again", options: [.data, .config, .json])
 
     static func run(_ settings: Settings) throws -> Int32 {
         let isTold: Bool
@@ -138,11 +138,11 @@ enum ResumeCommand: Command {
     }
 }
 
-/// The node that a command of its owner is about.
+/// The node that a control command, such as `bored pause`, acts on.
 enum TargetNode {
-    /// That of a data directory of this user, whether it runs or not.
+    /// The node of one of this user's data directories, whether or not it is running.
     case own(DataDirectory)
-    /// A running one of another user, who lets this one in: the installed service.
+    /// Another user's running node that grants this user access, such as the installed service.
     case shared(ControlClient)
 
     var node: ControlClient {
@@ -154,14 +154,14 @@ enum TargetNode {
 }
 
 extension Settings {
-    /// The node of `--data`. Without it that of the home folder, unless none runs there and the
-    /// service does.
+    /// The node of `--data`. Without that option, the node of the default directory, unless only
+    /// the installed service is running.
     ///
-    /// - Parameter toChange: throws where that service doesn't let this user in, instead of
-    ///   changing something that nobody means.
+    /// - Parameter toChange: Whether to throw if the service denies this user access, rather than
+    ///   change the wrong node.
     func meantNode(toChange: Bool = false) throws -> TargetNode {
         if let path = string("data") {
-            // C string for the length of the call.
+            // The C string outlives the call.
             let isForeign = unsafe access(path, W_OK) != 0 && errno == EACCES
             let node = ControlClient(path: path)
             if isForeign, node.askPresence() != nil { return .shared(node) }
@@ -184,38 +184,39 @@ extension Settings {
 }
 
 extension OptionSpecification {
-    /// When a node may work for others.
+    /// Options that control when a node serves others.
     static let policy: [OptionSpecification] = [
         .init(
-            "run", .value("MODE"), "when to work for others: auto (idle), always, never",
+            "run", .value("MODE"), "when to serve others: auto (while idle), always or never",
             standard: "auto"),
         .init(
             "foreign-load", .value("PERCENT"),
-            "load of other programs, of all cores, up to which to work; off for any",
+            "maximum CPU load from other programs, across all cores; off for no limit",
             standard: "25"),
         .init(
             "user-idle", .value("MINUTES"),
-            "time without a key pressed in a terminal before working; off for none", standard: "off"
+            "time without terminal input before serving; off to ignore input", standard: "off"
         ),
-        .init("battery", .value("PERCENT"), "charge that the battery must have", standard: "90"),
-        .init("on-battery", .flag, "also work on battery power"),
+        .init("battery", .value("PERCENT"), "minimum battery charge", standard: "90"),
+        .init("on-battery", .flag, "also serve on battery power"),
         .init(
-            "battery-celsius", .value("C"), "temperature up to which to work, of the battery",
+            "battery-celsius", .value("C"), "maximum battery temperature",
             standard: "40"),
         .init(
-            "zone-celsius", .value("C"), "temperature up to which to work, of any thermal zone",
+            "zone-celsius", .value("C"), "maximum temperature of any thermal zone",
             standard: "85"),
         .init(
-            "metered", .list("INTERFACE"), "a metered network interface, beside cellular modems",
+            "metered", .list("INTERFACE"),
+            "treat this interface as metered, in addition to cellular modems",
             plural: "metered"),
-        .init("on-metered", .flag, "also work over a metered connection"),
-        .init("daily-data", .value("SIZE"), "traffic in one day at most; by default without limit"),
+        .init("on-metered", .flag, "also serve over a metered connection"),
+        .init("daily-data", .value("SIZE"), "maximum traffic per day (default: unlimited)"),
         .init(
-            "hours", .list("FROM-TO"), "only work at this time of day, such as 22:00-07:00",
+            "hours", .list("FROM-TO"), "serve only during these hours, such as 22:00-07:00",
             plural: "hours"),
-        .init("while-moving", .flag, "also work while the vehicle moves"),
+        .init("while-moving", .flag, "also serve while the vehicle is moving"),
         .init(
-            "signals", .value("FILE"), "a file with a vehicle's signals, read again when it changes"
+            "signals", .value("FILE"), "file of vehicle signals, reloaded when it changes"
         ),
     ]
 }
@@ -245,7 +246,7 @@ extension Settings {
         policy.hours = try list("hours").map { text in
             guard let hours = Hours(text) else {
                 throw UsageError(
-                    "--hours takes a part of the day such as 22:00-07:00, not '\(text)'.")
+                    "--hours takes a time range such as 22:00-07:00, not '\(text)'.")
             }
             return hours
         }
@@ -257,14 +258,15 @@ extension Settings {
         string(name) == "off" ? nil : try read()
     }
 
-    /// `90s`, `30m`, `8h`, `2d`; a bare number counts minutes.
+    /// Parses a duration such as `90s`, `30m`, `8h` or `2d`. A bare number means minutes.
     func time(_ name: String) throws -> Interval? {
         guard let text = string(name) else { return nil }
         let seconds = ["s": 1, "m": 60, "h": 3_600, "d": 86_400]
         let unit = text.last.flatMap { seconds[String($0)] }
         let digits = unit == nil ? text[...] : text.dropLast()
         guard let count = UInt32(digits), count > 0 else {
-            throw UsageError("--\(name) takes a time such as 90s, 30m, 8h or 2d, not '\(text)'.")
+            throw UsageError(
+                "--\(name) takes a duration such as 90s, 30m, 8h or 2d, not '\(text)'.")
         }
         return .seconds(Int(count) * (unit ?? 60))
     }

@@ -8,7 +8,7 @@ import Tokenizers
 import Transformers
 import Wire
 
-/// Prints an answer as it grows, as text or as lines of JSON.
+/// Prints a streaming response as text or as JSON lines.
 final class AnswerPrinter {
     private let isJSON: Bool
     private let wantsStats: Bool
@@ -16,7 +16,7 @@ final class AnswerPrinter {
     private var thoughts: ReasoningParser?
     private var spoken = ResponseDisplay()
 
-    /// Stands in the chain where this process runs layers itself.
+    /// This process's node ID, which appears in the chain if the process runs layers itself.
     private let own: NodeID?
 
     init(_ settings: Settings, own: NodeID? = nil) {
@@ -26,8 +26,7 @@ final class AnswerPrinter {
         isRaw = settings.flag("raw")
     }
 
-    /// A terminal shows thoughts apart from the answer; programs get the text as the model wrote
-    /// it.
+    /// On a terminal, separates reasoning from the response. Piped output is the model's raw text.
     func expectAnswer(of model: TextModel, to promptIDs: [Int]) {
         guard Console.isScreen, !isRaw else { return }
         thoughts = ReasoningParser(
@@ -46,7 +45,7 @@ final class AnswerPrinter {
         }
     }
 
-    /// Prints the chain, when it is open and whenever a lost stage was replaced.
+    /// Prints the chain when it opens and after each failover.
     func show(chain: [StageAssignment]) {
         guard wantsStats else { return }
         guard isJSON else { return Console.note("(chain: \(text(of: chain)))") }
@@ -66,7 +65,8 @@ final class AnswerPrinter {
 
     private func text(of chain: [StageAssignment]) -> String {
         chain.map { stage in
-            "\(stage.node == own ? "this process" : stage.node.short) layers \(stage.layers)"
+            "\(stage.node == own ? "this process" : stage.node.short) layers "
+                + "\(stage.layers.inclusiveText)"
         }.joined(separator: ", ")
     }
 
@@ -76,8 +76,8 @@ final class AnswerPrinter {
         if let advice = LinkText.uploadAdvice(for: answer) { Console.note("(\(advice))") }
         guard answer.isCutShort else { return }
         Console.note(
-            "(the answer ends here, after \(answer.ids.count) tokens: no node has memory for more; "
-                + "bored node takes more with --cache)")
+            "(response truncated after \(answer.ids.count) tokens: no node has memory for more; "
+                + "raise --cache for bored node)")
     }
 
     private func show(_ answer: Answer) {
@@ -87,14 +87,14 @@ final class AnswerPrinter {
         let stats = answer.stats
         var words = [
             "\(answer.ids.count) tokens", "\(decimal(stats.tokensPerSecond, 1)) tokens/s",
-            "first after \(decimal(Double(stats.firstTokenMicroseconds) / 1_000, 1)) ms",
+            "first token in \(decimal(Double(stats.firstTokenMicroseconds) / 1_000, 1)) ms",
         ]
         if stats.draftedCount > 0 {
             words.append("\(stats.acceptedDraftCount) of \(stats.draftedCount) drafts accepted")
         }
         if !answer.chain.isEmpty {
-            words.append("network \(decimal(100 * stats.networkShare, 0)) %")
-            if stats.repairCount > 0 { words.append("chain mended \(stats.repairCount) times") }
+            words.append("network \(decimal(100 * stats.networkShare, 0))%")
+            if stats.repairCount > 0 { words.append(counted(stats.repairCount, "failover")) }
             words.append("\(stats.receiptCount) of \(answer.chain.count) receipts signed")
             words.append(stats.check.sentence)
         }

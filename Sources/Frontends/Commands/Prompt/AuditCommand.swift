@@ -7,17 +7,19 @@ import Tensors
 import Trust
 import Wire
 
-/// `bored audit`: computes again what a node has signed.
+/// `bored audit`: recomputes a result that a node signed, to check evidence against that node.
 enum AuditCommand: Command {
     static let specification = CommandSpecification(
-        "audit", "computes again what a node is accused of", operands: "FILE", operandCount: 1...1,
+        "audit", "verify evidence against a node by recomputing its result", operands: "FILE",
+        operandCount: 1...1,
         options: [.data, .threads, .kernel, .config, .json],
         notes: [
-            "FILE is from the folder 'evidence' of somebody's data directory.",
-            "A node that has lied is not asked by this computer for a week.",
-            "exit codes: 0 the node has lied, 2 the file does not show that, 1 it can't be told.",
+            "FILE comes from the 'evidence' directory inside any data directory.",
+            "If the result is wrong, this computer avoids the node for a week.",
+            "exit codes: 0 the node signed a wrong result, 2 not proven, 1 could not check.",
         ])
 
+    /// The outcome of an audit. The raw values appear in JSON output.
     private enum Verdict: String {
         case lied, right, unsigned, unrelated
     }
@@ -26,7 +28,8 @@ enum AuditCommand: Command {
         let path = settings.operands[0]
         let bytes = try FileBytes.read(path, limit: 2 * Limits.checkedByteCount)
         guard let evidence = try? Evidence(decoding: bytes) else {
-            throw CommandError("\(path) is no whole file of evidence: copy it again, as it is.")
+            throw CommandError(
+                "\(path) is not a complete evidence file. Copy it again without changes.")
         }
         let verdict = try judge(evidence, settings)
         let (node, testimony) = (evidence.record.id, evidence.testimony)
@@ -45,10 +48,11 @@ enum AuditCommand: Command {
         } else {
             let words =
                 switch verdict {
-                case .lied: "has signed a wrong result of layers \(testimony.layers)"
-                case .right: "was right: layers \(testimony.layers) give here what it has signed"
-                case .unsigned: "has not signed this"
-                case .unrelated: "has signed something about other rows than those in this file"
+                case .lied: "signed a wrong result for layers \(testimony.layers.inclusiveText)"
+                case .right:
+                    "was right: layers \(testimony.layers.inclusiveText) reproduce its result"
+                case .unsigned: "did not sign this evidence"
+                case .unrelated: "signed a result for activations other than those in this file"
                 }
             Console.sentence("Node \(node.short) \(words).")
         }
@@ -65,8 +69,8 @@ enum AuditCommand: Command {
             testimony.layers.range.allSatisfy({ model.isComplete[$0 + 1] })
         else {
             throw CommandError(
-                "This takes layers \(testimony.layers) of the model \(testimony.model): bring it "
-                    + "here with bored model get.")
+                "This audit needs layers \(testimony.layers.inclusiveText) of model "
+                    + "\(testimony.model). Download it with bored model get.")
         }
         let stage = try LocalStage(
             testimony.layers, of: model.manifest, in: store,

@@ -5,24 +5,24 @@ import Service
 import Transformers
 import Wire
 
-/// `bored prompt --private`: the first and last layers run on this computer, or on trusted nodes.
+/// `bored prompt --private`: keeps the first and last layers on this machine or on trusted nodes.
 enum PrivatePrompt {
     static let options: [OptionSpecification] = [
         .init(
             "private", .flag,
-            "keep the first and last layers on this computer, or with --trust on those nodes"),
+            "run the first and last layers locally, or on the nodes given with --trust"),
         .init(
             "private-layers", .value("N"),
-            "so many at each end; by default what fits half of this computer's memory, or 2 "
-                + "with --trust"
+            "private layers at each end (default: as many as fit in half of RAM, or 2 with --trust)"
         ),
     ]
 
+    /// Where a prompt's layers run.
     enum Plan {
-        /// Chains run all layers.
+        /// The mesh runs all layers.
         case mesh
         case ends(PrivateLayers)
-        /// All of the model fits here, and is in the store by now.
+        /// The whole model runs locally and has been fetched into the store.
         case alone
     }
 
@@ -34,12 +34,12 @@ enum PrivatePrompt {
         try settings.integer("private-layers", in: 1...Limits.layerCount)
     }
 
-    /// Layers at each end that none but trusted nodes may run.
+    /// The number of layers at each end that only trusted nodes may run.
     static func trustedLayerCount(_ settings: Settings) throws -> Int {
         isWanted(settings) && !settings.list("trust").isEmpty ? try layerCount(settings) ?? 2 : 0
     }
 
-    /// Fetches and loads the layers that stay here.
+    /// Fetches and loads the layers that run locally.
     static func plan(
         _ settings: Settings, _ model: TextModel, store: ModelStore, loop: inout NodeLoop
     ) throws -> Plan {
@@ -49,8 +49,8 @@ enum PrivatePrompt {
         let count = trustedCount > 0 ? trustedCount : try layerCount(settings) ?? fitting(manifest)
         guard 2 * count >= all || model.shape.rowSize == model.shape.hiddenSize else {
             throw CommandError(
-                "Every layer of \(manifest.name) is told the tokens, so all have to be private: "
-                    + "ask with --private-layers \(all).")
+                "Every layer of \(manifest.name) receives the tokens, so all layers must be "
+                    + "private. Use --private-layers \(all).")
         }
         guard trustedCount == 0 else { return .mesh }
         let layers = (0..<all).filter { $0 < count || $0 >= all - count }
@@ -96,8 +96,8 @@ enum PrivatePrompt {
             guard !loop.isSignalled else { throw AnswerError.cancelled }
             guard missing.isEmpty || SystemClock.now() < end else {
                 throw CommandError(
-                    "The private layers of \(model.name) stopped coming: ask again to go on from "
-                        + "there, or keep fewer with --private-layers N.")
+                    "Fetching the private layers of \(model.name) stalled. Try again to resume, or "
+                        + "lower --private-layers.")
             }
         }
     }

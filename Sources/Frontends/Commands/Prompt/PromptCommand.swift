@@ -13,44 +13,44 @@ import Tokenizers
 import Transformers
 import Wire
 
-/// `bored prompt`: answers a prompt, over a mesh or in this process.
+/// `bored prompt`: runs one prompt on the mesh or in this process.
 enum PromptCommand: Command {
     static let specification = CommandSpecification(
-        "prompt", "answers a prompt over the mesh", operands: "[TEXT]", operandCount: 0...1,
+        "prompt", "run a prompt on the mesh", operands: "[TEXT]", operandCount: 0...1,
         options: OptionSpecification.joined(
             [
                 .peers, .swarm, .data,
                 .usualModel,
-                .init("max-tokens", .value("N"), "length of the answer at most", standard: "256"),
+                .init("max-tokens", .value("N"), "maximum tokens to generate", standard: "256"),
             ], SamplingOptions.all(temperature: "0.7", topP: "0.9"),
             [
                 .init(
                     "seed", .value("S"),
-                    "the same seed gives the same answer; by default a random one"),
-                .init("stop", .list("TEXT"), "end the answer before this text"),
+                    "seed for reproducible output (default: random)"),
+                .init("stop", .list("TEXT"), "stop generating before this text"),
                 .wait, .activations,
-                .init("system", .value("TEXT"), "the system message"),
+                .init("system", .value("TEXT"), "system message"),
                 .init(
                     "messages", .value("FILE"),
-                    "a chat to continue, as JSON; TEXT, if given, is its next message"),
-                .init("raw", .flag, "continue TEXT as it is, without the chat template"),
+                    "continue the chat in this JSON file; TEXT, if given, is the next message"),
+                .init("raw", .flag, "continue TEXT verbatim, without the chat template"),
                 .init(
                     "as", .value("NAME"),
-                    "use a lasting identity: nodes reuse their KV caches of its last prompt"
+                    "use a persistent identity, so nodes can reuse its last prompt's KV caches"
                 ),
                 .init(
                     "draft", .value("MODEL"),
-                    "speculative decoding by a small model of the same vocabulary; text drafts "
-                        + "from repetitions, auto also by the model's MTP layer, none turns it off",
+                    "speculative decoding: a small model with the same vocabulary, text (draft "
+                        + "from repeated text), auto (also use the model's MTP layer) or none",
                     standard: "auto"),
                 .likelihood,
-                .init("alone", .flag, "compute everything in this process, without a mesh"),
-                .init("stats", .flag, "also show the chain and the speed"),
+                .init("alone", .flag, "run the whole model in this process, without a mesh"),
+                .init("stats", .flag, "show the chain and the speed"),
             ], OptionSpecification.trusting, PrivatePrompt.options,
             [.threads, .kernel, .config, .json]),
         notes: [
-            "If TEXT is -, reads the standard input. Without --peer, asks this machine's node.",
-            "exit codes: 0 answered, 1 no answer, 64 a mistake in the command, 130 interrupted.",
+            "If TEXT is -, it is read from standard input. Without --peer, the local node is used.",
+            "exit codes: 0 success, 1 no response, 64 usage error, 130 interrupted.",
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
@@ -73,13 +73,14 @@ enum PromptCommand: Command {
             let usual = DefaultModel(here: store, node: nil).name
             return try alone(settings, text, sampling, name ?? usual, directory, store)
         } catch {
-            // With --json the reason is also a line of JSON.
+            // With --json, the error is also printed as a JSON line.
             AnswerPrinter(settings).fail("\(error)")
             throw error
         }
     }
 
-    /// Whom to ask; nil where no node runs here and this machine can answer alone.
+    /// The bootstrap peers, or nil if no node is available and this machine can run the model
+    /// itself.
     private static func contacts(
         _ settings: Settings, _ name: String?, _ store: ModelStore
     ) throws -> BootstrapPeers? {
@@ -107,8 +108,8 @@ enum PromptCommand: Command {
         return generation
     }
 
-    /// What `--draft` says: none, repetitions of the text, the model itself, or a small model of
-    /// the store.
+    /// The drafter selected by `--draft`: none, prompt lookup, the model's own, or a small stored
+    /// model.
     private static func drafter(
         _ settings: Settings, _ model: TextModel, promptIDs: [Int],
         _ generation: GenerationSettings, _ store: ModelStore
@@ -124,14 +125,15 @@ enum PromptCommand: Command {
         case let name:
             guard let stored = try store.model(named: name), stored.hasAllPieces else {
                 throw CommandError(
-                    "The store has no complete model '\(name)' to draft with: see bored model list."
+                    "Draft model '\(name)' is missing from the store or incomplete. See bored "
+                        + "model list."
                 )
             }
             let small = try TextModel(stored.manifest, store: store)
             guard small.hasVocabulary(of: model) else {
                 throw CommandError(
-                    "\(small.manifest.name) has another vocabulary than \(model.manifest.name), so "
-                        + "it can't draft for it.")
+                    "\(small.manifest.name) cannot draft for \(model.manifest.name) because their "
+                        + "vocabularies differ.")
             }
             return ModelDrafter(
                 try LocalGeneration.load(small, store: store), sampling: generation.sampling,
@@ -141,7 +143,7 @@ enum PromptCommand: Command {
         }
     }
 
-    // MARK: alone
+    // MARK: Local generation
 
     private static func alone(
         _ settings: Settings, _ text: PromptText, _ sampling: SamplingSettings, _ name: String,
@@ -175,21 +177,21 @@ enum PromptCommand: Command {
         return 0
     }
 
-    /// Says what to expect of the demonstration model, and of a model without a chat template.
+    /// Warns about the limits of the demo model, and about a missing chat template.
     static func introduce(_ model: TextModel, _ settings: Settings) {
         if model.manifest.name == EmbeddedModel.name {
             Console.note(
-                "(\(EmbeddedModel.name) is a tiny demonstration model: expect simple talk and "
-                    + "wrong facts)")
+                "(\(EmbeddedModel.name) is a tiny demo model: expect simple language and wrong "
+                    + "facts)")
         }
         if model.template == nil, !settings.flag("raw") {
             Console.note(
-                "(\(model.manifest.name) has no chat form that is known: the text is continued "
-                    + "as it stands)")
+                "(\(model.manifest.name) has no known chat template, so the text is continued "
+                    + "verbatim)")
         }
     }
 
-    // MARK: over the mesh
+    // MARK: Generation on the mesh
 
     private static func mesh(
         _ settings: Settings, _ text: PromptText, _ sampling: SamplingSettings, _ name: String?,
@@ -231,7 +233,7 @@ enum PromptCommand: Command {
                 },
                 waits: { Console.note("(\(WaitText.words(for: $0, model: model.manifest.name)))") })
             writer.finish(answer)
-            // A liar is still looked for.
+            // Let any fault attribution that is still running finish.
             let end = SystemClock.now() + patience
             while loop.node.hasInquests, !loop.isSignalled, SystemClock.now() < end {
                 _ = try loop.turn(until: end)
@@ -256,10 +258,10 @@ enum PromptCommand: Command {
         case .generation(let error): CommandError("\(error)")
         case .promptTooLongForNodes(let tokenCount, let limit):
             CommandError(
-                "The prompt has \(tokenCount) tokens, and nodes take \(limit) with the answer: "
-                    + "shorten it, or compute it in this process with --alone.")
+                "The prompt has \(tokenCount) tokens, but nodes accept only \(limit), including "
+                    + "the response. Shorten it, or run it locally with --alone.")
         case .system(let error): CommandError("\(error)")
-        case .cancelled: CommandError("Interrupted before the first word.", exitCode: 130)
+        case .cancelled: CommandError("Interrupted before the first token.", exitCode: 130)
         case .request(let end): CommandError(FailureText.sentence(for: end, model: model.name))
         }
     }

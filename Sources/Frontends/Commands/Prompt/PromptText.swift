@@ -3,25 +3,25 @@ import Primitives
 import Runtime
 import Tokenizers
 
-/// The prompt: a text to continue as it is, or a chat.
+/// The input of `bored prompt`: raw text to continue, or a chat.
 enum PromptText {
     case raw(String)
     case chat(ChatFile)
 
-    /// From TEXT, `--messages`, `--system` and `--raw`.
+    /// Builds the prompt from TEXT, `--messages`, `--system` and `--raw`.
     init(_ settings: Settings) throws {
         let text = try settings.operands.first.map(Self.read)
         let (path, system) = (settings.string("messages"), settings.string("system"))
         if settings.flag("raw") {
             guard path == nil, system == nil else {
-                throw UsageError("bored prompt takes --raw without --messages and --system.")
+                throw UsageError("--raw cannot be combined with --messages or --system.")
             }
             guard let text else { throw UsageError("bored prompt needs TEXT.") }
             self = .raw(text)
             return
         }
         guard text != nil || path != nil else {
-            throw UsageError("bored prompt needs TEXT, or --messages FILE.")
+            throw UsageError("bored prompt needs TEXT or --messages FILE.")
         }
         var chat = try path.map { try ChatFile(path: $0) } ?? ChatFile([])
         if let system {
@@ -29,7 +29,7 @@ enum PromptText {
         }
         if let text { chat.messages.append(ChatMessage(role: "user", content: text).json) }
         guard !chat.messages.isEmpty else {
-            throw CommandError("There is no message in \(path ?? "the chat").")
+            throw CommandError("There are no messages in \(path ?? "the chat").")
         }
         self = .chat(chat)
     }
@@ -38,7 +38,7 @@ enum PromptText {
         operand == "-" ? try TextFile.read(operand) : operand
     }
 
-    /// The model's token ids of the prompt.
+    /// Tokenizes the prompt for a model.
     func ids(for model: TextModel) throws -> [Int] {
         switch self {
         case .raw(let text): try model.promptIDs(for: text, isRaw: true)
@@ -50,8 +50,8 @@ enum PromptText {
     }
 }
 
-/// A JSON file with a chat: a list of messages, or an object with `messages`, `tools` and other
-/// variables of the template.
+/// A chat loaded from JSON: a list of messages, or an object with `messages`, `tools` and other
+/// template variables.
 struct ChatFile {
     var messages: [JSONValue]
     var tools = JSONValue.null
@@ -60,15 +60,15 @@ struct ChatFile {
 
     init(_ messages: [JSONValue]) { self.messages = messages }
 
-    /// Reads a file; `-` is the standard input.
+    /// Reads a file; `-` means standard input.
     init(path: String) throws {
         let json = try TextFile.json(path)
         guard let messages = json.array ?? json["messages"]?.array,
             messages.allSatisfy({ $0["role"]?.string != nil })
         else {
             throw CommandError(
-                "\(path) is no list of messages: [{\"role\": \"user\", \"content\": \"Hi\"}], by "
-                    + "itself or as \"messages\" of an object.")
+                "\(path) is not a list of messages. Expected [{\"role\": \"user\", \"content\": "
+                    + "\"Hi\"}], alone or under the key \"messages\".")
         }
         self.messages = messages
         guard let object = json.object else { return }

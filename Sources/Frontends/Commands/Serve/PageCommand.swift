@@ -3,19 +3,19 @@ import HTTP
 import Primitives
 import Runtime
 
-/// `bored page`: the mesh in a browser.
+/// `bored page`: opens the web UI in a browser.
 enum PageCommand: Command {
     static let specification = CommandSpecification(
-        "page", "opens the mesh and a chat with it in the browser",
+        "page", "open the web UI in a browser",
         options: [
             .init(
                 "listen", .list("ADDR:PORT"),
-                "where bored serve listens, by default 127.0.0.1:7777", plural: "listen"),
+                "address of bored serve (default: 127.0.0.1:7777)", plural: "listen"),
             .config,
         ],
         notes: [
-            "BROWSER names another browser than the usual one. Without a screen the address is",
-            "printed. exit codes: 0 the page is there, 1 no bored serve answers.",
+            "Set BROWSER to override the default browser. Without a display, the URL is printed.",
+            "exit codes: 0 the web UI is available, 1 bored serve did not respond.",
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
@@ -23,24 +23,24 @@ enum PageCommand: Command {
         let answer = HTTPProbe.get("/health", at: address, patience: .seconds(5))
         guard let answer else {
             throw CommandError(
-                "No server answers at \(address). Start one with bored serve, or name its address "
-                    + "by --listen.")
+                "No server responds at \(address). Start one with bored serve, or pass its address "
+                    + "with --listen.")
         }
         guard answer.contains("\"status\":\"ok\"") else {
             throw CommandError(
-                "What answers at \(address) is not bored serve: name its address by --listen.")
+                "The server at \(address) is not bored serve. Pass the right address with --listen."
+            )
         }
         let page = "http://\(address)/"
         if let browser, open(page, with: browser) {
-            Console.line("The browser shows \(page)")
+            Console.line("Opened in your browser: \(page)")
         } else {
             Console.line("Open this address in a browser: \(page)")
         }
         return 0
     }
 
-    /// The first address of the server; one that stands for all of the machine's is reached by
-    /// loopback.
+    /// The server's first address, with a wildcard address replaced by loopback.
     private static func address(_ settings: Settings) throws -> PeerAddress {
         guard let text = settings.list("listen").first else {
             return PeerAddress(127, 0, 0, 1, port: 7777)
@@ -55,14 +55,14 @@ enum PageCommand: Command {
         return address.host == "0.0.0.0" ? PeerAddress(127, 0, 0, 1, port: address.port) : address
     }
 
-    /// The command that opens an address; nil where there is no screen to show it on.
+    /// The command that opens a URL, or nil if there is no display.
     private static var browser: String? {
         if let own = environmentValue("BROWSER")?.split(separator: ":").first { return String(own) }
         let screens = ["DISPLAY", "WAYLAND_DISPLAY"].compactMap(environmentValue)
         return screens.contains { !$0.isEmpty } ? "xdg-open" : nil
     }
 
-    /// Whether the browser started. It may run on after this program.
+    /// Starts the browser and returns whether that succeeded. The browser may outlive this process.
     private static func open(_ page: String, with browser: String) -> Bool {
         guard
             let process = try? ChildProcess(
@@ -71,7 +71,7 @@ enum PageCommand: Command {
         let end = SystemClock.now() + .seconds(2)
         var status: CInt = 0
         while SystemClock.now() < end {
-            // The status is this function's own.
+            // The pointer refers to a local variable.
             if unsafe waitpid(process.processID, &status, WNOHANG) != 0 { return status == 0 }
             usleep(20_000)
         }

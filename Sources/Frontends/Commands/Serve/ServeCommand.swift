@@ -5,32 +5,33 @@ import Primitives
 import Runtime
 import Service
 
-/// `bored serve`: the mesh behind an address that every client knows.
+/// `bored serve`: runs the gateway, which exposes the mesh through standard LLM HTTP APIs.
 enum ServeCommand: Command {
     static let specification = CommandSpecification(
-        "serve", "answers clients of language models over HTTP: OpenAI's, Anthropic's, Ollama's",
+        "serve", "serve OpenAI-, Anthropic- and Ollama-compatible HTTP APIs",
         options: OptionSpecification.joined(
             [
                 .init(
                     "listen", .list("ADDR:PORT"),
-                    "where to listen, by default 127.0.0.1:7777 and [::1]:7777",
+                    "address to listen on (default: 127.0.0.1:7777 and [::1]:7777)",
                     plural: "listen"),
-                .init("key", .value("TEXT"), "clients have to send this key"),
+                .init("key", .value("TEXT"), "require this API key from clients"),
                 .init(
                     "key-file", .value("FILE"),
-                    "the same from a file, where no list of processes shows it"),
+                    "read the API key from FILE, keeping it out of process lists"),
                 .init(
                     "no-key", .flag,
-                    "let other machines ask without a key: anybody who reaches the port can"),
+                    "allow other machines without a key: anyone who can reach the port"),
                 .init(
-                    "host", .list("NAME"), "a name that leads here, through a proxy for instance"),
+                    "host", .list("NAME"), "host name to accept, such as that of a reverse proxy"),
                 .init(
                     "origin", .list("URL"),
-                    "pages from there may ask from a browser, such as https://chat.example"),
+                    "allow browser requests from this origin, such as https://chat.example"),
             ], ServiceOptions.all, [.watts, .price, .json]),
         notes: [
-            "Clients take http://127.0.0.1:7777/v1; a browser takes http://127.0.0.1:7777/.",
-            "SIGTERM and SIGINT let answers end, for 20 seconds; a second one does not wait.",
+            "The API base URL is http://127.0.0.1:7777/v1, and the web UI is at",
+            "http://127.0.0.1:7777/. After SIGTERM or SIGINT, running responses get 20 seconds to",
+            "finish; a second signal stops the server immediately.",
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
@@ -52,14 +53,14 @@ enum ServeCommand: Command {
                 line.add("listening", "http://\(address)")
                 Console.line(line.text)
             } else {
-                Console.note("answering at http://\(address)/v1")
+                Console.note("listening on http://\(address)/v1")
             }
         }
         server.run()
         return 0
     }
 
-    /// Machines without IPv6 have only the first of the usual addresses.
+    /// Starts the server. Without IPv6, falls back to the first of the default addresses.
     private static func open(
         _ settings: GatewaySettings, isChosen: Bool
     ) throws -> GatewayServer {
@@ -80,20 +81,21 @@ enum ServeCommand: Command {
         var name = "--key"
         if let path = settings.string("key-file") {
             guard key == nil else {
-                throw UsageError("--key and --key-file say the same thing: give one of them.")
+                throw UsageError("--key and --key-file cannot be combined.")
             }
-            // Editors end each file with a new line.
+            // Editors add a trailing newline.
             let text = String(decoding: try FileBytes.read(path), as: UTF8.self)
             key = String(text.trimmingSpaces)
             name = "The key in \(path)"
         }
         guard let key else { return nil }
-        guard !key.isEmpty else { throw UsageError("\(name) needs a text.") }
-        // A header has one word for it, and clients disagree on how to write other letters.
+        guard !key.isEmpty else { throw UsageError("\(name) must not be empty.") }
+        // The key must be a single token in a header, and clients encode non-ASCII text
+        // inconsistently.
         guard key.utf8.allSatisfy({ (0x21...0x7E).contains($0) }) else {
             throw UsageError(
-                "\(name) has a blank or a letter that clients can't send in a header: take letters "
-                    + "from a to z, digits and signs.")
+                "\(name) contains a space or a character that clients cannot send in a header. Use "
+                    + "only ASCII letters, digits and punctuation.")
         }
         return key
     }
@@ -108,8 +110,8 @@ enum ServeCommand: Command {
         }
         if let open = named.first(where: { !$0.isLoopback }), !hasKey, !settings.flag("no-key") {
             throw UsageError(
-                "Others could ask at \(open): give them a key by --key-file FILE, or allow "
-                    + "everybody by --no-key.")
+                "Other machines could reach \(open). Require a key with --key-file FILE, or allow "
+                    + "everyone with --no-key.")
         }
         guard named.isEmpty else { return named }
         return [

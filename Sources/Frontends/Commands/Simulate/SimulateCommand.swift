@@ -3,35 +3,35 @@ import Primitives
 import Runtime
 import Simulation
 
-/// `bored simulate`: worlds of production nodes in virtual time.
+/// `bored simulate`: runs the production node code in a simulated network, in virtual time.
 enum SimulateCommand: Command {
     static let specification = CommandSpecification(
-        "simulate", "simulates a mesh in virtual time, with faults",
+        "simulate", "simulate a mesh in virtual time, with fault injection",
         options: [
-            .init("nodes", .value("N"), "number of nodes; by default 100, or 4 with --like"),
-            .init("seed", .value("S"), "the same seed gives the same run", standard: "1"),
-            .init("seeds", .value("N"), "number of runs, with seeds from --seed on", standard: "1"),
-            .init("minutes", .value("M"), "virtual minutes of faults", standard: "1"),
-            .init("loss", .value("PERCENT"), "share of lost datagrams at most", standard: "5"),
-            .init("layers", .value("N"), "layers of the simulated model", standard: "8"),
-            .init("view", .value("N"), "neighbours in a node's active view"),
-            .init("calm", .flag, "without faults"),
+            .init("nodes", .value("N"), "number of nodes (default: 100, or 4 with --like)"),
+            .init("seed", .value("S"), "seed for a reproducible run", standard: "1"),
+            .init("seeds", .value("N"), "number of runs, starting at --seed", standard: "1"),
+            .init("minutes", .value("M"), "virtual minutes of fault injection", standard: "1"),
+            .init("loss", .value("PERCENT"), "maximum packet loss", standard: "5"),
+            .init("layers", .value("N"), "layers in the simulated model", standard: "8"),
+            .init("view", .value("N"), "neighbors in a node's active view"),
+            .init("calm", .flag, "inject no faults"),
             .init(
-                "lose", .value("SECONDS"), "how often a node that serves is killed or paused"),
+                "lose", .value("SECONDS"), "interval at which a serving node is killed or paused"),
             .init(
                 "commute", .flag,
-                "a day in --minutes, in which half of all nodes leave within an hour, twice"),
+                "compress a day into --minutes; twice, half the nodes leave within an hour"),
             .init(
                 "rest", .flag,
-                "what nodes send and receive in an hour in which nothing happens"),
+                "measure node traffic during one hour without requests"),
             .init(
-                "metered", .value("PERCENT"), "with --rest, nodes on metered lines",
+                "metered", .value("PERCENT"), "with --rest, share of nodes on metered links",
                 standard: "25"),
-            .init("curves", .flag, "real signatures and key exchange instead of a keyed hash"),
+            .init("curves", .flag, "use real signatures and key exchange instead of a keyed hash"),
         ] + SimulateInternetCommand.options + SimulateLiarsCommand.options
             + SimulateHomeCommand.options + [.config, .json],
         notes: [
-            "exit codes: 0 converged (with --like: answered), 2 did not, 3 a wrong result."
+            "exit codes: 0 converged (with --like: responded), 2 did not, 3 wrong result."
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
@@ -76,7 +76,7 @@ enum SimulateCommand: Command {
         return world
     }
 
-    /// The command line that repeats this run, with the options that count for it.
+    /// The command line that reproduces this run, with only the relevant options.
     static func repeatCommand(_ settings: Settings, seed: UInt64) -> String {
         let home = SimulateHomeCommand.options.map(\.name)
         let isHome = settings.string("like") != nil
@@ -101,13 +101,13 @@ enum SimulateCommand: Command {
         let digest = String(report.digest, radix: 16)
         guard settings.wantsJSON else {
             Console.sentence(
-                "  \(words) \(decimal(report.healSeconds, 0)) s after the heal; digest \(digest); "
-                    + "\(report.eventCount) events, \(report.crashCount) crashes, "
-                    + "\(report.partitionCount) partitions; prompts \(report.promptsFinished) "
-                    + "answered, \(report.promptsFailed) not (\(report.promptsFailedCovered) of "
-                    + "these with every layer held); \(report.stagesLostCount) stages lost, "
-                    + "longest stall \(decimal(report.longestStallSeconds, 1)) s; "
-                    + "\(report.bytesPerNodeSecond) bytes per node and second")
+                "  \(words) \(decimal(report.healSeconds, 0)) s after faults ended; digest "
+                    + "\(digest); \(report.eventCount) events, \(report.crashCount) crashes, "
+                    + "\(report.partitionCount) partitions; prompts: \(report.promptsFinished) "
+                    + "completed, \(report.promptsFailed) failed (\(report.promptsFailedCovered) "
+                    + "with all layers available); \(report.stagesLostCount) stages lost, longest "
+                    + "stall \(decimal(report.longestStallSeconds, 1)) s; "
+                    + "\(report.bytesPerNodeSecond) B/s per node")
             return
         }
         var line = JSONLine()
@@ -130,7 +130,8 @@ enum SimulateCommand: Command {
     }
 }
 
-/// `bored simulate --commute`: a day in which half of all nodes drive away within an hour, twice.
+/// `bored simulate --commute`: simulates a day with two rush hours, in each of which half the nodes
+/// leave.
 enum SimulateCommuteCommand {
     static func run(_ settings: Settings) throws -> Int32 {
         let first = try settings.seed("seed") ?? 1
@@ -163,7 +164,7 @@ enum SimulateCommuteCommand {
         commute.lossPerMillion = settings.flag("calm") ? 0 : world.lossPerMillion
         let minutes = try settings.number("minutes", in: 0.1...10_000) ?? 1
         commute.hour = .milliseconds(Int(minutes * 60_000 / 24))
-        // As busy for each node, whatever the world's size.
+        // Keep the load per node constant, whatever the number of nodes.
         commute.promptInterval = .milliseconds(max(1, 60_000 / world.nodeCount))
         return commute
     }
@@ -172,20 +173,20 @@ enum SimulateCommuteCommand {
         _ report: CommuteReport, seed: UInt64, took: Double, _ settings: Settings
     ) {
         guard !settings.wantsJSON else { return Console.line(object(report, seed, took).text) }
-        let verdict = report.fault.map { "WRONG: \($0)" } ?? "kept its word"
+        let verdict = report.fault.map { "WRONG: \($0)" } ?? "passed"
         let share = decimal(Double(report.failedPerMillion) / 10_000, 3)
         Console.sentence(
-            "  \(verdict); \(report.departures) departures (\(report.suddenDepartures) without a "
-                + "word); prompts: \(report.promptsFinished) of \(report.promptsAsked) answered, "
-                + "\(report.promptsGoneWithEntry) gone with their entry, "
-                + "\(report.promptsUncovered) failed for layers nobody held (\(share) %), "
-                + "\(report.promptsFailedCovered) otherwise")
+            "  \(verdict); \(report.departures) departures (\(report.suddenDepartures) abrupt); "
+                + "prompts: \(report.promptsFinished) of \(report.promptsAsked) completed, "
+                + "\(report.promptsGoneWithEntry) lost with their entry, "
+                + "\(report.promptsUncovered) failed on missing layers (\(share)%), "
+                + "\(report.promptsFailedCovered) failed otherwise")
         Console.sentence(
-            "  some layer without a holder for \(decimal(report.uncoveredSeconds, 1)) s of "
-                + "\(decimal(report.virtualSeconds, 0)); \(report.placementMoves) choices; "
-                + "per node and hour: gossip \(kilobytes(report.gossipBytesPerNodeHour)), ads and "
-                + "lookups \(kilobytes(report.dhtBytesPerNodeHour)), requests "
-                + "\(kilobytes(report.requestBytesPerNodeHour)), packets and all "
+            "  some layer had no holder for \(decimal(report.uncoveredSeconds, 1)) of "
+                + "\(decimal(report.virtualSeconds, 0)) s; \(report.placementMoves) placement "
+                + "moves; per node per hour: gossip \(kilobytes(report.gossipBytesPerNodeHour)), "
+                + "DHT \(kilobytes(report.dhtBytesPerNodeHour)), requests "
+                + "\(kilobytes(report.requestBytesPerNodeHour)), total with overhead "
                 + "\(kilobytes(report.bytesPerNodeHour)); digest "
                 + String(report.digest, radix: 16) + "; \(decimal(took, 0)) s")
     }

@@ -3,19 +3,20 @@ import MeshNode
 import Primitives
 import Simulation
 
-/// `bored simulate --like MODEL`: a home whose machines share a model with layers of real sizes.
+/// `bored simulate --like MODEL`: simulates home computers that share a model with realistic layer
+/// sizes.
 enum SimulateHomeCommand {
     static let options: [OptionSpecification] = [
         .init(
             "like", .value("MODEL"),
-            "a home whose computers share a large model, until the first answer; MODEL is "
+            "simulate home computers sharing a large model until the first response: "
                 + names),
         .init(
             "memory", .value("GIB"),
-            "with --like, GiB that a node lends; several, such as 8,14,22, in turn",
+            "with --like, GiB per node; a list such as 8,14,22 is assigned in rotation",
             standard: "15"),
         .init(
-            "line", .value("MBIT"), "with --like, megabits a second of a node's line",
+            "line", .value("MBIT"), "with --like, each node's link speed in Mbit/s",
             standard: "1000"),
     ]
 
@@ -55,7 +56,7 @@ enum SimulateHomeCommand {
         return world
     }
 
-    /// GiB such as `15` or `7.5`, or with a unit, as other commands take them: `15G`, `512M`.
+    /// Parses a size in GiB, such as `15` or `7.5`, or with a unit, such as `15G` or `512M`.
     private static func byteCount(_ word: Substring) throws(UsageError) -> UInt64 {
         guard let count = Settings.byteCount(of: String(word), usualUnit: "g"),
             (100_000_000...100_000_000_000_000).contains(count)
@@ -68,10 +69,10 @@ enum SimulateHomeCommand {
         let lent = report.shares.reduce(0) { $0 + $1.lentByteCount }
         let model = world.size.map { "\($0.name) has \(size($0.byteCount)) of layers" } ?? ""
         Console.sentence(
-            "  \(model); \(world.nodeCount) nodes lend \(size(lent)): \(words(report))")
+            "  \(model); \(world.nodeCount) nodes offer \(size(lent)): \(words(report))")
         guard report.shortage == nil, world.nodeCount <= 50 else { return }
         for (index, share) in report.shares.enumerated() {
-            let layers = share.layers.isEmpty ? "no layers" : "layers \(share.layers)"
+            let layers = share.layers.isEmpty ? "no layers" : "layers \(share.layers.inclusiveText)"
             Console.sentence(
                 "  node \(index): \(layers), \(size(share.usedByteCount)) of "
                     + size(share.lentByteCount))
@@ -84,8 +85,8 @@ enum SimulateHomeCommand {
             return "too large by \(size(shortage.missingByteCount)) (a node holds whole layers "
                 + "only)"
         }
-        guard let answered = report.answeredAfter else { return "no answer in time" }
-        return "first answer after \(decimal(answered.seconds / 60, 1)) minutes, with "
+        guard let answered = report.answeredAfter else { return "no response in time" }
+        return "first response after \(decimal(answered.seconds / 60, 1)) minutes, with "
             + "\(size(report.fetchedByteCount)) fetched"
     }
 

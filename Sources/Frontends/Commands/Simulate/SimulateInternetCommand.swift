@@ -2,16 +2,16 @@ import JSON
 import Primitives
 import Simulation
 
-/// `bored simulate --internet` and `--coarse`: a swarm around the earth.
+/// `bored simulate --internet` and `--coarse`: simulates a swarm spread around the world.
 enum SimulateInternetCommand {
     static let options: [OptionSpecification] = [
         .init(
             "internet", .flag,
-            "nodes in ten cities, behind routers, that come and go; also with --rest"),
+            "simulate nodes in ten cities, with NAT and churn; also works with --rest"),
         .init(
             "ideal-links", .flag,
             "with --internet: no rate limits, queues, packet loss or outages on access links"),
-        .init("coarse", .flag, "lookups alone, among up to two million nodes"),
+        .init("coarse", .flag, "simulate only lookups, with up to two million nodes"),
     ]
 
     static func run(_ settings: Settings) throws -> Int32 {
@@ -65,14 +65,14 @@ enum SimulateInternetCommand {
         line.add("bytesPerNodeSecond", report.bytesPerSecond)
         line.add("uncoveredSeconds", report.uncoveredSeconds)
         let sentences = [
-            "prompts: \(report.promptsFinished) answered, \(report.promptsFailed) not; half had "
-                + "their chain in \(decimal(median.seconds, 2)) s, 95 % in "
+            "prompts: \(report.promptsFinished) completed, \(report.promptsFailed) failed; time to "
+                + "form a chain: median \(decimal(median.seconds, 2)) s, 95th percentile "
                 + "\(decimal(most.seconds, 2)) s",
-            "a node: \(decimal(report.gossipBytesPerSecond, 0)) B/s of gossip sent, "
-                + "\(decimal(report.bytesPerSecond, 0)) B/s sent and received in all",
-            "outages of mobile links: \(report.outageCount)",
-            "nodes that wrongly say that anybody can call them: \(report.falselyOpenCount)",
-            "a city went dark: some layer had no holder for \(report.uncoveredSeconds) s",
+            "per node: \(decimal(report.gossipBytesPerSecond, 0)) B/s of gossip sent, "
+                + "\(decimal(report.bytesPerSecond, 0)) B/s sent and received in total",
+            "mobile link outages: \(report.outageCount)",
+            "nodes that wrongly report being publicly reachable: \(report.falselyOpenCount)",
+            "city-wide outage: some layer had no holder for \(report.uncoveredSeconds) s",
         ]
         return sentences + (report.wrong.map { ["wrong: \($0)"] } ?? [])
     }

@@ -3,11 +3,13 @@ import Primitives
 import Simulation
 import Trust
 
-/// `bored simulate --liars`: the same worlds with each way of checking.
+/// `bored simulate --liars`: compares the verification modes on the same simulated swarms with
+/// dishonest nodes.
 enum SimulateLiarsCommand {
     static let options: [OptionSpecification] = [
-        .init("liars", .value("PERCENT"), "nodes that falsify a tenth of their steps"),
-        .init("patient", .flag, "with --liars: they are honest for the first half of the time"),
+        .init("liars", .value("PERCENT"), "share of nodes that falsify 10% of their steps"),
+        .init(
+            "patient", .flag, "with --liars, these nodes are honest for the first half of the run"),
     ]
 
     private static let ways: [(name: String, check: TrustSettings.Check, perMillion: Int)] = [
@@ -34,10 +36,10 @@ enum SimulateLiarsCommand {
             if fault != nil || framed > 0 || (way.check == .twice && wrong > 0) { exitCode = 3 }
             guard settings.wantsJSON else {
                 Console.sentence(
-                    "\(way.name): \(wrong) of \(sum(\.textCount)) texts wrong, "
-                        + "\(sum(\.failedCount)) "
-                        + "prompts failed; work \(decimal(work, 2)); evidence against liars "
-                        + "\(sum(\.convictionCount)), against others \(framed)"
+                    "\(way.name): \(wrong) of \(sum(\.textCount)) responses wrong, "
+                        + "\(sum(\.failedCount)) prompts failed; work \(decimal(work, 2)); "
+                        + "evidence against dishonest nodes \(sum(\.convictionCount)), against "
+                        + "honest nodes \(framed)"
                         + (fault.map { "; \($0)" } ?? ""))
                 continue
             }

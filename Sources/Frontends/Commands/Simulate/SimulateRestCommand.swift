@@ -2,7 +2,7 @@ import JSON
 import Primitives
 import Simulation
 
-/// `bored simulate --rest`: what it costs to belong to a swarm that does nothing.
+/// `bored simulate --rest`: measures the background traffic of a swarm with no requests.
 enum SimulateRestCommand {
     static func run(_ settings: Settings) throws -> Int32 {
         let first = try settings.seed("seed") ?? 1
@@ -32,7 +32,7 @@ enum SimulateRestCommand {
                 Console.sentence("  \(figures.nodeCount) \(name): \(words(figures))")
             }
             if report.statesLost > 0 {
-                Console.sentence("  \(report.statesLost) times a living node was taken for dead")
+                Console.sentence("  live nodes wrongly declared dead: \(report.statesLost)")
             }
             return
         }
@@ -50,7 +50,8 @@ enum SimulateRestCommand {
         return "\(decimal(figures.bytesPerSecond, 0)) B/s sent and received, "
             + "\(decimal(figures.mostBytesPerSecond, 0)) at the busiest node; "
             + "\(decimal(figures.packetsPerSecond, 2)) packets/s; "
-            + "\(decimal(figures.handshakesPerHour, 0)) handshakes an hour; messages sent, B/s: "
+            + "\(decimal(figures.handshakesPerHour, 0)) handshakes per hour; messages sent, "
+            + "B/s: "
             + shares.joined(separator: ", ")
     }
 

@@ -3,16 +3,16 @@ import Glibc
 import JSON
 import Runtime
 
-/// The terminal: answers on the standard output, everything else on the standard error. Neither
-/// waits for whoever reads them.
+/// The CLI's output: results go to standard output and everything else to standard error. Writes
+/// are queued, so a slow reader does not block the caller.
 public enum Console {
     private static let queue = OutputQueue()
 
-    /// Writes text without a line end, and without buffering.
+    /// Writes text without a trailing newline and without buffering.
     public static func out(_ text: String) { queue.write(text, to: STDOUT_FILENO) }
     public static func line(_ text: String) { out(text + "\n") }
 
-    /// Writes a line to the standard error. On a terminal it ends between words.
+    /// Writes a line to standard error, word-wrapped on a terminal.
     public static func note(_ text: String) {
         let lostCount = queue.takeLostCount()
         if lostCount > 0 { queue.write(lossNote(lostCount, like: text) + "\n", to: STDERR_FILENO) }
@@ -23,27 +23,26 @@ public enum Console {
         queue.write(text + "\n", to: STDERR_FILENO)
     }
 
-    /// Writes a sentence in lines that end between words. A file or a pipe gets one line.
+    /// Writes a sentence, word-wrapped on a terminal and as one line to a file or a pipe.
     static func sentence(_ text: String, indent: Int = 0) {
         let width = Terminal.columnCount() ?? .max
         for part in TextLines.wrap(text, width: width, indent: indent) { line(part) }
     }
 
-    /// Says why the command ends.
+    /// Prints the error that ends the command.
     static func fail(_ error: any Error) {
         note(Terminal.styled("bored:", .fault, on: STDERR_FILENO) + " \(error)")
     }
 
-    /// Waits until everything is written.
+    /// Waits until all queued output has been written.
     static func flush() { queue.flush() }
 
-    /// Whether codes that clear the screen and move its cursor do that, and aren't just characters
-    /// in a file, a pipe or a window that knows none.
+    /// Whether standard output is a terminal that interprets ANSI escape codes.
     static let isScreen = Terminal.takesCodes()
 
-    /// Says that lines of a log are missing, in the form of the line that comes next.
+    /// A notice about dropped log lines, in the same format (text or JSON) as the next line.
     private static func lossNote(_ count: Int, like next: String) -> String {
-        let sentence = "\(count) lines are missing here: nobody read the log"
+        let sentence = "\(count) log lines dropped because the log was not being read"
         guard next.hasPrefix("{") else { return "(\(sentence))" }
         var line = JSONLine()
         line.add("event", "lost")
@@ -51,31 +50,32 @@ public enum Console {
         return line.text
     }
 
-    /// Why the output could not be written: a full disk, for one. Nil if there was no error, or if
-    /// the reader closed its pipe.
+    /// The reason that output could not be written, such as a full disk. Nil if there was no error
+    /// or if the reader closed the pipe.
     static var failure: String? {
         switch queue.errorCode {
         case 0, EPIPE: nil
-        case EBADF: "the standard output is closed"
+        case EBADF: "standard output is closed"
         case let code: SystemError(code: code, call: "write").reason
         }
     }
 
-    /// Opens /dev/null for standard descriptors that are closed: else the next opened file would
-    /// take their number, and get the output.
+    /// Opens /dev/null on any closed standard descriptor. Otherwise the next file opened would take
+    /// that number and receive the output.
     static func fillClosedDescriptors() {
         for descriptor in STDIN_FILENO...STDERR_FILENO where fcntl(descriptor, F_GETFD) == -1 {
-            // A constant path; the lowest free number is this one.
+            // The path is a constant, and `open` returns the lowest free descriptor, which is this
+            // one.
             _ = unsafe open("/dev/null", O_RDONLY)
         }
     }
 
-    /// The whole standard input; nil if it is larger than `limit`.
+    /// Reads all of standard input. Returns nil if it exceeds `limit`.
     static func readBytes(limit: Int) -> [UInt8]? {
         var bytes: [UInt8] = []
         var buffer = [UInt8](repeating: 0, count: 65_536)
         while bytes.count <= limit {
-            // The buffer's own size is passed.
+            // The count is the buffer's size.
             let count = unsafe read(STDIN_FILENO, &buffer, buffer.count)
             if count < 0, errno == EINTR { continue }
             guard count > 0 else { return bytes }
@@ -85,15 +85,14 @@ public enum Console {
     }
 }
 
-/// Bytes for people: `1.5 GiB`.
+/// Formats a byte count, such as `1.5 GiB`.
 func size(_ byteCount: UInt64) -> String { sizeText(Int(clamping: byteCount)) }
 
-/// Text of models and strangers as a terminal may show it: it can't move the cursor, change colours
-/// or answer in the person's name.
+/// Sanitizes text from models and untrusted peers so that it cannot move the cursor, change colors
+/// or inject terminal input.
 public enum TerminalText {
-    /// Control characters become visible: `^[` for the escape character, as other programs write
-    /// it. Line ends and tabs stay. A carriage return, which would let text overwrite its own line,
-    /// is left out.
+    /// Makes control characters visible in caret notation, such as `^[` for escape. Keeps newlines
+    /// and tabs. Drops carriage returns, which would let text overwrite its own line.
     public static func shown(_ text: String) -> String {
         guard text.unicodeScalars.contains(where: isControl) else { return text }
         var result = String.UnicodeScalarView()

@@ -1,24 +1,24 @@
 import CEdit
 import Primitives
 
-/// What a person typed, or did instead.
+/// The result of reading a line: text, an interruption or the end of input.
 enum TypedLine: Hashable {
-    /// Without its line end; it may have others within.
+    /// The text without its final newline. It may contain other newlines.
     case text(String)
-    /// Ctrl-C, on a line that was empty or not.
+    /// Ctrl-C, and whether the line was empty at the time.
     case interrupted(wasEmpty: Bool)
     /// Ctrl-D, or the end of the input.
     case end
     case terminated
 }
 
-/// Reads lines from a terminal, with the keys, the history and the wide characters of libedit.
+/// A libedit wrapper that reads terminal lines with key bindings, history and wide characters.
 @safe
 final class LineEditor {
-    // Freed in deinit, and used by the thread that made it.
+    // Freed in deinit, and used only by the thread that created it.
     private let editor: UnsafeMutablePointer<bored_editor>
 
-    /// Nil where libedit isn't installed. There is one editor at a time.
+    /// Returns nil if libedit is not installed. Only one editor can exist at a time.
     init?(signals: SignalPipe) {
         let editor = unsafe bored_editor_open(
             signals.output, CInt(Limits.typedCharacterCount), CInt(Limits.historyLineCount))
@@ -46,7 +46,7 @@ final class LineEditor {
         }
     }
 
-    /// Keeps a line for the arrow keys.
+    /// Adds a line to the history.
     func remember(_ line: String) {
         // The array outlives the call, which copies it.
         unsafe bored_editor_remember(editor, Self.wide(line))

@@ -2,17 +2,16 @@ import Glibc
 import Primitives
 import Runtime
 
-/// A line at the bottom of a terminal that shows how far something is. Elsewhere there is none:
-/// a log has no use for it.
+/// A one-line progress bar on standard error. It is meant for terminals only, not for logs.
 public struct ProgressBar {
     private var shownAt: Instant?
 
-    /// Whether the standard error is a terminal that can write a line anew.
+    /// Whether standard error is a terminal that can redraw a line.
     static var isPossible: Bool {
         Terminal.takesCodes(STDERR_FILENO)
     }
 
-    /// Shows the finished share, from 0 to 1, and a few words; a few times a second at most.
+    /// Draws the completed fraction, from 0 to 1, and a label. Redraws are rate-limited.
     mutating func show(_ share: Double, _ words: String) {
         let now = SystemClock.now()
         if let shownAt, now.since(shownAt) < .milliseconds(100), share < 1 { return }
@@ -20,14 +19,15 @@ public struct ProgressBar {
         Self.write("\r" + Self.line(share, words, width: Self.width) + "\u{1B}[K")
     }
 
-    /// Takes the line away. Does nothing if there is none.
+    /// Erases the bar if it is shown.
     mutating func clear() {
         guard shownAt != nil else { return }
         shownAt = nil
         Self.write("\r\u{1B}[K")
     }
 
-    /// `[#####.....]  50 %  words`, cut to one line: a longer one would stay on the screen.
+    /// Formats `[#####.....]  50 %  words`, truncated to `width` because a wrapped line cannot be
+    /// erased.
     public static func line(_ share: Double, _ words: String, width: Int) -> String {
         let count = 20
         let share = min(max(share, 0), 1)
@@ -44,10 +44,10 @@ public struct ProgressBar {
         Terminal.columnCount(of: STDERR_FILENO) ?? Terminal.usualColumnCount
     }
 
-    /// What does not fit is left out: the next line replaces it.
+    /// Ignores short writes, because the next redraw replaces the line.
     private static func write(_ text: String) {
         let bytes = Array(text.utf8)
-        // The count is that of the array.
+        // The count is the array's size.
         _ = unsafe Glibc.write(STDERR_FILENO, bytes, bytes.count)
     }
 }

@@ -1,27 +1,28 @@
 import CQRCode
 
-/// A text as a picture that telephones read.
+/// A QR code that can be drawn in a terminal.
 struct QRCode {
     private let width: Int
     private let modules: [Bool]
 
-    /// Nil where the text is too long, or libqrencode isn't installed.
+    /// Returns nil if the text is too long or libqrencode is not installed.
     init?(_ text: String) {
         let limit = Int(bored_qr_code_width_limit)
         var modules = [UInt8](repeating: 0, count: limit * limit)
-        // The widest code has room.
+        // The buffer fits the largest code.
         width = Int(unsafe bored_qr_code(text, &modules))
         guard width > 0 else { return nil }
         self.modules = modules.prefix(width * width).map { $0 != 0 }
     }
 
-    /// Light all around, as readers need it (ISO/IEC 18004).
+    /// The quiet zone that scanners require (ISO/IEC 18004).
     private static let margin = 4
 
-    /// Columns of a terminal that it takes.
+    /// The width in terminal columns.
     var columnCount: Int { width + 2 * Self.margin }
 
-    /// Lines for a terminal, two rows of the code in each: black on white whatever its colours are.
+    /// The terminal lines, each with two rows of the code, in black on white whatever the color
+    /// scheme.
     var lines: [String] {
         func isDark(_ row: Int, _ column: Int) -> Bool {
             (0..<width).contains(row) && (0..<width).contains(column)

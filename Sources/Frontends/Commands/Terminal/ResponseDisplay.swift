@@ -2,12 +2,12 @@ import Gateway
 import Glibc
 import Primitives
 
-/// What a model says, as it appears on the standard output. A terminal shows its thoughts as well,
-/// dimmed, and whole words on each line.
+/// Writes a model's response to standard output. On a terminal, it also shows the reasoning,
+/// dimmed, and wraps at word boundaries.
 struct ResponseDisplay {
-    /// Without the thoughts.
+    /// The response so far, excluding reasoning.
     private(set) var text = ""
-    /// What came out last.
+    /// The most recently printed chunk.
     private(set) var last = ""
     private var lines = WordLines()
     private let isTerminal = isatty(STDOUT_FILENO) == 1
@@ -20,7 +20,7 @@ struct ResponseDisplay {
                 last = part
                 Console.out("\u{1B}[2m\(shown(part))\u{1B}[0m")
             case .text(let part):
-                // The answer begins on a line of its own.
+                // Start the response on a new line after the reasoning.
                 if text.isEmpty, !last.isEmpty { Console.out(shown("\n\n")) }
                 text += part
                 last = part
@@ -36,27 +36,27 @@ struct ResponseDisplay {
     }
 }
 
-/// Keeps words whole in a text that is shown while it comes. Its parts may end anywhere, and what
-/// is there is shown at once; a word that turns out to run over the edge is taken back, and written
-/// on the next line.
+/// Word-wraps streaming text. Chunks can end anywhere and are shown immediately; a word that turns
+/// out to cross the margin is erased and rewritten on the next line.
 public struct WordLines {
-    /// Where the cursor is.
+    /// The cursor's column.
     private var column = 0
-    /// What was written since the last place where a line may end.
+    /// The text written since the last possible line break.
     private var word = String.UnicodeScalarView()
     private var wordWidth = 0
     private var last: Unicode.Scalar = " "
-    /// The line is full, and ends unless the text ends it itself.
+    /// Whether the line is full, so a break is due unless the text supplies one.
     private var isFull = false
 
     public init() {}
 
-    /// What to write to a terminal of so many columns for the next part of the text.
+    /// Returns the output for the next chunk, for a terminal `columnCount` columns wide.
     public mutating func add(_ text: String, columnCount: Int) -> String {
-        // The last column stays free: where the cursor is behind it differs between terminals.
+        // Leave the last column empty, because terminals disagree on where the cursor goes after
+        // it.
         let limit = max(2, columnCount - 1)
         if column > limit {
-            // The window has become narrower, and broke the line itself.
+            // The window has shrunk, and the terminal has rewrapped the line.
             column %= columnCount
             beginWord()
         }
@@ -107,7 +107,7 @@ public struct WordLines {
         wordWidth += width
     }
 
-    /// Chinese and Japanese have no blanks: their lines end between any two characters, but not
+    /// Chinese and Japanese have no spaces, so a line can break between any two characters, except
     /// before a comma or a closing bracket.
     private func mayEndLine(before scalar: Unicode.Scalar, _ width: Int) -> Bool {
         guard width > 0, last != "\u{200D}", width == 2 || TextWidth.of(last) == 2 else {

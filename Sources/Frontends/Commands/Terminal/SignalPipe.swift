@@ -3,16 +3,16 @@ import Mailboxes
 import Runtime
 import Synchronization
 
-/// Signals as bytes of a pipe, each with a signal's number: so a command at a terminal can wait for
-/// them beside other descriptors, and none is lost.
+/// A self-pipe that delivers each signal as one byte holding its number, so a command can poll for
+/// signals along with other descriptors without losing any.
 final class SignalPipe: Sendable {
-    /// Becomes readable.
+    /// The read end, which becomes readable when a signal arrives.
     let output: CInt
     private let input: CInt
 
     init() throws(SystemError) {
         var ends: [CInt] = [-1, -1]
-        // An array of two, as pipe(2) wants it.
+        // The array has the two elements that pipe(2) requires.
         guard unsafe pipe(&ends) == 0 else { throw SystemError(code: errno, call: "pipe") }
         (output, input) = (ends[0], ends[1])
         for end in ends {
@@ -29,24 +29,24 @@ final class SignalPipe: Sendable {
         close(output)
     }
 
-    /// Takes the signals, also from whoever took them since.
+    /// Installs the signal handlers, replacing any installed since the last call.
     func claim() {
         var action = sigaction()
         unsafe action.__sigaction_handler.sa_handler = { number in
             let saved = errno
             var byte = UInt8(truncatingIfNeeded: number)
-            // One byte of this function's own; write(2) may be called in a handler.
+            // The pointer refers to one local byte, and write(2) is async-signal-safe.
             _ = unsafe write(signalInput.load(ordering: .sequentiallyConsistent), &byte, 1)
             errno = saved
         }
         action.sa_flags = SA_RESTART
-        // Whoever started this process may have blocked them, and a mask is inherited.
+        // The parent process may have blocked these signals, and the mask is inherited.
         var wanted = sigset_t()
         unsafe sigemptyset(&wanted)
         for number in [SIGINT, SIGTERM, SIGHUP, SIGWINCH, SIGCONT] {
             unsafe sigaddset(&wanted, number)
             var before = sigaction()
-            // Structures of this function's own. What nohup(1) has ignored stays so.
+            // The structs are local. A SIGHUP that nohup(1) ignores stays ignored.
             unsafe sigaction(number, nil, &before)
             let isIgnored =
                 unsafe unsafeBitCast(before.__sigaction_handler.sa_handler, to: Int.self)
@@ -57,28 +57,28 @@ final class SignalPipe: Sendable {
         unsafe pthread_sigmask(SIG_UNBLOCK, &wanted, nil)
     }
 
-    /// Waits until the doorbell rings or a signal comes, so many milliseconds at most; -1 has no
-    /// end. Returns the last signal that asks the program to stop something.
+    /// Waits for the doorbell or a signal for up to `milliseconds`, or forever if -1. Returns the
+    /// last SIGINT, SIGTERM or SIGHUP received.
     func wait(orFor doorbell: Doorbell, milliseconds: Int32 = -1) -> CInt? {
         var wanted = [
             pollfd(fd: doorbell.descriptor, events: Int16(POLLIN), revents: 0),
             pollfd(fd: output, events: Int16(POLLIN), revents: 0),
         ]
-        // The array's own size is passed.
+        // The count is the array's size.
         guard unsafe poll(&wanted, 2, milliseconds) > 0 else { return nil }
         if wanted[0].revents != 0 { doorbell.clear() }
         return wanted[1].revents != 0 ? take() : nil
     }
 
-    /// The same without waiting, for signals alone.
+    /// Returns the last pending SIGINT, SIGTERM or SIGHUP without waiting.
     func take() -> CInt? {
         var bytes = [UInt8](repeating: 0, count: 256)
-        // The array's own size is passed.
+        // The count is the array's size.
         let count = unsafe read(output, &bytes, bytes.count)
         guard count > 0 else { return nil }
         return bytes[..<count].map(CInt.init).last { [SIGINT, SIGTERM, SIGHUP].contains($0) }
     }
 }
 
-/// Where the handler writes: it gets nothing but a number.
+/// The pipe's write end. It is global because a signal handler cannot capture context.
 private let signalInput = Atomic<CInt>(-1)

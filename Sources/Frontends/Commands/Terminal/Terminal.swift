@@ -2,36 +2,35 @@ import CUTF8Proc
 import Glibc
 import Primitives
 
-/// What people see of a text: on a terminal it has a width, and colours.
+/// Detects the terminal's width and capabilities, and colors text.
 enum Terminal {
-    /// How wide the terminal is that a descriptor leads to; nil for files, pipes and devices.
+    /// The width of the terminal on `descriptor`, or nil if it is not a terminal.
     static func columnCount(of descriptor: CInt = STDOUT_FILENO) -> Int? {
         guard isatty(descriptor) == 1 else { return nil }
         var size = winsize()
-        // The structure lives for the length of the call.
+        // The struct outlives the call.
         let isKnown = unsafe ioctl(descriptor, UInt(TIOCGWINSZ), &size) == 0
         return isKnown && size.ws_col > 0 ? Int(size.ws_col) : usualColumnCount
     }
 
     static let usualColumnCount = 80
 
-    /// Whether codes that move the cursor and change colours do that, and aren't just characters in
-    /// a file, a pipe or a window that knows none.
+    /// Whether `descriptor` is a terminal that interprets ANSI cursor and color codes.
     static func takesCodes(_ descriptor: CInt = STDOUT_FILENO) -> Bool {
         isatty(descriptor) == 1 && !["", "dumb"].contains(environmentValue("TERM") ?? "")
     }
 
-    /// What a text is, and so how it looks.
+    /// The role of a piece of text, with its ANSI color code as the raw value.
     enum Style: String {
-        /// An error, or something that keeps people from an answer.
+        /// An error, or a condition that prevents a response.
         case fault = "1;31"
         case warning = "33"
         case good = "32"
-        /// What the person said, beside what a model answers.
+        /// The user's input, as distinct from the model's response.
         case question = "1;36"
     }
 
-    /// The text in its colour, where the terminal has some and `NO_COLOR` isn't set.
+    /// Colors the text if the terminal supports it and `NO_COLOR` is not set.
     static func styled(
         _ text: String, _ style: Style, on descriptor: CInt = STDOUT_FILENO
     ) -> String {
@@ -39,7 +38,7 @@ enum Terminal {
         return begin + text + end
     }
 
-    /// What switches the colour on and off; both are empty where there are no colours.
+    /// The escape codes that turn a style on and off. Both are empty if colors are disabled.
     static func codes(
         _ style: Style, on descriptor: CInt = STDOUT_FILENO
     ) -> (begin: String, end: String) {
@@ -50,8 +49,7 @@ enum Terminal {
     }
 }
 
-/// How many columns of a terminal a text takes: none for marks above a letter, two for Chinese and
-/// most pictures.
+/// Measures text in terminal columns: zero for combining marks, two for CJK and most emoji.
 enum TextWidth {
     static func of(_ text: some StringProtocol) -> Int {
         var (width, isCode) = (0, false)
@@ -59,7 +57,7 @@ enum TextWidth {
             if isCode {
                 isCode = scalar != "m"
             } else if scalar == "\u{1B}" {
-                // A colour, of `Terminal.styled`.
+                // A color code from `Terminal.styled`.
                 isCode = true
             } else {
                 width += of(scalar)
@@ -74,10 +72,10 @@ enum TextWidth {
     }
 }
 
-/// Lines that end between words.
+/// Word-wraps text for a terminal.
 enum TextLines {
-    /// A text in lines of at most `width` columns, where its words allow it. What a line goes on
-    /// with begins with as many blanks as it has itself, or with `indent`.
+    /// Wraps text to `width` columns without splitting words. Continuation lines keep the original
+    /// line's indentation, or use `indent` if that is larger.
     static func wrap(_ text: String, width: Int, indent: Int = 0) -> [String] {
         text.split(separator: "\n", omittingEmptySubsequences: false).flatMap { line in
             guard TextWidth.of(line) > width else { return [String(line)] }
@@ -100,8 +98,8 @@ enum TextLines {
     }
 }
 
-/// Rows in aligned columns, two spaces between. Where a terminal is too narrow for them, cells of
-/// the widest columns take several lines; each element of the result is still one row.
+/// Aligns rows in columns two spaces apart. If the terminal is too narrow, cells in the widest
+/// columns wrap, but each element of the result is still one row.
 func columns(_ rows: [[String]], width: Int? = Terminal.columnCount()) -> [String] {
     guard let first = rows.first else { return [] }
     func widest(_ measure: (String) -> Int) -> [Int] {

@@ -1,15 +1,15 @@
 import Glibc
 import Runtime
 
-/// A file that a command writes for a person: private unless it says otherwise, and whole at any
-/// time.
+/// A file that a command reads or writes for the user. New files are private by default, and
+/// `replace` writes atomically.
 final class TerminalFile {
     private let descriptor: CInt
     let path: String
 
-    /// Opens a file, and makes it where `flags` has `O_CREAT`.
+    /// Opens a file, creating it if `flags` includes `O_CREAT`.
     init(_ path: String, _ flags: CInt, mode: mode_t = 0o600) throws(SystemError) {
-        // A C string for the length of the call.
+        // The C string outlives the call.
         descriptor = unsafe open(path, flags | O_CLOEXEC, mode)
         guard descriptor >= 0 else { throw SystemError(code: errno, call: "open \(path)") }
         self.path = path
@@ -17,7 +17,7 @@ final class TerminalFile {
 
     deinit { close(descriptor) }
 
-    /// False where another process has it locked. Without locks in the file system nothing tells.
+    /// Returns false if another process holds the lock, and true if the file system has no locks.
     func lock() -> Bool { flock(descriptor, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK }
 
     var isRegular: Bool { status.st_mode & S_IFMT == S_IFREG }
@@ -25,23 +25,23 @@ final class TerminalFile {
 
     private var status: stat {
         var status = stat()
-        // The structure is this function's own.
+        // The pointer refers to a local variable.
         _ = unsafe fstat(descriptor, &status)
         return status
     }
 
-    /// Up to `count` bytes from `offset`; none at the end of the file.
+    /// Reads up to `count` bytes at `offset`. Returns no bytes at the end of the file.
     func read(at offset: Int, count: Int) throws(SystemError) -> [UInt8] {
         var bytes = [UInt8](repeating: 0, count: count)
         while true {
-            // The array's own size is passed.
+            // The count is the array's size.
             let got = unsafe pread(descriptor, &bytes, bytes.count, off_t(offset))
             if got >= 0 { return Array(bytes[..<got]) }
             guard errno == EINTR else { throw SystemError(code: errno, call: "read \(path)") }
         }
     }
 
-    /// Writes everything where the file's position is, which `O_APPEND` puts at its end.
+    /// Writes all of `text` at the current position, or at the end with `O_APPEND`.
     func write(_ text: String) throws(SystemError) {
         var rest = Array(text.utf8)[...]
         while !rest.isEmpty {
@@ -62,10 +62,10 @@ final class TerminalFile {
         }
     }
 
-    /// Waits until the disk has everything.
+    /// Flushes the file to disk.
     func synchronize() { fsync(descriptor) }
 
-    /// Puts a text in a file's place: whoever reads it gets the old one or the new one.
+    /// Replaces a file atomically: readers see either the old contents or the new.
     static func replace(
         _ path: String, with text: String, mode: mode_t = 0o600
     ) throws(SystemError) {
@@ -74,7 +74,7 @@ final class TerminalFile {
             let file = try TerminalFile(temporary, O_WRONLY | O_CREAT | O_TRUNC, mode: mode)
             try file.write(text)
             file.synchronize()
-            // Two C strings for the length of the call.
+            // Both C strings outlive the call.
             guard unsafe rename(temporary, path) == 0 else {
                 throw SystemError(code: errno, call: "rename \(path)")
             }

@@ -1,8 +1,7 @@
 import Glibc
 import Primitives
 
-/// Reads lines from the standard input as they come: from a pipe, a file, or a terminal that can't
-/// do more.
+/// Reads lines from standard input without line editing, for pipes, files and dumb terminals.
 struct TerminalLines {
     private let signals: SignalPipe
     private let isTyped = isatty(STDIN_FILENO) == 1
@@ -13,8 +12,8 @@ struct TerminalLines {
 
     init(signals: SignalPipe) { self.signals = signals }
 
-    /// Waits for a line. Throws where a file or a program writes something that is not UTF-8; of
-    /// what is typed such bytes become the character for that.
+    /// Waits for a line. Invalid UTF-8 throws if it comes from a file or a pipe, and becomes U+FFFD
+    /// if it was typed.
     mutating func read() throws(CommandError) -> TypedLine {
         while true {
             if let end = bytes.firstIndex(of: UInt8(ascii: "\n")) {
@@ -30,20 +29,20 @@ struct TerminalLines {
         }
     }
 
-    /// Reads what is there; returns what a signal said instead.
+    /// Reads the available input. Returns an event only if a signal interrupted the wait.
     private mutating func fill() throws(CommandError) -> TypedLine? {
         var wanted = [
             pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0),
             pollfd(fd: signals.output, events: Int16(POLLIN), revents: 0),
         ]
-        // The array's own size is passed.
+        // The count is the array's size.
         guard unsafe poll(&wanted, 2, -1) > 0 else { return nil }
         if wanted[1].revents != 0, let signal = signals.take() {
             return signal == SIGINT ? .interrupted(wasEmpty: bytes.isEmpty) : .terminated
         }
         guard wanted[0].revents != 0 else { return nil }
         var chunk = [UInt8](repeating: 0, count: 65_536)
-        // The array's own size is passed.
+        // The count is the array's size.
         let count = unsafe Glibc.read(STDIN_FILENO, &chunk, chunk.count)
         if count < 0, errno == EINTR || errno == EAGAIN { return nil }
         guard count > 0 else {
@@ -53,7 +52,7 @@ struct TerminalLines {
         }
         bytes += reader.read(Array(chunk[..<count]))
         guard bytes.count <= Limits.pipedLineByteCount else {
-            throw CommandError("A line of the input has more than 16 MiB.")
+            throw CommandError("An input line exceeds 16 MiB.")
         }
         return nil
     }
@@ -61,13 +60,14 @@ struct TerminalLines {
     private mutating func text(_ line: ArraySlice<UInt8>) throws(CommandError) -> String {
         lineCount += 1
         var line = line
-        // The mark that editors on Windows put before a text, also where several were joined, and
-        // their line ends.
+        // Strip the byte order marks and carriage returns that Windows editors add. Concatenated
+        // files can have a mark on any line.
         if line.starts(with: [0xEF, 0xBB, 0xBF]) { line = line.dropFirst(3) }
         if line.last == UInt8(ascii: "\r") { line = line.dropLast() }
         if let text = String(validating: line, as: UTF8.self) { return text }
         guard isTyped else {
-            throw CommandError("Line \(lineCount) of the input is not in UTF-8: save it in UTF-8.")
+            throw CommandError(
+                "Line \(lineCount) of the input is not valid UTF-8. Save it as UTF-8.")
         }
         return String(decoding: line, as: UTF8.self)
     }
