@@ -1,11 +1,11 @@
 #!/bin/bash
-# Packages a built program for this distribution: `make package` calls it.
+# Builds a Debian package for this distribution from a built program. `make package` runs it.
 #
-# usage: [COMPRESSION=none] Packaging/deb.sh PROGRAM FOLDER
+# usage: [COMPRESSION=none] Packaging/deb.sh PROGRAM DIRECTORY
 #
-# version.sh says what the version is made of. The same sources and program make the same bytes.
-# The libraries that the program needs are found in the program. One that was built without the
-# Swift runtime in it makes a package for tests alone, since no package has that runtime.
+# See version.sh for the version format. The package is reproducible from the same sources and
+# program. Library dependencies are read from the program. If the Swift runtime is not linked
+# statically, the package is only suitable for tests, because no package provides that runtime.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -25,7 +25,7 @@ root=$work/bored
 maintainer="${DEBFULLNAME:-The BoredMesh authors} <${DEBEMAIL:-maintainers@boredmesh.example}>"
 documents=$root/usr/share/doc/bored
 
-# No files but those that the package has: not even the mask of whoever builds it shows.
+# Set the umask so that file modes do not depend on who builds the package.
 umask 022
 make --no-print-directory -s install-files install-services BORED="$program" DESTDIR="$root" \
     PREFIX=/usr UNITS=/lib/systemd/system ZSH_COMPLETIONS=/usr/share/zsh/vendor-completions \

@@ -1,19 +1,19 @@
 #!/bin/bash
-# Says which version a package of these sources has, and when they were last changed, in seconds
-# since 1970. The commit's time makes a later package an upgrade of an earlier one:
+# Prints the package version for these sources and the Unix time of their last change. The version
+# includes the commit time, so a later package upgrades an earlier one:
 #
-#   0.1.0+git20261220.203015.1a2b3c4                            a commit, by its time (UTC)
-#   0.1.0+git20261220.203015.1a2b3c4.changed20261220.211500     with changes that are in no commit
-#   0.1.0                                                       sources that know no commit
+#   0.1.0+git20261220.203015.1a2b3c4                            a commit and its time (UTC)
+#   0.1.0+git20261220.203015.1a2b3c4.changed20261220.211500     with uncommitted changes
+#   0.1.0                                                       no commit information
 #
-# usage: [VERSION=TEXT] [SOURCE_DATE_EPOCH=SECONDS] Packaging/version.sh VERSION_OF_THE_PROGRAM
+# usage: [VERSION=TEXT] [SOURCE_DATE_EPOCH=SECONDS] Packaging/version.sh PROGRAM_VERSION
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 utc() { date -u -d "@$1" +%Y%m%d.%H%M%S; }
 
-# An archive that git made has its commit in Packaging/commit. Anything else without a repository
-# of its own may lie in that of another project.
+# `git archive` records the commit in Packaging/commit. Use git only if it tracks this script,
+# because unpacked sources may sit inside another project's repository.
 read -r seconds commit < Packaging/commit || true
 changed=
 if git ls-files --error-unmatch Packaging/version.sh > /dev/null 2>&1; then
