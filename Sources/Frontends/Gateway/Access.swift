@@ -50,7 +50,8 @@ public struct AccessRules: Hashable, Sendable {
                     headers: headers.merging(permission(for: wanted, header)) { _, new in new })
             }
         }
-        guard let key, !Self.isOpen(path) else { return .allowed(headers: headers) }
+        let needsKey: Bool = Gateway.match(path)?.route.needsKey ?? true
+        guard let key, needsKey else { return .allowed(headers: headers) }
         let offered = [bearer(header("Authorization")), header("x-api-key")].compactMap(\.self)
         // Compare every offered key, so that timing reveals nothing.
         guard offered.map({ isSame(Array($0.utf8), Array(key.utf8)) }).contains(true) else {
@@ -58,12 +59,6 @@ public struct AccessRules: Hashable, Sendable {
             return .refused(offered.isEmpty ? missingKey : wrongKey, headers: headers)
         }
         return .allowed(headers: headers)
-    }
-
-    /// What needs no key: the page, where a person can type it, and the question of a supervisor
-    /// whether the server lives.
-    private static func isOpen(_ path: String) -> Bool {
-        path == "/" || path == "/health" || path.hasPrefix(Gateway.pagePartsPath)
     }
 }
 

@@ -16,9 +16,6 @@ import CPage
 ///
 /// Absent and null fields are not shown. Errors use OpenAI's format, `{"error":{"message":…}}`.
 extension Gateway {
-    /// Where the page's parts are; the page itself is at `/`.
-    static let pagePartsPath = "/page/"
-
     /// The root's response for clients that don't accept HTML. Many programs probe the root to
     /// detect an Ollama server, and some expect exactly this text.
     private static let greeting: GatewayReply = {
@@ -33,10 +30,12 @@ extension Gateway {
     public static func page(
         at path: String, accept: String? = nil, known: String? = nil
     ) -> GatewayReply? {
-        guard path == "/" || path.hasPrefix(pagePartsPath) else { return nil }
-        if path == "/", accept?.contains("text/html") != true { return greeting }
-        let name = path == "/" ? "" : String(path.dropFirst(pagePartsPath.count))
-        guard path == "/" || !name.isEmpty, let part = parts[name] else { return nil }
+        guard let found = match(path) else { return nil }
+        let isHome = found.route.builtin == BuiltinRoute.home
+        guard isHome || found.route.builtin == BuiltinRoute.asset else { return nil }
+        if isHome, accept?.contains("text/html") != true { return greeting }
+        let name: String = found.id ?? ""
+        guard isHome || !name.isEmpty, let part = parts[name] else { return nil }
         var reply =
             known == part.tag
             ? GatewayReply(status: 304, contentType: part.contentType, body: "")

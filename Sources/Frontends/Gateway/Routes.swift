@@ -1,24 +1,129 @@
-/// Where each route leads. Every one also works without its `/v1`, since people write a server's
-/// address both ways.
+/// The API server's routing: maps a request's method and path to the work it asks for.
 public enum Gateway {
-    /// What to do for a call; `openAI`'s, `anthropic`'s and `ollama`'s files do the reading.
+    /// Every route of `bored serve`. A test compares this table with docs/reference/http-api.md.
+    public static let routes: [Route] = [
+        Route("POST", "/v1/chat/completions", .openAI, parse: OpenAI.chat),
+        Route("POST", "/v1/completions", .openAI, parse: OpenAI.completions),
+        Route("POST", "/v1/responses", .openAI, parse: Responses.create),
+        Route("POST", "/v1/embeddings", .openAI, parse: OpenAI.embeddings),
+        Route("GET", "/v1/models", .openAI, parse: OpenAI.models),
+        Route("GET", "/v1/models/{id}", .openAI, parse: OpenAI.models),
+        Route("POST", "/v1/messages", .anthropic, parse: Anthropic.messages),
+        Route("POST", "/v1/messages/count_tokens", .anthropic, parse: Anthropic.countTokens),
+        Route("POST", "/api/chat", .ollama, parse: Ollama.chat),
+        Route("POST", "/api/generate", .ollama, parse: Ollama.generate),
+        Route("POST", "/api/embed", .ollama, parse: Ollama.embed),
+        Route("POST", "/api/embeddings", .ollama, parse: Ollama.embeddings),
+        Route("GET", "/api/tags", .ollama, parse: Ollama.tags),
+        Route("GET", "/api/ps", .ollama, parse: Ollama.running),
+        Route("POST", "/api/show", .ollama, parse: Ollama.show),
+        Route("POST", "/api/pull", .ollama, parse: Ollama.pull),
+        Route("GET", "/api/version", .ollama, parse: Ollama.version),
+        // The web UI needs no key because users enter the key there, and the health check needs
+        // none so that process supervisors can call it.
+        Route("GET", "/", builtin: .home, needsKey: false, allowsHead: true),
+        Route("GET", "/page/{id}", builtin: .asset, needsKey: false, allowsHead: true),
+        Route("GET", "/health", builtin: .health, needsKey: false, allowsHead: true),
+        Route("GET", "/metrics", builtin: .metrics, needsKey: true, allowsHead: false),
+        Route("GET", "/mesh", builtin: .mesh, needsKey: true, allowsHead: false),
+    ]
+
+    /// One row of the route table: either an API route or a built-in one.
+    ///
+    /// API routes match with or without the `/v1` prefix and trailing slashes, because users write
+    /// base URLs both ways. Built-in routes match exactly.
+    public struct Route: Sendable {
+        public let method: String
+        /// The documented path. A final `{id}` matches the rest of a path, including slashes.
+        public let path: String
+        /// Whether the route requires the API key, if the server has one.
+        public let needsKey: Bool
+        /// Nil for an API route.
+        let builtin: BuiltinRoute?
+        fileprivate let allowsHead: Bool
+        fileprivate let dialect: Dialect
+        /// Nil for a built-in route.
+        fileprivate let parse: Parser?
+
+        fileprivate init(
+            _ method: String, _ path: String, _ dialect: Dialect, parse: @escaping Parser
+        ) {
+            self.method = method
+            self.path = path
+            self.needsKey = true
+            self.builtin = nil
+            self.allowsHead = method == "GET"
+            self.dialect = dialect
+            self.parse = parse
+        }
+
+        fileprivate init(
+            _ method: String, _ path: String, builtin: BuiltinRoute, needsKey: Bool,
+            allowsHead: Bool
+        ) {
+            self.method = method
+            self.path = path
+            self.needsKey = needsKey
+            self.builtin = builtin
+            self.allowsHead = allowsHead
+            self.dialect = Dialect.openAI
+            self.parse = nil
+        }
+
+        fileprivate func accepts(_ requested: String) -> Bool {
+            requested == method || (requested == "HEAD" && allowsHead)
+        }
+    }
+
+    /// A route that the server handles itself, outside the compatible APIs.
+    public enum BuiltinRoute: Hashable, Sendable {
+        /// The web UI's HTML, or Ollama's greeting.
+        case home
+        /// A script or style sheet of the web UI.
+        case asset
+        case health
+        case metrics
+        /// The mesh status that the web UI displays.
+        case mesh
+    }
+
+    /// The compatible API that a route belongs to, which determines the format of its errors.
+    enum Dialect: Sendable { case openAI, anthropic, ollama }
+
+    /// Parses the request of an API route.
+    typealias Parser = @Sendable (GatewayCall) throws(GatewayError) -> GatewayAction
+
+    /// Parses an API request. Throws 404 if its path is not an API route, and 405 if its method is
+    /// wrong.
     public static func action(for call: GatewayCall) throws(GatewayError) -> GatewayAction {
-        guard let route = route(at: call.path) else {
+        guard let route = match(call.path)?.route, let parse = route.parse else {
             throw GatewayError(
                 .notFound,
                 "Unknown route \(call.path). Set the client's base URL to http://HOST:PORT/v1.")
         }
-        guard call.method == route.method || (call.method == "HEAD" && route.method == "GET") else {
+        guard route.accepts(call.method) else {
             throw GatewayError(
                 .wrongMethod(allowed: route.method), "\(call.path) only accepts \(route.method).")
         }
-        return try route.read(call)
+        return try parse(call)
     }
 
-    /// An error in the form that the clients of this path understand.
+    /// The built-in route that handles a request, or nil if the request goes to `action(for:)`.
+    public static func builtin(method: String, path: String) -> BuiltinRoute? {
+        guard let route = match(path)?.route, route.accepts(method) else { return nil }
+        return route.builtin
+    }
+
+    /// The path of a built-in route.
+    public static func path(of builtin: BuiltinRoute) -> String {
+        for route in routes where route.builtin == builtin { return route.path }
+        preconditionFailure("a built-in route is missing from the route table")
+    }
+
+    /// An error response in the format of the API that `path` belongs to.
     public static func reply(to path: String, _ error: GatewayError) -> GatewayReply {
-        let isOfOllama = path.hasPrefix("/api/")
-        let dialect = route(at: path)?.dialect ?? (isOfOllama ? .ollama : .openAI)
+        let fallback: Dialect = path.hasPrefix("/api/") ? .ollama : .openAI
+        let dialect: Dialect = match(path)?.route.dialect ?? fallback
         let body =
             switch dialect {
             case .openAI: OpenAI.body(of: error)
@@ -34,42 +139,30 @@ public enum Gateway {
         return reply
     }
 
-    private enum Dialect { case openAI, anthropic, ollama }
-
-    private struct Route: Sendable {
-        var method: String
-        var path: String
-        var dialect: Dialect
-        var read: @Sendable (GatewayCall) throws(GatewayError) -> GatewayAction
+    /// Finds the route for a path, regardless of method. `id` is the text that `{id}` matched, or
+    /// nil if the route has no parameter.
+    static func match(_ path: String) -> (route: Route, id: String?)? {
+        let parameter = "{id}"
+        let apiPath = normalized(path)
+        for route in routes {
+            let isAPI = route.builtin == nil
+            let pattern: String = isAPI ? normalized(route.path) : route.path
+            let requested: String = isAPI ? apiPath : path
+            if pattern.hasSuffix(parameter) {
+                let prefix = String(pattern.dropLast(parameter.count))
+                guard requested.hasPrefix(prefix) else { continue }
+                return (route: route, id: String(requested.dropFirst(prefix.count)))
+            }
+            if requested == pattern { return (route: route, id: nil) }
+        }
+        return nil
     }
 
-    private static let routes = [
-        Route(method: "POST", path: "/chat/completions", dialect: .openAI, read: OpenAI.chat),
-        Route(method: "POST", path: "/completions", dialect: .openAI, read: OpenAI.completions),
-        Route(method: "POST", path: "/embeddings", dialect: .openAI, read: OpenAI.embeddings),
-        Route(method: "GET", path: "/models", dialect: .openAI, read: OpenAI.models),
-        Route(method: "POST", path: "/responses", dialect: .openAI, read: Responses.create),
-        Route(method: "POST", path: "/messages", dialect: .anthropic, read: Anthropic.messages),
-        Route(
-            method: "POST", path: "/messages/count_tokens", dialect: .anthropic,
-            read: Anthropic.countTokens),
-        Route(method: "GET", path: "/api/version", dialect: .ollama, read: Ollama.version),
-        Route(method: "GET", path: "/api/tags", dialect: .ollama, read: Ollama.tags),
-        Route(method: "POST", path: "/api/show", dialect: .ollama, read: Ollama.show),
-        Route(method: "POST", path: "/api/chat", dialect: .ollama, read: Ollama.chat),
-        Route(method: "POST", path: "/api/generate", dialect: .ollama, read: Ollama.generate),
-        Route(method: "POST", path: "/api/embed", dialect: .ollama, read: Ollama.embed),
-        Route(method: "POST", path: "/api/embeddings", dialect: .ollama, read: Ollama.embeddings),
-        Route(method: "POST", path: "/api/pull", dialect: .ollama, read: Ollama.pull),
-        Route(method: "GET", path: "/api/ps", dialect: .ollama, read: Ollama.running),
-    ]
-
-    private static func route(at path: String) -> Route? {
-        var path = path[...]
-        while path.hasSuffix("/") { path = path.dropLast() }
-        if path.hasPrefix("/v1/") { path = path.dropFirst(3) }
-        // The name of a model follows, which may have slashes.
-        if path.hasPrefix("/models/") { path = "/models" }
-        return routes.first { $0.path == path }
+    /// An API path without the `/v1` prefix and trailing slashes.
+    private static func normalized(_ path: String) -> String {
+        var rest = path[...]
+        while rest.hasSuffix("/") { rest = rest.dropLast() }
+        if rest.hasPrefix("/v1/") { rest = rest.dropFirst(3) }
+        return String(rest)
     }
 }

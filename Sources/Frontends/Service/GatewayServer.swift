@@ -136,30 +136,32 @@ public struct GatewayServer: ~Copyable {
 
     private mutating func answer(_ request: HTTPRequest) throws(GatewayError) {
         let id = request.id
-        if ["GET", "HEAD"].contains(request.method),
+        guard let builtin = Gateway.builtin(method: request.method, path: request.path) else {
+            return try read(request)
+        }
+        switch builtin {
+        case .home, .asset:
             let part = Gateway.page(
                 at: request.path, accept: request.headers["Accept"],
                 known: request.headers["If-None-Match"])
-        {
-            return finish(id, part)
-        }
-        switch (request.method, request.path) {
-        case ("GET", "/health"), ("HEAD", "/health"):
+            // An unknown file gets the same 404 as any unknown route.
+            guard let part else { return try read(request) }
+            finish(id, part)
+        case .health:
             finish(id, GatewayReply(body: #"{"status":"ok"}"#))
-        case ("GET", "/metrics"):
+        case .metrics:
             service.look { [metrics, tell = teller(for: id)] view in
                 var text = MetricsText()
                 metrics.write(to: &text)
                 text.add(view.health)
                 tell(.success(GatewayReply(contentType: MetricsText.contentType, body: text.text)))
             }
-        case ("GET", "/mesh"):
+        case .mesh:
             service.look { [settings, tell = teller(for: id)] view in
                 let page = view.page(
                     settings.service, energy: settings.findEnergy(), price: settings.price)
                 tell(.success(page))
             }
-        default: try read(request)
         }
     }
 

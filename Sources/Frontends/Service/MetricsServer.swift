@@ -90,7 +90,8 @@ extension MetricsServer.Shared {
         {
             return reply(error.kind.status, error.message + "\n")
         }
-        guard request.path == "/metrics" else { return reply(404, "See /metrics.\n") }
+        let path = Gateway.path(of: .metrics)
+        guard request.path == path else { return reply(404, "See \(path).\n") }
         guard ["GET", "HEAD"].contains(request.method) else {
             return reply(405, "GET only.\n", [("Allow", "GET, HEAD")])
         }

@@ -4,7 +4,7 @@ import JSON
 extension OpenAI {
     static func models(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
         let created = call.secondsSince1970
-        let wanted = modelName(in: call.path)
+        let wanted: String? = Gateway.match(call.path)?.id
         return .models { models throws(GatewayError) in
             guard let wanted else {
                 var list = JSONLine()
@@ -20,14 +20,6 @@ extension OpenAI {
             let model = try ModelTraits.named(wanted, in: models)
             return GatewayReply(body: line(for: model, created: created).text)
         }
-    }
-
-    /// What follows `/models/`, which may have slashes; nil where the whole list is asked for.
-    private static func modelName(in path: String) -> String? {
-        var path = path[...]
-        while path.hasSuffix("/") { path = path.dropLast() }
-        if path.hasPrefix("/v1/") { path = path.dropFirst(3) }
-        return path.hasPrefix("/models/") ? String(path.dropFirst(8)) : nil
     }
 
     /// Describes a model, with its context length under every field name that clients look for.
