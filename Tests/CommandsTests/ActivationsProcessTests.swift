@@ -4,10 +4,10 @@ import Primitives
 import Runtime
 import Testing
 
-/// `--activations` in every command that takes it, over a chain of real processes.
+/// Tests `--activations` in every command that takes it, on a chain of real processes.
 @Suite(.serialized, .built("bored")) struct ActivationsProcessTests {
     private static let question = "Tell me a story."
-    /// So hot that small differences in the logits soon change a token.
+    /// A high temperature, so that small differences in the logits soon change a token.
     private static let sampling = ["--seed", "7", "--temperature", "2", "--top-p", "1"]
     private let mesh: ProcessMesh
     private let peer: PeerAddress

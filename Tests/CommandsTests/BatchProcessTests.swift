@@ -4,7 +4,7 @@ import Primitives
 import Runtime
 import Testing
 
-/// `bored batch` over files as people bring them.
+/// Tests `bored batch` on realistic input files.
 @Suite(.serialized, .built("bored")) struct BatchProcessTests {
     private let mesh: ProcessMesh
     private let folder: String
@@ -25,7 +25,7 @@ import Testing
     private func write(_ text: String, to name: String) throws -> String {
         let path = folder + "/" + name
         guard let file = unsafe fopen(path, "w") else { throw SystemError(code: errno, call: path) }
-        // The file is open until the end of this function, and the text ends in a zero.
+        // The file stays open until the function returns, and the string is null-terminated.
         defer { unsafe fclose(file) }
         _ = unsafe fputs(text, file)
         return path
@@ -35,7 +35,7 @@ import Testing
         ["batch", input, "--output", folder + "/" + output, "--alone", "--data", folder] + extra
     }
 
-    /// Lines without the time at which they were answered, in the order of the requests.
+    /// The result lines in request order, without their timestamps.
     private func results(_ name: String) throws -> [String] {
         let bytes = try FileBytes.read(folder + "/" + name)
         return String(decoding: bytes, as: UTF8.self).split(separator: "\n").map { line in
@@ -58,7 +58,7 @@ import Testing
         }
         killed.process.kill()
         _ = killed.finish()
-        // As if the last line had been cut by it.
+        // Simulate a last line that the interruption truncated.
         let byteCount = try FileBytes.read(place).count
         #expect(unsafe truncate(place, off_t(byteCount - 20)) == 0)
         let rest = try mesh.run(batch(input, "parts.jsonl"))

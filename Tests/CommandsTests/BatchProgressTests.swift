@@ -2,6 +2,7 @@ import Commands
 import Primitives
 import Testing
 
+/// Tests the progress line and time estimate of a batch.
 struct BatchProgressTests {
     @Test(arguments: [
         (UInt64(1), 20, "40 of 120, 4 s left"), (60, 20, "40 of 120, 4 min left"),

@@ -2,6 +2,7 @@ import Commands
 import Gateway
 import Testing
 
+/// Tests the comparison of two chains' responses in a batch.
 struct BatchTranscriptTests {
     private func transcript(
         _ parts: [String], tokenCount: Int = 3, after microseconds: UInt64 = 5

@@ -1,7 +1,8 @@
 import Glibc
 import Testing
 
-/// Counts that `bored-bench` prints, and the fuzzer's short form. `make fuzz` runs the million.
+/// Checks the counts that `bored-bench` prints, and fuzzes briefly. `make fuzz` runs a million
+/// cases.
 @Suite(.serialized, .built("bored-bench")) struct BenchTests {
     private func environment(_ name: String) -> String? {
         // The environment does not change while tests run.
@@ -15,7 +16,7 @@ import Testing
         #expect(code == 0 && output.contains("found: nothing"), "\(code): \(output)")
     }
 
-    /// The figure in front of `words` on the line that begins with `name`.
+    /// The number before `words` on the line that starts with `name`.
     private func figure(_ name: String, _ words: String, of output: String) -> Double? {
         for line in output.split(separator: "\n") where line.hasPrefix(name) {
             guard let end = line.firstRange(of: " " + words)?.lowerBound else { continue }

@@ -2,20 +2,20 @@ import Glibc
 import Runtime
 import Testing
 
-/// A program that was built beside these tests.
+/// An executable that was built alongside these tests.
 struct BuiltProgram {
     let path: String
 
-    /// Throws where it was not built: tests that need it have the trait `.built`.
+    /// Throws if the program was not built. Tests that need it have the `.built` trait.
     init(_ name: String) throws {
         Self.keepToOneself
         path = try #require(Self.find(name), "no program \(name) beside the tests")
     }
 
-    /// What tests start says nothing on this machine's network. Those of machines with a network of
-    /// their own allow it again.
+    /// Keeps the processes that tests start from announcing themselves on this machine's network.
+    /// Tests in their own network namespaces opt back in.
     private static let keepToOneself: Void = {
-        // C strings for the length of the call, which is made once.
+        // The C strings outlive the call, which runs only once.
         _ = unsafe setenv("BORED_NO_LOCAL_DISCOVERY", "1", 1)
     }()
 
@@ -28,7 +28,8 @@ struct BuiltProgram {
         return folders.map { $0 + "/" + name }.first { unsafe access($0, X_OK) == 0 }
     }
 
-    /// Runs it to its end: exit code (minus the signal's number where one ended it) and output.
+    /// Runs the program to completion. Returns the exit code (the negated signal number if it was
+    /// killed) and the output.
     func run(_ arguments: [String]) throws -> (code: Int32, output: String) {
         let place = try TemporaryDirectory(prefix: "bored-tests")
         let log = place.path + "/log"
@@ -40,7 +41,7 @@ struct BuiltProgram {
 }
 
 extension Trait where Self == ConditionTrait {
-    /// Skips tests of a program where it was not built beside them.
+    /// Skips a test if the program was not built alongside the tests.
     static func built(_ name: String) -> Self {
         .enabled(if: BuiltProgram.find(name) != nil, "no program \(name) beside the tests")
     }

@@ -1,6 +1,7 @@
 import Commands
 import Testing
 
+/// Tests the parsing of chat input into messages and slash commands.
 struct ChatInputTests {
     @Test(arguments: [
         ("/help", ChatInput.command(.help, argument: "")),

@@ -2,7 +2,7 @@ import Glibc
 import Runtime
 import Testing
 
-/// `bored chat` as people use it: a real process, at a real terminal or in a pipe.
+/// Tests `bored chat` as a real process, on a pseudoterminal or in a pipe.
 @Suite(.serialized, .built("bored")) struct ChatProcessTests {
     private let mesh: ProcessMesh
     private let file: String
@@ -72,10 +72,10 @@ import Testing
         throws
     {
         let chat = try terminal(["--max-tokens", "1"], columns: 20)
-        // Backspace, to the beginning of the line, and a character there.
+        // Backspace, move to the start of the line, and insert a character.
         try say("ü世界界\u{7F}!\u{1}x", to: chat)
         try say("\u{1B}[200~one\r\n\ttwo\rthree\u{1B}[201~", to: chat)
-        // The arrow brings the first message back.
+        // The up arrow recalls the first message.
         try say("\u{1B}[A\u{1B}[A", to: chat)
         try say("/save \(file)", to: chat)
         chat.type("\u{4}")
@@ -84,7 +84,7 @@ import Testing
         #expect(text.split(separator: "\"xü世界!\"").count == 3, "\(text)")
         #expect(text.contains(#""one\n\ttwo\nthree""#))
         var status = stat()
-        // The structure lives for the length of the call.
+        // The struct outlives the call.
         #expect(unsafe stat(mesh.clientData + "/chat-history", &status) == 0)
         #expect(status.st_mode & 0o777 == 0o600)
         let later = try terminal(["--max-tokens", "1"])
@@ -99,7 +99,7 @@ import Testing
     @Test func `Ctrl-C stops an answer and keeps its part; at the prompt it says how to leave`()
         throws
     {
-        // Without the tokens that end an answer it lasts for seconds.
+        // With the stop tokens suppressed, a response lasts for seconds.
         let endless = (0..<4).flatMap { ["--logit-bias", "\($0)=-1000"] }
         let chat = try terminal(endless)
         chat.type("Tell me a long story.\r")

@@ -2,11 +2,11 @@ import Glibc
 import Primitives
 import Runtime
 
-/// Two nodes with half of a model each and a server beside them, on a machine that has no network
-/// but loopback, so that no client reaches anything else. Without the right to make such a machine
-/// they run on this one. Everything ends with this value.
+/// Two nodes with half a model each, plus a gateway, in a loopback-only network namespace so that
+/// clients can reach nothing else. Without permission to create a namespace, they run on the host.
+/// The processes end when this object is released.
 final class ClientMesh {
-    /// The interpreter that has the packages, where `make python` was run.
+    /// The Python interpreter with the client packages, if `make python` has been run.
     static let python: String? = {
         let path = ".build/python/bin/python"
         return unsafe access(path, X_OK) == 0 ? path : nil
@@ -54,7 +54,7 @@ final class ClientMesh {
         }
     }
 
-    /// What the command line answers, as a line of JSON.
+    /// The response of `bored prompt`, as a JSON line.
     func prompt(_ text: String, _ extra: [String]) throws -> String {
         let data = ["--swarm", machine, "--data", place.path + "/prompt", "--wait", "30"]
         let run = try run([[program, "prompt", text, "--json"] + data + peer + extra])[0]
@@ -64,7 +64,7 @@ final class ClientMesh {
         return String(line)
     }
 
-    /// Runs programs side by side to their ends.
+    /// Runs commands concurrently to completion.
     func run(_ commands: [[String]]) throws -> [(code: Int32, output: String)] {
         let now = SystemClock.now().since(.origin).nanoseconds
         let names = commands.indices.map { "run\(now)-\($0)" }
@@ -91,7 +91,7 @@ final class ClientMesh {
         String(decoding: (try? FileBytes.read(log(name))) ?? [], as: UTF8.self)
     }
 
-    /// What a process says after these words, up to a space, a comma or a quotation mark.
+    /// The token after `words` in a process's output, up to a space, comma or quote.
     private func word(after words: String, in name: String) throws -> String {
         let end = SystemClock.now() + .seconds(30)
         while SystemClock.now() < end {

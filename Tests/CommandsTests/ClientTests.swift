@@ -1,7 +1,7 @@
 import JSON
 import Testing
 
-/// The packages that people use, asking a server over a mesh of real processes.
+/// Tests popular client libraries against a gateway on a mesh of real processes.
 @Suite(
     .built("bored"),
     .enabled(if: ClientMesh.python != nil, "needs the packages: see `make python`"))

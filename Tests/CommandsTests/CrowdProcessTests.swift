@@ -1,7 +1,7 @@
 import Primitives
 import Testing
 
-/// More prompts, and longer ones, than nodes usually get.
+/// Tests nodes with unusually many and unusually long prompts.
 @Suite(.serialized, .built("bored")) struct CrowdProcessTests {
     @Test func `thirty prompts at once each get the answer that one alone gets`() throws {
         let mesh = try ProcessMesh(named: "crowd")
@@ -26,7 +26,7 @@ import Testing
 
     @Test func `an idle node answers what fits, whatever the answer may take at most`() throws {
         let mesh = try ProcessMesh(named: "small")
-        // Room for some 300 positions.
+        // Room for about 300 tokens.
         try mesh.start(0, ["--cache", "1M"])
         let node = try mesh.address(0)
         let whole = try mesh.health(of: node) { $0.code == 0 }

@@ -1,6 +1,6 @@
 import Testing
 
-/// What `bored demo` shows is true: its processes are real, and so is the comparison.
+/// Checks that `bored demo` runs real processes and makes a real comparison.
 @Suite(.built("bored")) struct DemoTests {
     @Test func `texts go on while owners drive away, and are those of one machine alone`() throws {
         let program = try BuiltProgram("bored")
@@ -9,7 +9,7 @@ import Testing
         ])
         #expect(run.code == 0, "\(run.output)")
         #expect(run.output.contains("\"equal\":true"))
-        // An owner's word comes before the first second of a text is over.
+        // The first `bored pause` comes within the first second of a response.
         #expect(run.output.contains("\"how\":\"bored pause\""))
     }
 }

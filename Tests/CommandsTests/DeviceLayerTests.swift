@@ -6,7 +6,7 @@ import Tensors
 import Testing
 import Transformers
 
-/// Whole layers on a device, with their caches.
+/// Tests of whole layers and their KV caches on a device.
 extension DeviceTests {
     private func model(_ format: WeightFormat) throws -> LocalModel {
         let shape = try ModelShape(
@@ -18,10 +18,10 @@ extension DeviceTests {
         return RandomModel.make(shape: shape, seed: 1, formats: WeightFormats(all: format))
     }
 
-    /// Three requests that share steps, take rows back, and hand their caches over, by chance.
+    /// Runs three requests that randomly share steps, roll back tokens and hand off their caches.
     ///
-    /// - Parameter kernels: for each step, by its number.
-    /// - Returns: the bits of all results, and of the caches at the end.
+    /// - Parameter kernels: The kernels for each step, by step number.
+    /// - Returns: The bits of all results and of the final caches.
     private func story(
         _ model: LocalModel, seed: UInt64, stepCount: Int, isRounded: Bool = false,
         kernels: (Int) -> Kernels
@@ -105,7 +105,7 @@ extension DeviceTests {
             let cache = RequestKVCache(shape: shape, layers: shape.layers, capacity: 64)
             var hidden = FloatBuffer(count: 4 * shape.rowSize)
             var scratch = ForwardScratch(shape: shape, rowCountMaximum: 4)
-            // The second step is given up when the device has done it, and another takes its place.
+            // The second step is abandoned after the device has run it, and another replaces it.
             for step in 0..<4 where step != 1 || device != nil {
                 hidden.write((0..<hidden.count).map { Float(($0 + step) % 13) - 6 })
                 let isWhole = Forward(
@@ -134,7 +134,7 @@ extension DeviceTests {
             asked + ["--peer", address.description, "--swarm", mesh.swarm, "--wait", "60"])
         let end = SystemClock.now() + .seconds(60)
         while !prompt.output.contains("\"delta\""), SystemClock.now() < end { usleep(200) }
-        // The prompt holds its breath, so that its text is not at the end before the change.
+        // Suspend the prompt so that its response cannot finish before the change.
         kill(prompt.process.processID, SIGSTOP)
         #expect(!prompt.output.contains("\"finish\""))
         #expect(try mesh.run(["pause", "--data", mesh.data(0)]).code == 0)
@@ -146,7 +146,7 @@ extension DeviceTests {
     }
 }
 
-/// Is abandoned as soon as a device has sent a step back.
+/// A pool that reports being abandoned as soon as the device has returned a step.
 private struct LatePool: ParallelFor {
     let device: Device?
     let blockCount: Int

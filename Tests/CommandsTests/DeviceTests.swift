@@ -13,7 +13,7 @@ private let firstDevice: DeviceDescription? = {
     return found
 }()
 
-/// Work on an OpenCL device has the processor's bits, whatever happens to the device.
+/// Checks that an OpenCL device's results are bit-identical to the CPU's, even if the device fails.
 @Suite(.serialized, .enabled(if: firstDevice != nil, "needs an OpenCL device")) struct DeviceTests {
     func start(byteLimit: Int = 1 << 30) throws -> Device {
         try Device(

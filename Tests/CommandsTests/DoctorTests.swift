@@ -3,6 +3,7 @@ import Primitives
 import Runtime
 import Testing
 
+/// Tests `bored doctor` as a real process.
 @Suite(.serialized, .built("bored")) struct DoctorTests {
     private let mesh: ProcessMesh
     init() throws { mesh = try ProcessMesh(named: "secret-swarm") }

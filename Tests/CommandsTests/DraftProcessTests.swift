@@ -3,8 +3,8 @@ import Primitives
 import Runtime
 import Testing
 
-/// Answers over real processes, guessed ahead by a model that only the client has, or by a layer of
-/// the model itself.
+/// Tests speculative decoding on real processes, with a draft model that only the client has or
+/// with the model's own MTP layer.
 @Suite(.serialized, .built("bored")) struct DraftProcessTests {
     @Test func `a small model's guesses go through the chain and change no token`() throws {
         let mesh = try ProcessMesh(named: "draft")
@@ -19,9 +19,9 @@ import Testing
             #expect(alone.code == 0 && plain.code == 0, "\(plain.output)")
             #expect(alone.field("ids") != nil && plain.field("ids") == alone.field("ids"))
             #expect(plain.field("drafted") == "0", "\(plain.output)")
-            // It is the model that answers, too: it guesses most of the 40 tokens. On a machine
-            // that is busy with something else it may guess few: guessing takes longer there than
-            // it saves. Then it tries again.
+            // The draft model is also the target model, so most of the 40 tokens are accepted. On a
+            // busy machine drafting can cost more than it saves and few tokens are drafted, so
+            // retry.
             var held = 0
             for _ in 0..<5 where held <= 25 {
                 let drafted = try mesh.prompt(
@@ -53,7 +53,7 @@ import Testing
             "serve", "--model", "own", "--listen", "127.0.0.1:0", "--peer", peer.description,
             "--swarm", mesh.swarm, "--data", mesh.clientData,
         ])
-        // The ends, and the layer.
+        // The embedding and output head, and the MTP layer.
         var pieceCount = "1"
         for _ in 0..<300 where pieceCount != "2" {
             usleep(100_000)

@@ -5,7 +5,7 @@ import Runtime
 import Tensors
 import Testing
 
-/// A card's sensors are files here, and a library of the tests' own.
+/// Tests of GPU monitoring, with sensors simulated by files and a fake library.
 extension DeviceTests {
     private func tell(_ values: [String: Int], below root: String) throws {
         let folder = root + "/sys/class/drm/card0/device/"
@@ -33,7 +33,7 @@ extension DeviceTests {
         #expect(reading?.celsius == 71 && reading?.loadPercent == nil && isWorking())
         reading = watch.read(at: worked - .seconds(1))
         #expect(reading?.loadPercent == nil && !isWorking(), "it was busy for too long")
-        // A game goes on when the device has stopped.
+        // A game keeps running after the device has stopped.
         reading = watch.read(at: worked + .seconds(100))
         #expect(reading?.loadPercent == 90 && !isWorking())
         try tell(["gpu_busy_percent": 3], below: place.path)

@@ -4,15 +4,15 @@ import Primitives
 import Runtime
 import Testing
 
-/// A real node on loopback under garbage.
+/// Sends garbage datagrams to a real node on loopback.
 @Suite(.serialized, .built("bored")) struct GarbageTests {
-    /// Resident memory in kibibytes; files below /proc have no size to read them by.
+    /// Resident memory in KiB. Files in /proc report no size, so they need a fixed buffer.
     private func resident(_ processID: pid_t) -> Int {
         let file = unsafe open("/proc/\(processID)/status", O_RDONLY)
         guard file >= 0 else { return 0 }
         defer { close(file) }
         var bytes = [UInt8](repeating: 0, count: 4_096)
-        // The count is the buffer's.
+        // The count is the buffer's size.
         let count = unsafe read(file, &bytes, bytes.count)
         for line in String(decoding: bytes.prefix(max(0, count)), as: UTF8.self).split(
             separator: "\n") where line.hasPrefix("VmRSS:")
@@ -22,18 +22,18 @@ import Testing
         return 0
     }
 
-    /// Bytes that look more or less like a packet.
+    /// Random bytes that resemble a packet to varying degrees.
     private func garbage(_ random: inout SeededRandom) -> [UInt8] {
         let lengths = [0, 1, 3, 4, 16, 33, 64, 352, 512, 1_199, 1_200, random.below(1_201)]
         let count = lengths[random.below(lengths.count)]
         var bytes = (0..<count).map { _ in UInt8(truncatingIfNeeded: random.next()) }
         guard random.below(4) > 0, bytes.count >= 4 else { return bytes }
-        // A kind, the version and two zeros: how every packet begins.
+        // Every packet starts with a kind, the version and two zeros.
         bytes.replaceSubrange(0..<4, with: [UInt8(random.below(9)), 1, 0, 0])
         return bytes
     }
 
-    /// The counters whose names tell of something that a peer did, as the node tells them.
+    /// The node's counters that record actions by peers.
     private func deeds(_ directory: DataDirectory) throws -> [ModuleCounters] {
         let names = [
             "sessionsEstablished", "handshakesAnswered", "messagesReceived", "pathsChanged",
@@ -45,7 +45,7 @@ import Testing
         }
     }
 
-    /// How many datagrams were dropped, for whatever reason.
+    /// The number of datagrams dropped for any reason.
     private func droppedCount(_ directory: DataDirectory) throws -> UInt64 {
         let modules = try #require(directory.askCounters())
         return modules.flatMap(\.counts).filter { $0.name.hasPrefix("dropped") }
@@ -78,20 +78,20 @@ import Testing
             "prompt", "Hello!", "--seed", "1", "--max-tokens", "20", "--peer",
             address.description, "--swarm", swarm, "--wait", "30", "--data", "\(data)/client",
         ]
-        // The first one may say that it waits for the node to load its layers.
+        // The first prompt may report that it is waiting for the node to load its layers.
         _ = try program.run(prompt)
         let before = try program.run(prompt)
         #expect(before.code == 0, "\(before.output)")
         let sizeBefore = resident(node.processID)
         let home = try DataDirectory("\(data)/node")
-        // The counters lag a little behind.
+        // The counters lag slightly.
         usleep(600_000)
         let (deedsBefore, droppedBefore) = (try deeds(home), try droppedCount(home))
         var random = SeededRandom(seed: 1)
         var socket = try DatagramSocket(binding: PeerAddress(127, 0, 0, 1, port: 0))
         for index in 0..<20_000 {
             socket.send(garbage(&random), to: address)
-            // About as fast as the node reads, so that the kernel drops few of them.
+            // Send about as fast as the node reads, so that the kernel drops few datagrams.
             if index % 64 == 63 { usleep(500) }
         }
         usleep(200_000)

@@ -3,14 +3,14 @@ import JSON
 import Primitives
 import Testing
 
-/// One request over HTTP, and the whole answer to it.
+/// One HTTP request and its complete response.
 struct HTTPExchange {
     let status: Int
     /// The status line and the headers.
     let head: String
     let body: String
 
-    /// - Parameter body: JSON; nil for requests without any.
+    /// - Parameter body: The JSON body, or nil for none.
     init(
         _ method: String, _ path: String, at address: PeerAddress, body: String? = nil,
         headers: [String] = [], host: String = "localhost"
@@ -21,7 +21,7 @@ struct HTTPExchange {
         place.sin_family = sa_family_t(AF_INET)
         place.sin_port = address.port.bigEndian
         place.sin_addr.s_addr = UInt32(0x7F00_0001).bigEndian
-        // The structure's own size is passed.
+        // The length is the struct's size.
         let status = unsafe withUnsafePointer(to: &place) { pointer in
             unsafe pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
                 unsafe connect(client, $0, socklen_t(MemoryLayout<sockaddr_in>.size))
@@ -31,7 +31,7 @@ struct HTTPExchange {
         var lines = ["\(method) \(path) HTTP/1.0", "Host: \(host)"] + headers
         if let body { lines.append("Content-Length: \(body.utf8.count)") }
         let request = Array((lines.joined(separator: "\r\n") + "\r\n\r\n" + (body ?? "")).utf8)
-        // The arrays' own sizes are passed.
+        // The counts are the arrays' sizes.
         try #require(unsafe write(client, request, request.count) == request.count)
         var answer: [UInt8] = []
         var buffer = [UInt8](repeating: 0, count: 65_536)

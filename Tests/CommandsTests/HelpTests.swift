@@ -2,7 +2,7 @@ import Commands
 import Glibc
 import Testing
 
-/// The manual page and the completions are made from the commands' own specifications.
+/// Checks that the man pages and completions cover every command specification.
 struct HelpTests {
     @Test func `the manual page names every command and every option`() {
         let page = Manual.page(of: Program.specifications).replacing("\\-", with: "-")
@@ -29,7 +29,7 @@ struct HelpTests {
             for word in command.name.split(separator: " ") {
                 #expect(lines.contains { $0.contains(word) }, "\(command.name)")
             }
-            // What the script says from this command on, up to the next one.
+            // The part of the script from this command to the next.
             let start: (Substring) -> Bool = { line in
                 shell == .fish
                     ? line.contains("'__bored_in \(command.name)'")
@@ -59,7 +59,7 @@ struct HelpTests {
     }
 }
 
-/// Shells complete the names of models, as a person at a terminal sees it.
+/// Tests shell completion of model names on a real terminal.
 @Suite(.serialized, .built("bored")) struct CompletionProcessTests {
     private let mesh: ProcessMesh
 

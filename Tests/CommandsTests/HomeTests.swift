@@ -5,10 +5,10 @@ import Runtime
 import TestFigures
 import Testing
 
-/// People at home serve each other, whatever router they have. What they read is always the text
-/// that one machine alone would have written.
+/// Checks that nodes in homes serve each other through any kind of NAT, with output identical to a
+/// single machine's.
 ///
-/// `meet` is a host that everybody reaches. It has no layers, so that all answers come from homes.
+/// `meet` is a publicly reachable host. It holds no layers, so all responses come from homes.
 @Suite(.enabled(if: Machines.canHaveRouters, "needs root, iproute2, nftables and Python"))
 struct HomeTests {
     private static let half = ["--layers", "3"]
@@ -52,7 +52,7 @@ struct HomeTests {
         }
     }
 
-    /// As many providers do every night, and every router after a power cut.
+    /// Many ISPs do this every night, as does every router after a power cut.
     @Test(arguments: ["anna", "bert"])
     func `a text goes on when a router gets another address in the middle of it`(changed: String)
         throws
@@ -65,7 +65,7 @@ struct HomeTests {
             output in
             let end = SystemClock.now() + .seconds(40)
             while output().split(separator: "\n").count < 3, SystemClock.now() < end { usleep(500) }
-            // The node holds its breath, so that the text is not at its end before the change.
+            // Suspend the node so that the response cannot finish before the change.
             _ = kill(node.processID, SIGSTOP)
             defer { _ = kill(node.processID, SIGCONT) }
             #expect(!output().contains("\"finish\""))
@@ -80,7 +80,7 @@ struct HomeTests {
         let node = try homes.start("anna", [])
         try homes.waitForLayers()
         let outside = homes.machines.outside(of: "anna") + ":7777"
-        // Without anybody else: what the router opened is enough.
+        // The port mapping alone is enough, with no third node.
         let text = try homes.ask("bert", Self.question, ["--peer", outside])
         #expect(try text == homes.alone(Self.question))
         homes.machines.end(node)
@@ -98,22 +98,22 @@ struct HomeTests {
     }
 }
 
-/// Every pair of many homes, each with a model that no other one has.
+/// Tests pairs among many homes, each of which has a unique model.
 @Suite(.enabled(if: Machines.canHaveRouters, "needs root, iproute2, nftables and Python"))
 struct ManyHomesTests {
-    /// As they are found: most routers keep one port for all peers, some don't, few homes are open.
+    /// A realistic mix: most routers are cone NATs, some are symmetric, and few homes are public.
     private static let kinds =
         Array(repeating: "open", count: 2) + Array(repeating: "cone", count: 8)
         + Array(repeating: "cone+30s", count: 2) + Array(repeating: "full-cone", count: 2)
         + Array(repeating: "carrier", count: 2) + Array(repeating: "symmetric", count: 3)
         + ["firewall"]
-    /// How many prompts are asked at the same time.
+    /// The number of concurrent prompts.
     private static let crowd = 4
     /// The environment does not change while tests run.
     private static let pairCount =
         unsafe getenv("BORED_PAIRS").flatMap { unsafe Int(String(cString: $0)) } ?? 40
 
-    /// `BORED_PAIRS=380` asks from every home to every other one.
+    /// `BORED_PAIRS=380` tests every ordered pair of homes.
     @Test func `of twenty mixed homes nineteen in twenty pairs serve each other`() throws {
         let names = Self.kinds.indices.map { "home\($0)" }
         let homes = try Homes(zip(names, Self.kinds).map { "\($0)=\($1)" })
@@ -126,7 +126,7 @@ struct ManyHomesTests {
             try homes.alone("Hello", on: name, ["--model", name, "--max-tokens", "8"])
         }
         let count = Self.pairCount
-        // Neighbours in the list are often of one kind, so each next pair is farther apart.
+        // Adjacent homes are often of the same kind, so each successive pair is farther apart.
         let pairs = (0..<count).map { number in
             let (asker, distance) = (number % names.count, number / names.count)
             return (asker, (asker + 1 + distance * 7 % (names.count - 1)) % names.count)
@@ -153,10 +153,10 @@ struct ManyHomesTests {
     }
 }
 
-/// The last line of an answer with `--json`.
+/// The final line of a response with `--json`.
 private struct Answer {
     let text: String
-    /// Those that computed it, by the first digits of their names.
+    /// The short IDs of the nodes that computed the response.
     let nodes: Set<String>
 
     init?(_ output: String) {
@@ -173,11 +173,11 @@ private struct Answer {
     }
 }
 
-/// The homes of a test, and a host at which they meet.
+/// The homes in a test, and the public host that they bootstrap from.
 private final class Homes {
     let machines: Machines
     let meeting: ChildProcess
-    /// Says `--peer` and the host's address.
+    /// The `--peer` arguments for the public host.
     let meetingPoint: [String]
     private var holders: [String] = []
 
@@ -188,7 +188,7 @@ private final class Homes {
         meeting = try machines.startNode(on: machines["meet"], ["--layers", "0"])
     }
 
-    /// Starts a home's node, which knows the host alone.
+    /// Starts a home's node, which knows only the public host.
     @discardableResult
     func start(_ name: String, _ arguments: [String], peers: [String]? = nil) throws -> ChildProcess
     {
@@ -201,7 +201,7 @@ private final class Homes {
         for name in holders { try machines.waitForLayers(on: machines[name]) }
     }
 
-    /// The text that a home gets; beside its own node, unless `arguments` name another one.
+    /// The response that a home gets, through its own node unless `arguments` name another.
     func ask(
         _ name: String, _ text: String, _ arguments: [String] = [],
         while run: (_ output: () -> String) throws -> Void = { _ in }
@@ -209,20 +209,20 @@ private final class Homes {
         let run = try machines.ask(
             on: machines[name], text, arguments + ["--json", "--wait", "30"], while: run)
         let answer = try #require(run.code == 0 ? Answer(run.output) : nil, "\(run.output)")
-        // An owner who gets no help in time is answered by layers of the own disk.
+        // If no peer helps in time, the client falls back to the layers on its own disk.
         let homes = try holders.reduce(into: Set<String>()) { $0.formUnion(try nodes(of: $1)) }
         #expect(!answer.nodes.isEmpty && answer.nodes.isSubset(of: homes), "no home helped \(name)")
         return answer.text
     }
 
-    /// What a home's node calls itself.
+    /// The short ID of a home's node, read from its log.
     func nodes(of name: String) throws -> Set<String> {
         let log = try FileBytes.read(machines.log(machines[name]))
         let words = String(decoding: log, as: UTF8.self).split(separator: " ")
         return [String(try #require(words.drop { $0 != "node" }.dropFirst().first))]
     }
 
-    /// What one machine writes without any other one.
+    /// The output of a single machine without a mesh.
     func alone(_ text: String, on name: String = "meet", _ arguments: [String] = []) throws
         -> String
     {
@@ -231,14 +231,14 @@ private final class Homes {
         return try #require(run.code == 0 ? Answer(run.output) : nil, "\(run.output)").text
     }
 
-    /// Gives a home a tiny model that is like no other one.
+    /// Gives a home a unique tiny model.
     func importModel(number: Int, named name: String) throws {
         let folder = machines.data(machines[name])
         _ = try DataDirectory(folder)
         let path = folder + "/tiny.gguf"
         let bytes = TinyModelFile(innerSize: 64 + 8 * number).bytes
         let file = unsafe fopen(path, "w")
-        // The array's own size is passed.
+        // The count is the array's size.
         unsafe fwrite(bytes, 1, bytes.count, file)
         unsafe fclose(file)
         let run = try machines.run(

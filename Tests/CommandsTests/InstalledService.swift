@@ -2,11 +2,11 @@ import Glibc
 import Runtime
 import Testing
 
-/// A machine with the installed service's folders and users, for shell scripts of a test: /etc,
-/// /run, /var/lib, the processes and, unless it asks servers of the test, the network are its own.
-/// What a script leaves running ends with it.
+/// A sandbox with the installed service's directories and users, in which tests run shell scripts.
+/// It has its own /etc, /run, /var/lib and processes, and its own network unless it uses the test's
+/// servers. Processes that a script leaves running end with the script.
 ///
-/// `ann` has a home that nobody else can look into. `as USER COMMAND...` runs something as a user.
+/// The user `ann` has a private home directory. `as USER COMMAND...` runs a command as a user.
 final class InstalledService {
     private static let beginning = #"""
         set -eu
@@ -43,19 +43,19 @@ final class InstalledService {
         place = try TemporaryDirectory(prefix: "bored-service")
     }
 
-    /// A file in ann's home, which she alone can read.
+    /// Ann's home directory, which only she can read.
     var home: String { place.path + "/home" }
 
-    /// Runs a script to its end.
+    /// Runs a script to completion.
     ///
-    /// - Parameter hub: the address of a server of this test.
+    /// - Parameter hub: The address of the test's mock Hugging Face server.
     func run(_ script: String, hub: String? = nil) throws -> (code: Int32, output: String) {
         let log = place.path + "/log"
-        // C string for the length of the call.
+        // The C string outlives the call.
         unsafe unlink(log)
         let variables = [
             "place=" + place.path, "bored=" + program,
-            // Its node may be in this machine's own network.
+            // The sandbox's node may share the host's network.
             "BORED_NO_PORT_MAPPING=1", "BORED_NO_LOCAL_DISCOVERY=1",
             "HF_ENDPOINT=" + (hub ?? "http://127.0.0.1:9"),
         ]
@@ -70,7 +70,7 @@ final class InstalledService {
         return ((status >> 8) & 0xFF, output)
     }
 
-    /// Whether this process may make one, and other users can run the program.
+    /// Whether this process can create the sandbox, and other users can run the program.
     static let canBeMade = (try? tryOut()) == true
 
     private static func tryOut() throws -> Bool {

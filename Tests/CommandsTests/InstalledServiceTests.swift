@@ -3,12 +3,12 @@ import Runtime
 import TestServer
 import Testing
 
-/// Commands of people on a computer where the service is installed.
+/// Tests users' commands on a machine with the installed service.
 @Suite(
     .serialized, .built("bored"),
     .enabled(if: InstalledService.canBeMade, "needs root, unshare, iproute2 and setpriv"))
 struct InstalledServiceTests {
-    /// A small model's file.
+    /// The bytes of a small model file.
     private func model() throws -> [UInt8] {
         let mesh = try ProcessMesh(named: "service")
         return try FileBytes.read(try TinyModelFile().write(in: mesh), limit: 1 << 26)
@@ -18,7 +18,7 @@ struct InstalledServiceTests {
         let folder = path.split(separator: "/").dropLast().joined(separator: "/")
         unsafe mkdir("/" + folder, 0o700)
         let file = unsafe fopen(path, "w")
-        // The buffer's own size is passed.
+        // The count is the buffer's size.
         unsafe fwrite(bytes, 1, bytes.count, file)
         unsafe fclose(file)
     }

@@ -3,6 +3,7 @@ import Discovery
 import Primitives
 import Testing
 
+/// Tests how `--join` and a saved invitation set the swarm and bootstrap peers.
 struct JoiningTests {
     private let invitation = Invitation(
         swarm: "home", addresses: [PeerAddress(192, 0, 2, 7, port: 7_777)])
@@ -40,7 +41,7 @@ struct JoiningTests {
     {
         let node = try settings([], kept: invitation.text + "\n")
         #expect(node.string("swarm") == "home" && node.list("peer") == ["192.0.2.7:7777"])
-        // The node of this computer is asked, not those that it has joined through.
+        // A prompt goes to the local node, not to that node's bootstrap peers.
         let prompt = try settings(of: "prompt", [], kept: invitation.text)
         #expect(prompt.string("swarm") == "home" && prompt.list("peer").isEmpty)
         let other = try settings(["--swarm", "public"], kept: invitation.text)

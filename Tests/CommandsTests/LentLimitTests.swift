@@ -8,16 +8,16 @@ import TestFigures
 import Testing
 import Wire
 
-/// What an owner has lent is the limit, as the kernel counts it.
+/// Checks that a node stays within its owner's resource limits, as measured by the kernel.
 @Suite(.serialized, .built("bored")) struct LentLimitTests {
-    /// The number so many words behind a label, in one of the kernel's files about a process.
+    /// The number `offset` words after a label in one of a process's /proc files.
     private func number(_ offset: Int, behind label: String, in file: String, of process: pid_t?)
         throws -> Int
     {
         let descriptor = unsafe open("/proc/\(process ?? 0)/\(file)", O_RDONLY | O_CLOEXEC)
         defer { close(descriptor) }
         var bytes = [UInt8](repeating: 0, count: 65_536)
-        // The array's own size is passed. These files say that they are empty.
+        // The count is the array's size. Files in /proc report a size of zero.
         let count = unsafe read(descriptor, &bytes, bytes.count)
         let words = String(decoding: bytes.prefix(max(0, count)), as: UTF8.self).split {
             $0.isWhitespace
@@ -85,7 +85,7 @@ import Wire
     }
 }
 
-/// A prompter that keeps places, and holds back the first step of each request.
+/// A client that reserves seats and withholds the first step of each request.
 private final class GreedyPeer {
     private var socket: DatagramSocket
     private var sessions: SessionCore
@@ -110,7 +110,7 @@ private final class GreedyPeer {
         try run { node != nil }
     }
 
-    /// Those that the node has taken.
+    /// Opens requests and returns the ones that the node accepted.
     func open(_ count: Int) throws -> [RequestID] {
         let stage = StageAssignment(
             record: try #require(node), layers: LayerRange(0, model.layerCount))
@@ -125,7 +125,7 @@ private final class GreedyPeer {
         return ids.filter { answers[$0] == true }
     }
 
-    /// How many bytes of rows that were. They are zeros, which shrink on the wire.
+    /// Returns the number of activation bytes sent. They are zeros, which compress on the wire.
     func sendEarlySteps(of ids: [RequestID]) throws -> Int {
         let rows = [UInt8](repeating: 0, count: 256 * model.hiddenSize * 4)
         for id in ids {
@@ -137,7 +137,7 @@ private final class GreedyPeer {
             _ = outgoing.next()
             try run { outgoing.isEmpty }
         }
-        // Its answer comes behind all of them.
+        // The reply to this request arrives after all the steps.
         _ = try open(1)
         return ids.count * (Limits.stepsInFlight - 1) * rows.count
     }

@@ -5,7 +5,7 @@ import Primitives
 import Runtime
 import Testing
 
-/// Machines at one switch, as in a home: what nobody has to say there.
+/// Tests zero-configuration discovery between machines on one switch, as in a home.
 @Suite(.serialized, .enabled(if: Machines.canBeMade, "needs root and iproute2"))
 struct LocalNetworkTests {
     private let answer = "A mesh is a group of computers that work together."
@@ -15,7 +15,7 @@ struct LocalNetworkTests {
         output.contains("layers 0-2, ") && output.contains("layers 3-5)")
     }
 
-    /// A program that may look round on the network that it is in, which tests otherwise don't.
+    /// A wrapper for the program that enables local discovery, which tests otherwise disable.
     private final class Sociable {
         let place: TemporaryDirectory
         var path: String { place.path + "/bored" }
@@ -107,7 +107,7 @@ struct LocalNetworkTests {
         let health = try machines.run(
             on: 2, ["health", "--data", machines.data(2), "--join", "'\(line)'"])
         #expect(health.code == 0 && health.output.contains("nodes seen: 2"), "\(health.output)")
-        // Commands of this folder mean the swarm that its node has joined.
+        // Commands that use this directory default to the swarm that its node joined.
         let question = ["prompt", "What is a mesh?", "--data", machines.data(1), "--stats"]
         let answered = try machines.run(on: 1, question)
         #expect(isShared(answered.output), "\(answered.output)")

@@ -3,9 +3,9 @@ import Primitives
 import Runtime
 import Testing
 
-/// Chats that the service changes before the model reads them.
+/// Tests chats that the service modifies before the model sees them.
 @Suite(.serialized, .built("bored")) struct LongChatProcessTests {
-    /// A server of its own, which computes everything itself.
+    /// A standalone gateway that runs the whole model itself.
     private final class Site {
         let mesh: ProcessMesh
         private let server: ProcessMesh.Running

@@ -3,31 +3,31 @@ import Primitives
 import Runtime
 import Synchronization
 
-/// Network namespaces, joined by cables: what machines are to the programs that run in them.
+/// Linked network namespaces that act as separate machines for the programs in them.
 final class Machines {
     private static let ip = "/usr/sbin/ip"
     private static let nft = "/usr/sbin/nft"
     private static let log = "/dev/null"
     private static let count = Atomic(0)
     private let names: [String]
-    /// The laboratory of Scripts/router-lab.py that they are in.
+    /// The Scripts/router-lab.py lab that contains the namespaces.
     private let laboratory: String?
-    /// In a laboratory, what each is called there and where others see it.
+    /// Each machine's name in the lab. `outside` has its public addresses.
     private let called: [String]
     private let outside: [(ipv4: String, ipv6: String)]
     private let place: TemporaryDirectory
     private let program: String
     private var nodes: [ChildProcess] = []
 
-    /// Whether this process may make them: it takes root and iproute2.
+    /// Whether this process can create namespaces, which requires root and iproute2.
     static let canBeMade = (try? Machines(["a"], program: "")) != nil
-    /// Whether they can also translate addresses, as a router or a container's host does.
+    /// Whether the machines can also do NAT, like a router or a container host.
     static let canTranslate: Bool = {
         guard let machine = try? Machines(["a"], program: "") else { return false }
         return (try? machine.run(0, [nft, "add table ip test"])) != nil
     }()
 
-    /// Whether they can stand behind the routers of `Scripts/router-lab.py`.
+    /// Whether the machines can run behind the routers of `Scripts/router-lab.py`.
     static let canHaveRouters: Bool = {
         do {
             _ = try Machines(places: ["a=cone"], program: "")
@@ -38,7 +38,7 @@ final class Machines {
         }
     }()
 
-    /// Whether such routers can also open ports to those who ask.
+    /// Whether those routers also support port mapping.
     static let canOpenPorts: Bool = {
         guard canHaveRouters else { return false }
         return unsafe access("/usr/sbin/miniupnpd", X_OK) == 0
@@ -54,8 +54,8 @@ final class Machines {
         for machine in names.indices { try ip(machine, "link set lo up") }
     }
 
-    /// Hosts and homes on an internet of their own: `anna=cone`, `meet=open`, or the name of a
-    /// world. `Scripts/router-lab.py --help` says what there is.
+    /// Creates hosts and homes on an isolated internet, from `anna=cone`, `meet=open` or the name
+    /// of a world. See `Scripts/router-lab.py --help` for the choices.
     init(places: [String], program: String) throws {
         self.program = program
         place = try TemporaryDirectory(prefix: "bored-machines")
@@ -78,33 +78,33 @@ final class Machines {
         }
     }
 
-    /// Of the names of namespaces: tests run side by side.
+    /// A unique prefix for namespace names, because tests run in parallel.
     private static func prefix() -> String {
         "bored-\(getpid())-\(count.wrappingAdd(1, ordering: .relaxed).newValue)"
     }
 
-    // MARK: the laboratory
+    // MARK: Lab
 
     private static let laboratoryProgram =
         "/" + #filePath.split(separator: "/").dropLast(3).joined(separator: "/")
         + "/Scripts/router-lab.py"
 
-    /// The machine that the laboratory calls so.
+    /// The index of the machine with this name in the lab.
     subscript(name: String) -> Int {
         guard let machine = called.firstIndex(of: name) else { fatalError("no machine \(name)") }
         return machine
     }
 
-    /// The IPv4 address at which others see a machine or its router.
+    /// The public IPv4 address of a machine or its router.
     func outside(of name: String) -> String { outside[self[name]].ipv4 }
 
-    /// What a node of this machine is called by `--peer`, for those who have IPv4 and IPv6.
+    /// The `--peer` arguments for a machine's node, over IPv4 or IPv6.
     func peer(_ name: String, byIPv6: Bool = false) -> [String] {
         let (ipv4, ipv6) = outside[self[name]]
         return ["--peer", byIPv6 ? "[\(ipv6)]:7777" : "\(ipv4):7777"]
     }
 
-    /// One verb of the laboratory, such as `renumber anna`; its output.
+    /// Runs a lab command, such as `renumber anna`, and returns its output.
     @discardableResult
     func change(_ words: String...) throws -> String {
         let name = laboratory ?? ""
@@ -119,9 +119,9 @@ final class Machines {
         return output
     }
 
-    // MARK: the network
+    // MARK: Network
 
-    /// Two machines' interfaces with a cable between them, each with an address: `10.0.0.1/24`.
+    /// Links an interface on each of two machines, with addresses such as `10.0.0.1/24`.
     func connect(_ one: (Int, String, String), _ other: (Int, String, String)) throws {
         try ip(
             one.0, "link add \(one.1) type veth peer name \(other.1) netns \(names[other.0])")
@@ -131,14 +131,14 @@ final class Machines {
         }
     }
 
-    /// One command of ip(8) on a machine.
+    /// Runs an ip(8) command on a machine.
     func ip(_ machine: Int, _ words: String) throws {
         try Self.call(
             [Self.ip, "-n", names[machine]] + words.split(separator: " ").map(String.init))
     }
 
-    /// What a container's host does with `--publish 7777:7777/udp`: what comes to this port goes to
-    /// the guest, and what the guest sends leaves from the host's address.
+    /// Mimics a container host's `--publish 7777:7777/udp`: forwards the port to the guest, and
+    /// masquerades the guest's traffic behind the host's address.
     func publish(_ port: Int, of guest: String, on machine: Int, outside: String) throws {
         try run(machine, ["/bin/sh", "-c", "echo 1 > /proc/sys/net/ipv4/ip_forward"])
         for rule in [
@@ -150,10 +150,10 @@ final class Machines {
         ] { try run(machine, [Self.nft, rule]) }
     }
 
-    // MARK: programs
+    // MARK: Programs
 
-    /// Runs `body` in a namespace of the laboratory, such as `anna`, `anna-router` or `internet`,
-    /// but in this process: sockets and threads that it makes belong there.
+    /// Runs `body` in this process but inside a lab namespace, such as `anna`, `anna-router` or
+    /// `internet`. The sockets and threads that it creates belong to that namespace.
     func inside<Value: Sendable>(
         _ name: String, _ body: @escaping @Sendable () throws -> Value
     ) throws -> Value {
@@ -168,25 +168,25 @@ final class Machines {
         return try result.get()
     }
 
-    /// Moves this thread into a namespace, or ends the process: what is meant for it must not get
-    /// into the machine's own network.
+    /// Moves this thread into a namespace. Ends the process on failure, so that test traffic never
+    /// reaches the host's network.
     private static func enter(_ name: String) {
         typealias Call = @convention(c) (CInt, CInt) -> CInt
-        // setns(2), which Swift's module of the C library lacks.
+        // setns(2), which Swift's Glibc module does not expose.
         let enter = unsafe unsafeBitCast(dlsym(nil, "setns"), to: Call.self)
         let namespace = unsafe open("/run/netns/" + name, O_RDONLY)
         precondition(enter(namespace, 0x4000_0000) == 0, "no namespace \(name)")
         close(namespace)
     }
 
-    /// Ends a node before the test ends: in order, or as a power cut does, so that nobody is told.
+    /// Stops a node early, either gracefully or without notice, as in a power cut.
     func end(_ node: ChildProcess, isPowerCut: Bool = false) {
         isPowerCut ? node.kill() : node.terminate()
         node.wait()
         nodes.removeAll { $0.processID == node.processID }
     }
 
-    /// Starts a node on a machine; it ends with this value.
+    /// Starts a node on a machine. The node stops when this object is released.
     @discardableResult
     func startNode(on machine: Int, _ arguments: [String]) throws -> ChildProcess {
         let own =
@@ -197,7 +197,7 @@ final class Machines {
         return node
     }
 
-    /// Until the node on a machine has its layers.
+    /// Waits until a machine's node has loaded its layers.
     func waitForLayers(on machine: Int) throws {
         let end = SystemClock.now() + .seconds(30)
         while !text(of: log(machine)).contains(" ready ") {
@@ -208,12 +208,12 @@ final class Machines {
         }
     }
 
-    /// A prompt that is being answered.
+    /// A prompt in progress.
     struct Question {
         fileprivate let process: ChildProcess
         fileprivate let log: String
 
-        /// What has come so far.
+        /// The output so far.
         var output: String {
             String(decoding: (try? FileBytes.read(log)) ?? [], as: UTF8.self)
         }
@@ -224,7 +224,7 @@ final class Machines {
         }
     }
 
-    /// Begins to ask from a machine, beside its node or through a peer.
+    /// Starts a prompt on a machine, through its own node or a peer.
     func begin(on machine: Int, _ text: String, _ arguments: [String]) throws -> Question {
         let log = place.path + "/prompt\(SystemClock.now().since(.origin).nanoseconds)"
         let own = ["prompt", text, "--swarm", "machines", "--seed", "7", "--data", data(machine)]
@@ -232,7 +232,7 @@ final class Machines {
             process: try start(machine, [program] + own + arguments, log: log), log: log)
     }
 
-    /// Asks, and waits for the end; `run` may change things meanwhile.
+    /// Runs a prompt to completion. `run` can change the setup in the meantime.
     func ask(
         on machine: Int, _ text: String, _ arguments: [String],
         while run: (_ output: () -> String) throws -> Void = { _ in }
@@ -247,7 +247,7 @@ final class Machines {
         return question.finish()
     }
 
-    /// Runs the program on a machine to its end.
+    /// Runs the program on a machine to completion.
     func run(on machine: Int, _ arguments: [String]) throws -> (code: Int32, output: String) {
         let log = place.path + "/run\(SystemClock.now().since(.origin).nanoseconds)"
         let status = try start(machine, [program] + arguments, log: log).wait()
@@ -261,8 +261,8 @@ final class Machines {
         String(decoding: (try? FileBytes.read(path)) ?? [], as: UTF8.self)
     }
 
-    /// Whether programs may look round on the networks of these machines, which tests otherwise
-    /// don't.
+    /// Whether programs may use discovery on these machines' networks, which tests otherwise
+    /// disable.
     var isSociable = false
 
     private func start(_ machine: Int, _ command: [String], log: String) throws -> ChildProcess {
@@ -288,7 +288,7 @@ final class Machines {
     }
 }
 
-/// What a thread came to.
+/// Holds the result of a thread.
 private final class Outcome<Value: Sendable>: Sendable {
     let value = Mutex<Result<Value, any Error>?>(nil)
 }

@@ -5,7 +5,7 @@ import Runtime
 import Tensors
 import Testing
 
-/// Real processes on loopback.
+/// Tests a mesh of real processes on loopback.
 @Suite(.serialized, .built("bored")) struct MeshProcessTests {
     @Test func `three nodes answer exactly as one machine alone, whatever their kernels`() throws {
         let mesh = try ProcessMesh(named: "equal")
@@ -26,7 +26,7 @@ import Testing
         }
         let health = try mesh.health(of: try #require(peer))
         #expect(health.code == 0 && health.field("nodeCount") == "3", "\(health.output)")
-        // The client that asks is not counted.
+        // The querying client is not counted.
         #expect(health.field("nodeCountEstimate") == "3", "\(health.output)")
     }
 
@@ -107,12 +107,12 @@ import Testing
             ["prompt", "Once upon a time", "--json", "--alone", "--max-tokens", "40"]
                 + ["--data", mesh.data(0)] + asked)
         #expect(answer.field("ids") != nil && answer.field("ids") == alone.field("ids"))
-        // Three of five layers cannot be one node's whole: both took part.
+        // No node can hold all five layers with a limit of three, so both took part.
         #expect(answer.output.occurrences(of: "\"node\":") == 2, "\(answer.output)")
     }
 
-    /// One of a node's counters; asked until it is what was expected, since a node shows its
-    /// counters as they were up to `RuntimeSettings.metricsInterval` ago.
+    /// Polls a node's counter until it has the expected value, because counters can be up to
+    /// `RuntimeSettings.metricsInterval` old.
     private func counter(
         _ module: String, _ name: String, of mesh: ProcessMesh, _ index: Int,
         until isExpected: (UInt64) -> Bool
@@ -131,7 +131,7 @@ import Testing
         let mesh = try ProcessMesh(named: "turns")
         try mesh.start(0, ["--layers", "3"])
         let first = try mesh.address(0)
-        // Its owner wants nothing kept.
+        // This node's owner disables the prefix cache.
         try mesh.start(1, peer: first, ["--layers", "3", "--keep", "0"])
         let two = try mesh.health(of: first) { $0.code == 0 && $0.field("nodeCount") == "2" }
         #expect(two.code == 0, "\(two.output)")
@@ -144,7 +144,7 @@ import Testing
             #expect(alone.field("ids") != nil && alone.field("ids") == together.field("ids"))
             text += "Then it slept."
         }
-        // How many rows a node took from pages that it knew.
+        // The number of tokens that a node took from its prefix cache.
         let kept = try counter("engine", "rowsShared", of: mesh, 0) { $0 >= 100 }
         #expect(try #require(kept) >= 100, "\(kept ?? 0) rows")
         #expect(try counter("engine", "rowsShared", of: mesh, 1) { $0 == 0 } == 0)
@@ -165,7 +165,7 @@ import Testing
             #expect(together.code == 0, "\(together.output)")
             #expect(alone.field("ids") != nil && alone.field("ids") == together.field("ids"))
         }
-        // The entry is no node; of the two, the first names its results to the second.
+        // The entry is not a node. Of the two nodes, the first names its results to the second.
         let named = try (0..<2).map { index in
             try counter("pipelines", "rowsNamed", of: mesh, index) { $0 >= 100 } ?? 0
         }
@@ -198,7 +198,7 @@ import Testing
     }
 }
 
-/// A real model's file.
+/// The path of a real model file.
 private let referenceModel: String = {
     let folder =
         unsafe getenv("BORED_REFERENCE").map { unsafe String(cString: $0) } ?? "../shared/models"
@@ -207,7 +207,7 @@ private let referenceModel: String = {
 private let hasReferenceModel = unsafe access(referenceModel, R_OK) == 0
 
 extension String {
-    /// How often a text stands in this one.
+    /// The number of times that `text` occurs in this string.
     fileprivate func occurrences(of text: String) -> Int {
         var (count, rest) = (0, self[...])
         while let found = rest.firstRange(of: text) {

@@ -4,9 +4,9 @@ import Primitives
 import Runtime
 import Testing
 
-/// What a running node tells those who watch it.
+/// Tests the Prometheus metrics of a running node.
 @Suite(.serialized, .built("bored")) struct MetricsProcessTests {
-    /// Where the node says that its metrics are.
+    /// The metrics address that the node logged.
     private func metricsAddress(of mesh: ProcessMesh) throws -> PeerAddress {
         let log = try FileBytes.read(mesh.data(0) + "/../0.log")
         let words = String(decoding: log, as: UTF8.self).split { " /".contains($0) || $0.isNewline }
@@ -22,7 +22,7 @@ import Testing
         let address = try metricsAddress(of: mesh)
         #expect(address.isLoopback)
         #expect(try mesh.prompt("Hello!", through: node).code == 0)
-        // Energy is read once a second, and the mesh is looked at as often.
+        // Energy and mesh state are both sampled once a second.
         let deadline = SystemClock.now() + .seconds(20)
         var answer: HTTPExchange
         repeat {
@@ -38,7 +38,7 @@ import Testing
         #expect(text.contains("\nbored_pipelines_stages_opened_total 1\n"))
         #expect(text.contains("\nbored_energy_price_per_million_tokens "))
         #expect(try HTTPExchange("GET", "/", at: address).status == 404)
-        // A page by a name that leads here may not read it.
+        // A web page whose host name resolves to this address must not be able to read the metrics.
         let page = try HTTPExchange(
             "GET", "/metrics", at: address, host: "page.example")
         #expect(page.status == 403)

@@ -3,7 +3,7 @@ import Primitives
 import Runtime
 import Testing
 
-/// What people do wrong, over real processes: one sentence, and nothing lost.
+/// Checks on real processes that user mistakes produce a clear error and lose no data.
 @Suite(.serialized, .built("bored")) struct MistakeTests {
     @Test func `an encoder gives the same vector from the store as from its file, and no text`()
         throws
@@ -25,7 +25,7 @@ import Testing
             let text = try mesh.run(["model", "generate", source, "--tokens", "5"] + store)
             #expect(text.code == 1 && text.output.contains("it is an encoder and writes no text"))
         }
-        // A control token in a text to embed is that token, not its letters.
+        // A control token in text to embed is parsed as that token, not as characters.
         let parted = try mesh.run(["embed", file, "--text", "A</s>B", "--json"])
         #expect(parted.output.contains(",68,2,"), "\(parted.output)")
         let nothing = try mesh.run(["embed", file, "--text", ""])
@@ -116,10 +116,10 @@ import Testing
         #expect(node.output.contains("model-9: a node serves at most 8 models"))
     }
 
-    /// Whoever runs the tests may have SIGHUP ignored, as nohup(1) does; programs inherit that.
+    /// The test runner may ignore SIGHUP, as under nohup(1), and child processes inherit that.
     private static let hearsHangup: Bool = {
         var action = sigaction()
-        // The structure is this function's own.
+        // The pointer refers to a local variable.
         guard unsafe sigaction(SIGHUP, nil, &action) == 0 else { return false }
         return unsafe action.__sigaction_handler.sa_handler == nil
     }()

@@ -6,7 +6,7 @@ import Runtime
 import Testing
 import Wire
 
-/// Models of unusual kinds over real processes, and the commands that look into a model.
+/// Tests unusual models and the model inspection commands on real processes.
 @Suite(.serialized, .built("bored")) struct ModelCommandTests {
     @Test(arguments: [(4, false), (0, true), (3, true)])
     func `a mesh runs experts and quantised matrices as one machine does`(
@@ -59,7 +59,7 @@ import Wire
 
     @Test func `pieces imported in several blocks are those that are computed with`() throws {
         let mesh = try ProcessMesh(named: "wide")
-        // Layers of 2.75 blocks of 4 MiB, and ends of less than one.
+        // Each layer is 2.75 blocks of 4 MiB, and the embedding and output head are less than one.
         let file = try TinyModelFile(layerCount: 3, innerSize: 30_000).write(in: mesh)
         let store = ModelStore(path: mesh.data(1))
         let signed = try store.importModel(
@@ -68,7 +68,7 @@ import Wire
         #expect(pieces[1].count > 11 << 20)
         for (piece, entry) in zip(pieces, signed.manifest.pieces) {
             let stored = try (0..<entry.chunkCount).map { try store.readChunk($0, of: entry) ?? [] }
-            // Not the arrays themselves: what differs in millions of bytes is not worth listing.
+            // Compare first, because a diff of millions of bytes is not worth printing.
             let isSame = stored.joined().elementsEqual(piece)
             #expect(isSame)
             #expect(store.chunkDigests(of: entry)?.count == entry.chunkCount)
@@ -76,7 +76,7 @@ import Wire
         #expect(
             try ModelStore.manifest(of: ModelFiles.open(file), name: "wide", pieces: pieces)
                 == signed.manifest)
-        // Another time changes nothing, and nothing is left of the way there.
+        // Importing again changes nothing and leaves no temporary files.
         let again = try store.importModel(
             try ModelFiles.open(file), name: "wide", keys: .seeded(1))
         #expect(again.manifest == signed.manifest)
@@ -106,7 +106,7 @@ import Wire
             try mesh.run(
                 ["model", "perplexity", "tiny", "--text", "Once upon", "--json"] + more + store)
         }
-        // Behind the begin token: in windows of 3 two letters each, all counted.
+        // Each window of 3 holds the BOS token and two letters, and all letters are counted.
         let (whole, cut) = try (perplexity([]), perplexity(["--window", "3"]))
         #expect(whole.field("tokens") == cut.field("tokens"), "\(cut.output)")
         #expect(whole.field("perplexity") != cut.field("perplexity"))
@@ -127,7 +127,7 @@ import Wire
             let run = try mesh.run(["model", "import", file, "--name", "one"] + store)
             #expect(run.code == code && (code == 0 || !run.output.contains("pieces")), "\(run)")
         }
-        // The file's name is one of the model's.
+        // The original file name also identifies the model.
         let found = try mesh.run(["model", "info", "tiny"] + store)
         #expect(found.code == 0 && found.output.contains("one"), "\(found)")
     }

@@ -5,11 +5,11 @@ import Synchronization
 import TestServer
 import Testing
 
-/// `bored model get` over real processes, from a hub on loopback.
+/// Tests `bored model get` as a real process against a mock Hugging Face server on loopback.
 @Suite(.serialized, .built("bored")) struct ModelGetTests {
     private static let name = "owner/tiny"
 
-    /// A hub with one repository that has one file. The first requests for it are answered slowly.
+    /// A mock server with one repository containing one file. The first requests for it are slow.
     private func hub(
         _ file: [UInt8], digest: String, called fileName: String = "tiny-F16.gguf",
         slowRequestCount: Int = 0
@@ -28,14 +28,14 @@ import Testing
         }
     }
 
-    /// The file's hash by another program.
+    /// The file's hash, computed by an independent program.
     private func digest(of path: String, in mesh: ProcessMesh) throws -> String {
         let log = path + ".sum"
         _ = try ChildProcess(path: "/usr/bin/sha256sum", arguments: [path], log: log).wait()
         return String(decoding: try FileBytes.read(log).prefix(64), as: UTF8.self)
     }
 
-    /// The command with the environment of a person who has nothing but the address of a hub.
+    /// Starts the command with an environment that sets only the server's address.
     private func begin(
         _ mesh: ProcessMesh, _ hub: String, _ extra: [String] = [], proxy: String = ""
     ) throws -> ProcessMesh.Running {
@@ -48,7 +48,7 @@ import Testing
         return ProcessMesh.Running(process: process, log: log)
     }
 
-    /// Until a download has noted what is wanted.
+    /// Waits until a download's saved progress satisfies `isWanted`.
     private func waitForNotes(_ path: String, until isWanted: (String) -> Bool) throws -> String {
         let end = SystemClock.now() + .seconds(20)
         while SystemClock.now() < end {
@@ -61,7 +61,7 @@ import Testing
 
     /// Whether a process has a handler for SIGTERM (proc(5), SigCgt).
     private func handlesTermination(_ process: ChildProcess) -> Bool {
-        // The file has no size before it is read.
+        // The file reports no size until it is read.
         guard let file = unsafe fopen("/proc/\(process.processID)/status", "r") else { return true }
         defer { unsafe fclose(file) }
         var bytes = [UInt8](repeating: 0, count: 8_192)
@@ -106,7 +106,7 @@ import Testing
         _ = first.finish()
         let stopped = try begin(mesh, server.address)
         _ = try waitForNotes(notes) { $0 != noted }
-        // It listens to signals from its first progress on.
+        // The command handles signals only after its first progress event.
         for _ in 0..<1_000 where !handlesTermination(stopped.process) { usleep(20_000) }
         stopped.process.terminate()
         let words = stopped.finish()
@@ -121,7 +121,7 @@ import Testing
         let mesh = try ProcessMesh(named: "proxy")
         let path = try TinyModelFile().write(in: mesh)
         let file = try FileBytes.read(path, limit: 1 << 26)
-        // The proxy answers itself: nobody looks for a host of this name.
+        // The proxy responds itself, so this host name is never resolved.
         let proxy = try hub(file, digest: try digest(of: path, in: mesh))
         let run = try begin(mesh, "http://hub.invalid", proxy: proxy.address).finish()
         #expect(run.code == 0, "\(run.output)")
@@ -150,7 +150,7 @@ import Testing
         file[0] = 0
         let wrong = path + ".wrong"
         let stream = unsafe fopen(wrong, "w")
-        // The buffer's own size is passed.
+        // The count is the buffer's size.
         unsafe fwrite(file, 1, file.count, stream)
         unsafe fclose(stream)
         let server = try hub(file, digest: try digest(of: wrong, in: mesh))

@@ -2,7 +2,7 @@ import Glibc
 import Runtime
 import Testing
 
-/// People name models and save files in their own ways.
+/// Tests variations in how users spell model names and encode files.
 @Suite(.serialized, .built("bored")) struct NamedModelTests {
     private let mesh: ProcessMesh
     private var store: [String] { ["--data", mesh.clientData] }
@@ -26,7 +26,7 @@ import Testing
             #expect(run.field("ids") == exact.field("ids"))
         }
         #expect(try ask("Boredling ").field("model") == "\"boredling\"")
-        // Of two that differ in letter case alone the exact one counts.
+        // If two names differ only in case, the exact match wins.
         _ = try TinyModelFile(usesQ8: true).write(in: mesh)
         #expect(try mesh.run(["model", "import", file, "--name", "my model"] + store).code == 0)
         for name in ["My Model", "my model"] {
@@ -43,7 +43,7 @@ import Testing
         try chat.wait(for: "'nosuch' was not found locally or on the mesh. Available: boredling.")
         chat.type("/model BOREDLING\r")
         try chat.wait(for: "(model: boredling)")
-        // While it isn't asked for, Ctrl-D means nothing.
+        // Ctrl-D has no effect until the prompt is shown.
         try chat.wait(for: "> ")
         chat.type("\u{4}")
         #expect(chat.finish() == 0)
@@ -53,7 +53,7 @@ import Testing
         let path = mesh.clientData + ".json"
         func answer(_ bytes: [UInt8]) throws -> ProcessMesh.Run {
             let file = unsafe fopen(path, "w")
-            // The array's own size is passed.
+            // The count is the array's size.
             unsafe fwrite(bytes, 1, bytes.count, file)
             unsafe fclose(file)
             return try mesh.run(

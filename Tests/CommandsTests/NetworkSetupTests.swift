@@ -1,8 +1,8 @@
 import Runtime
 import Testing
 
-/// The setups of `Scripts/network-setups.py` that check the socket, the routing table or a router's
-/// protocol, which tests in virtual time cannot.
+/// Runs the setups in `Scripts/network-setups.py` that exercise sockets, routing tables or router
+/// protocols, which tests in virtual time cannot cover.
 @Suite(.enabled(if: Machines.canHaveRouters, "needs root, iproute2, nftables and Python"))
 struct NetworkSetupTests {
     private static let script =

@@ -2,7 +2,7 @@ import JSON
 import Primitives
 import Testing
 
-/// Programs of other people read these names: none of them goes, and a new one is added here.
+/// Pins the JSON keys that other programs rely on. Never remove one, and add new ones here.
 @Suite(.serialized, .built("bored")) struct OutputKeyTests {
     private static let counters = [
         "socket": """

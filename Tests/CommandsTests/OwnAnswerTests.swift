@@ -3,11 +3,12 @@ import Primitives
 import Runtime
 import Testing
 
-/// Whoever sits at a computer is answered by it, whatever its node does for others.
+/// Checks that a computer always serves its owner, whether or not its node is serving others.
 @Suite(.serialized, .built("bored")) struct `an owner is answered` {
     private static let question = ["prompt", "What is a mesh?", "--seed", "7", "--json"]
 
-    /// A node that works for others at another time of day, and the way to ask on its computer.
+    /// Starts a node that is outside its serving hours, and returns the arguments for a local
+    /// prompt.
     private func nodeAtWork(_ mesh: ProcessMesh) throws -> [String] {
         // Half a day from now, for an hour.
         let hour = (WallTime.now().minuteOfDay / 60 + 12) % 24
@@ -64,7 +65,7 @@ import Testing
         #expect(try mesh.run(Self.question + way).field("model") == "\"boredling\"")
         try importModel("mine", mesh, into: mesh.data(0))
         #expect(try mesh.run(Self.question + way).field("model") == "\"mine\"")
-        // What the node serves comes first.
+        // The model that the node serves takes precedence.
         try mesh.start(0, ["--model", "boredling"])
         _ = try mesh.address(0)
         #expect(try mesh.run(Self.question + way).field("model") == "\"boredling\"")

@@ -4,14 +4,14 @@ import Runtime
 import Testing
 
 private let hasTools = ["dpkg-deb", "dpkg-shlibdeps", "make", "strip"].allSatisfy { tool in
-    // A C string for the length of the call.
+    // The C string outlives the call.
     unsafe access("/usr/bin/" + tool, X_OK) == 0
 }
 
-/// The Debian package, made of the program beside the tests.
+/// Tests the Debian package, built from the program alongside the tests.
 @Suite(.built("bored"), .enabled(if: hasTools, "dpkg-deb, dpkg-dev or make is missing"))
 struct PackageTests {
-    /// Runs a tool, and returns what it wrote.
+    /// Runs a tool and returns its output.
     private func run(_ tool: String, _ arguments: [String], in folder: String) throws -> String {
         let log = folder + "/log-" + tool
         let process = try ChildProcess(path: "/usr/bin/" + tool, arguments: arguments, log: log)
@@ -25,14 +25,14 @@ struct PackageTests {
         String(decoding: try FileBytes.read(path), as: UTF8.self)
     }
 
-    /// The path without links, of which some builds put one before the sources.
+    /// Resolves symbolic links, because some builds reach the sources through one.
     private func whole(_ path: String) throws -> String {
         let path = unsafe realpath(path, nil)
         defer { unsafe free(path) }
         return try unsafe String(cString: #require(path))
     }
 
-    /// The folder of the sources.
+    /// The source directory.
     private func sources() throws -> String {
         "/" + (try whole(#filePath)).split(separator: "/").dropLast(3).joined(separator: "/")
     }
@@ -57,7 +57,7 @@ struct PackageTests {
         #expect(files.allSatisfy { $0[1] == "root/root" })
         let modes = Dictionary(uniqueKeysWithValues: files.map { (String($0[5]), String($0[0])) })
         #expect(modes["./usr/bin/bored"] == "-rwxr-xr-x")
-        // The gateway's key may stand there.
+        // This file can contain the gateway's API key.
         #expect(modes["./etc/bored/serve.env"] == "-rw-r-----")
         let others = modes.filter {
             !["./usr/bin/bored", "./etc/bored/serve.env"].contains($0.key)
@@ -116,7 +116,7 @@ struct PackageTests {
         #expect(words.last?.hasPrefix("0.1.0+git20261219.213000.") == true, "\(output)")
     }
 
-    /// A unit's command is one of the program, and takes every variable of its settings.
+    /// Checks that a unit runs a real command, which accepts every variable in the unit's settings.
     private func check(_ service: String, in root: String) throws {
         let unit = try text("\(root)/lib/systemd/system/bored-\(service).service")
             .split(separator: "\n")

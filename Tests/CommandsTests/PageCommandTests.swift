@@ -3,8 +3,9 @@ import Runtime
 import TestServer
 import Testing
 
+/// Tests `bored page` as a real process.
 @Suite(.built("bored")) struct PageCommandTests {
-    /// Runs `bored page` where the browser is a program that prints what it is asked to open.
+    /// Runs `bored page` with a fake browser that prints the URL it is given.
     private func run(_ address: Substring, browser: String) throws -> (code: Int32, output: String)
     {
         let place = try TemporaryDirectory(prefix: "bored-page")

@@ -3,16 +3,16 @@ import Primitives
 import Runtime
 import Testing
 
-/// What a person reads where no peer is found: the cause, and what to do.
+/// Checks that errors about unreachable peers name the cause and a remedy.
 @Suite(.serialized, .built("bored"))
 struct PeerSentenceTests {
-    /// Asks with a prompt and with `health`; both say the same.
+    /// Runs both `prompt` and `health`, and checks that they print the same error.
     private func ask(_ mesh: ProcessMesh, _ arguments: [String]) throws -> String {
         let end = ["--wait", "1", "--data", mesh.clientData] + arguments
         let health = try mesh.run(["health"] + end)
         let prompt = try mesh.run(["prompt", "hi"] + end)
         #expect(health.code == 2 && prompt.code == 1)
-        // The prompt may have introduced its model before.
+        // The prompt may print a note about its model first.
         #expect(prompt.output.hasSuffix(health.output), "\(prompt.output)")
         return health.output
     }
@@ -32,7 +32,7 @@ struct PeerSentenceTests {
 
     @Test func `of many silent addresses a few are named, and how many there are`() throws {
         let mesh = try ProcessMesh(named: "many")
-        // All of them are this one, which says nothing.
+        // All the addresses reach this socket, which never responds.
         let silent = try DatagramSocket(binding: PeerAddress(0, 0, 0, 0, port: 0))
         let port = silent.address.port
         let peers = (1...100).flatMap { ["--peer", "127.0.0.\($0):\(port)"] }

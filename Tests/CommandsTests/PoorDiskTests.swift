@@ -3,8 +3,8 @@ import Primitives
 import Runtime
 import Testing
 
-/// Runs a program whose kernel refuses what some file systems lack: locks, hard links and
-/// permissions. It takes Python and filters for system calls (seccomp(2)).
+/// Runs a program with the kernel refusing features that some file systems lack: locks, hard links
+/// and permissions. Requires Python and seccomp(2).
 private enum PoorDisk {
     private static let script = """
         import ctypes, os, platform, struct, sys
@@ -33,6 +33,7 @@ private enum PoorDisk {
     static let canBeMade = (try? start("/bin/true", [], log: "/dev/null").wait()) == 0
 }
 
+/// Tests nodes on a file system without locks, hard links or permissions.
 @Suite(
     .serialized, .built("bored"),
     .enabled(if: PoorDisk.canBeMade, "needs Python and filters for system calls"))

@@ -5,7 +5,7 @@ import Runtime
 import Synchronization
 import Testing
 
-/// Asking a real router's daemon, miniupnpd, for a port. Everything runs inside the laboratory.
+/// Tests port mapping against a real router daemon, miniupnpd, entirely inside the lab.
 @Suite(.enabled(if: Machines.canOpenPorts, "needs root, iproute2, nftables, Python and miniupnpd"))
 struct PortMapperTests {
     @Test(arguments: ["upnp", "natpmp", "pcp"])
@@ -20,7 +20,7 @@ struct PortMapperTests {
         stranger.send("hello", to: outer)
         #expect(anna.letterbox.next() == "hello")
         anna.port.finish()
-        // Whoever wrote before may go on for a while.
+        // An earlier sender may still get through for a while.
         let other = try machines.inside("meet") { try Letterbox(port: 0) }
         other.send("again", to: outer)
         #expect(anna.letterbox.next() == nil)
@@ -69,7 +69,7 @@ struct PortMapperTests {
     }
 }
 
-/// A machine that asks its router for port 7777, and takes what comes there.
+/// A machine that asks its router to map port 7777 and receives on that port.
 private struct Visited {
     let letterbox: Letterbox
     let port: PortMapper
@@ -84,13 +84,13 @@ private struct Visited {
     }
 }
 
-/// What a `PortMapper` has told so far.
+/// Collects the addresses that a `PortMapper` reports.
 private final class News: Sendable {
     private let list = Mutex<[PeerAddress?]>([])
     var all: [PeerAddress?] { list.withLock { $0 } }
     func add(_ address: PeerAddress?) { list.withLock { $0.append(address) } }
 
-    /// The last address, once there were so many news.
+    /// Waits for `count` reports and returns the last address.
     func wait(for count: Int) throws -> PeerAddress? {
         let end = SystemClock.now() + .seconds(30)
         while all.count < count {
@@ -101,7 +101,7 @@ private final class News: Sendable {
     }
 }
 
-/// A socket for short texts.
+/// A socket for sending and receiving short strings.
 private final class Letterbox: Sendable {
     private let descriptor: CInt
 
@@ -118,23 +118,23 @@ private final class Letterbox: Sendable {
     func send(_ text: String, to address: PeerAddress) {
         let bytes = Array(text.utf8)
         _ = unsafe Self.with(address) { place, size in
-            // The array's own size is passed.
+            // The count is the array's size.
             unsafe CInt(sendto(descriptor, bytes, bytes.count, 0, place, size))
         }
     }
 
-    /// What comes within a second.
+    /// The next message, if one arrives within a second.
     func next() -> String? {
         var wanted = pollfd(fd: descriptor, events: Int16(POLLIN), revents: 0)
-        // One structure, as the count says.
+        // The count of 1 matches the single struct.
         guard unsafe poll(&wanted, 1, 1_000) > 0 else { return nil }
         var bytes = [UInt8](repeating: 0, count: 1_500)
-        // The array's own size is passed.
+        // The count is the array's size.
         let count = unsafe recv(descriptor, &bytes, bytes.count, 0)
         return count < 0 ? nil : String(decoding: bytes.prefix(count), as: UTF8.self)
     }
 
-    /// An IPv4 address as the system's calls take it.
+    /// Presents an IPv4 address in the form that system calls take.
     private static func with(
         _ address: PeerAddress, _ call: (UnsafePointer<sockaddr>, socklen_t) -> CInt
     ) -> CInt {
@@ -142,7 +142,7 @@ private final class Letterbox: Sendable {
         place.sin_family = sa_family_t(AF_INET)
         place.sin_port = address.port.bigEndian
         place.sin_addr.s_addr = UInt32(truncatingIfNeeded: address.low).bigEndian
-        // The structure's own size is passed.
+        // The length is the struct's size.
         return unsafe withUnsafePointer(to: &place) { pointer in
             unsafe pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
                 unsafe call($0, socklen_t(MemoryLayout<sockaddr_in>.size))

@@ -6,7 +6,7 @@ import Testing
 /// Whether commands can be run as other users.
 private let canSwitchUsers = unsafe geteuid() == 0 && access("/usr/bin/setpriv", X_OK) == 0
 
-/// Owners of real processes come back and go; `Scripts/test-reclaim.py` measures what that costs.
+/// Tests real nodes as their owners return and leave. `Scripts/test-reclaim.py` measures the cost.
 @Suite(.serialized, .built("bored")) struct PresenceProcessTests {
     @Test func `a paused node gives its layers back, says why, and takes them again`() throws {
         let mesh = try ProcessMesh(named: "pause")
@@ -21,7 +21,7 @@ private let canSwitchUsers = unsafe geteuid() == 0 && access("/usr/bin/setpriv",
         let told = try mesh.run(["presence", "--explain", "--data", mesh.data(0)])
         #expect(told.code == 1 && told.output.hasPrefix("the node is paused"))
         #expect(told.output.contains("paused: bored resume, or another "))
-        // Nobody else is there: the prompt ends with a reason.
+        // With no other node, the prompt fails and gives the reason.
         let silent = try mesh.run([
             "prompt", "Hello!", "--peer", address.description, "--swarm", mesh.swarm, "--wait",
             "0.2", "--data", mesh.clientData,
@@ -36,7 +36,7 @@ private let canSwitchUsers = unsafe geteuid() == 0 && access("/usr/bin/setpriv",
     func `members of a group pause the node of another user, and nobody else does`() throws {
         let mesh = try ProcessMesh(named: "group")
         let folder = mesh.data(0)
-        // Strings for the length of the calls. Group 1 is `daemon`, and user 65534 `nobody`.
+        // The strings outlive the calls. Group 1 is `daemon`, and user 65534 is `nobody`.
         unsafe mkdir(folder, 0o750)
         unsafe chown(folder, 0, 1)
         unsafe chmod(folder + "/..", 0o711)
@@ -76,7 +76,7 @@ private let canSwitchUsers = unsafe geteuid() == 0 && access("/usr/bin/setpriv",
     @Test func `a car that drives away takes its node out, and a parked one brings it back`() throws
     {
         let mesh = try ProcessMesh(named: "drive")
-        // A file as a broker writes it, read when it changes.
+        // A signals file as a broker would write it, reloaded when it changes.
         let signals = mesh.data(9)
         write("Vehicle.IsMoving false\n", to: signals)
         try mesh.start(0, ["--run", "auto", "--foreign-load", "off", "--signals", signals])
@@ -111,7 +111,7 @@ private let canSwitchUsers = unsafe geteuid() == 0 && access("/usr/bin/setpriv",
             }
             usleep(500)
         }
-        // Every stage of the first chain, one right after the other.
+        // Every stage of the first chain, in quick succession.
         let nodes = chain.map { $0.split(separator: "\"node\":\"").dropFirst() } ?? []
         for index in 0..<6 {
             let directory = try DataDirectory(mesh.data(index))

@@ -3,14 +3,14 @@ import Primitives
 import Runtime
 import Testing
 
-/// Node processes of one test on loopback, in a swarm of their own; ended when the test is.
+/// One test's node processes, on loopback in their own swarm. They stop when the test ends.
 final class ProcessMesh {
-    /// What one command left behind.
+    /// The exit code and output of one command.
     struct Run {
         var code: Int32
         var output: String
 
-        /// The field of the last line of JSON that holds it, as text.
+        /// The text of a field, from the last JSON line that contains it.
         func field(_ name: String) -> String? {
             for line in output.split(separator: "\n").reversed() {
                 guard let start = line.firstRange(of: "\"\(name)\":") else { continue }
@@ -30,7 +30,7 @@ final class ProcessMesh {
     private var running: [Int: ChildProcess] = [:]
     private var runCount = 0
 
-    /// Throws where no program lies beside the tests: they have the trait `.built("bored")`.
+    /// Throws if the program was not built. Tests that use this have the `.built("bored")` trait.
     init(named name: String) throws {
         program = try BuiltProgram("bored").path
         swarm = "\(name)-\(getpid())"
@@ -39,7 +39,7 @@ final class ProcessMesh {
 
     deinit {
         for node in running.values { node.terminate() }
-        // One that has not left by then is ended, so that a fault here never hangs the tests.
+        // Kill any node that has not left by then, so that a bug here cannot hang the tests.
         usleep(500_000)
         for node in running.values { node.kill() }
         for node in running.values { node.wait() }
@@ -48,28 +48,28 @@ final class ProcessMesh {
     func data(_ index: Int) -> String { place.path + "/node\(index)" }
     var clientData: String { place.path + "/client" }
 
-    /// Starts a node, anew where it ran before; `swarm` is the mesh's own otherwise.
+    /// Starts or restarts a node. `swarm` defaults to the mesh's own.
     func start(
         _ index: Int, peer: PeerAddress? = nil, swarm other: String? = nil, _ extra: [String] = []
     ) throws {
         var arguments = [
             "node", "--listen", "127.0.0.1:0", "--swarm", other ?? swarm, "--data", data(index),
         ]
-        // Nodes that share a machine would take each other for their owner's work.
+        // Nodes on one machine would otherwise mistake each other's CPU load for the owner's.
         if !extra.contains("--run") { arguments += ["--run", "always"] }
         if let peer { arguments += ["--peer", peer.description] }
         running[index] = try ChildProcess(
             path: program, arguments: arguments + extra, log: place.path + "/\(index).log")
     }
 
-    /// Kills a node at once: its peers are not told.
+    /// Kills a node without notice to its peers.
     func kill(_ index: Int) {
         guard let node = running.removeValue(forKey: index) else { return }
         node.kill()
         node.wait()
     }
 
-    /// What a node has written to its log.
+    /// A node's log so far.
     func log(_ index: Int) -> String {
         (try? FileBytes.read("\(place.path)/\(index).log"))
             .map { String(decoding: $0, as: UTF8.self) } ?? ""
@@ -77,7 +77,7 @@ final class ProcessMesh {
 
     func processID(_ index: Int) -> pid_t? { running[index]?.processID }
 
-    /// Until a node has loaded layers.
+    /// Waits until a node has loaded layers.
     func waitForLayers(_ index: Int) throws {
         let end = SystemClock.now() + .seconds(30)
         while !log(index).contains(" ready ") {
@@ -88,7 +88,7 @@ final class ProcessMesh {
         }
     }
 
-    /// Where a node listens, as soon as it says so.
+    /// Waits until a node reports its listening address, and returns it.
     func address(_ index: Int) throws -> PeerAddress {
         let deadline = SystemClock.now() + .seconds(20)
         let directory = try DataDirectory(data(index))
@@ -102,7 +102,7 @@ final class ProcessMesh {
         throw SystemError(code: ETIMEDOUT, call: "node \(index)")
     }
 
-    /// Runs the program to its end.
+    /// Runs the program to completion.
     func run(_ arguments: [String]) throws -> Run {
         runCount += 1
         let log = place.path + "/run\(runCount).log"
@@ -111,12 +111,12 @@ final class ProcessMesh {
         return Run(code: (status >> 8) & 0xFF, output: output)
     }
 
-    /// A command that runs beside the test.
+    /// A command that runs in the background of a test.
     struct Running {
         let process: ChildProcess
         let log: String
 
-        /// What it has written so far.
+        /// The output so far.
         var output: String {
             (try? FileBytes.read(log)).map { String(decoding: $0, as: UTF8.self) } ?? ""
         }
@@ -134,7 +134,7 @@ final class ProcessMesh {
             process: try ChildProcess(path: program, arguments: arguments, log: log), log: log)
     }
 
-    /// Starts `bored serve` at any port, and waits until it listens.
+    /// Starts `bored serve` on a free port and waits until it is listening.
     func serve(_ arguments: [String]) throws -> (server: Running, address: PeerAddress) {
         let server = try begin(["serve", "--json", "--listen", "127.0.0.1:0"] + arguments)
         let deadline = SystemClock.now() + .seconds(30)
@@ -149,7 +149,7 @@ final class ProcessMesh {
         throw SystemError(code: ETIMEDOUT, call: server.finish().output)
     }
 
-    /// An answer over the mesh, or alone where no peer is given.
+    /// Runs a prompt on the mesh, or with `--alone` if no peer is given.
     func prompt(_ text: String, through peer: PeerAddress? = nil, _ extra: [String] = []) throws
         -> Run
     {
@@ -168,7 +168,7 @@ final class ProcessMesh {
         return try run(["health", "--json"] + mesh + extra)
     }
 
-    /// Asks for the mesh's health until it is as wanted; the last answer when it never is.
+    /// Polls `bored health` until `isWanted` holds, and returns the last result either way.
     func health(of peer: PeerAddress, _ extra: [String] = [], until isWanted: (Run) -> Bool) throws
         -> Run
     {
@@ -182,7 +182,7 @@ final class ProcessMesh {
 }
 
 extension PeerAddress {
-    /// An address on loopback at which nothing listens: the port was free a moment ago.
+    /// A loopback address where nothing listens: the port was free a moment ago.
     static func deserted() throws -> PeerAddress {
         try DatagramSocket(binding: PeerAddress(127, 0, 0, 1, port: 0)).address
     }

@@ -3,12 +3,12 @@ import Primitives
 import Runtime
 import Testing
 
-/// Whoever reads what a program writes may stop reading, or go.
+/// Tests commands whose output reader stalls or exits.
 @Suite(.serialized, .built("bored")) struct ReaderTests {
     private let mesh: ProcessMesh
     init() throws { mesh = try ProcessMesh(named: "readers") }
 
-    /// A named pipe, open at its reading end, so that a program can write into it.
+    /// Creates a named pipe and opens its read end, so that a program can write to it.
     private func makePipe() throws -> (path: String, reader: CInt) {
         let path = mesh.data(9)
         try #require(unsafe mkfifo(path, 0o600) == 0)
@@ -52,7 +52,7 @@ import Testing
                 "--data", mesh.clientData,
             ], log: path)
         var wanted = pollfd(fd: reader, events: Int16(POLLIN), revents: 0)
-        // One structure of this function's own.
+        // The pointer refers to one local struct.
         #expect(unsafe poll(&wanted, 1, 20_000) == 1)
         let start = SystemClock.now()
         close(reader)

@@ -3,8 +3,7 @@ import Primitives
 import Runtime
 import Testing
 
-/// Stages of real processes are killed in the middle of texts; `Scripts/test-recovery.py` does it
-/// at length.
+/// Kills real stages mid-response to test failover. `Scripts/test-recovery.py` does so at length.
 @Suite(.serialized, .built("bored")) struct RecoveryProcessTests {
     @Test func `a text goes on unchanged when a stage of its chain is killed`() throws {
         let mesh = try ProcessMesh(named: "recovery")
@@ -14,7 +13,7 @@ import Testing
         let covered = try mesh.health(of: first) { $0.field("atRisk") == "[]" }
         #expect(covered.field("atRisk") == "[]", "\(covered.output)")
         var repairCount = 0
-        // Each text costs another third of the model one of its two holders.
+        // Each response loses one of the two holders of a different third of the model.
         for stage in 0..<3 {
             let text = "Once upon a time \(stage)"
             let asked = [
@@ -32,12 +31,12 @@ import Testing
             #expect(alone.field("ids") != nil && alone.field("ids") == together.field("ids"))
             repairCount += together.field("mended").flatMap { Int($0) } ?? 0
         }
-        // A text may be over before its stage is.
+        // A response may finish before its stage is killed.
         #expect(repairCount >= 1)
     }
 
-    /// Kills the process that runs a stage of the chain that a prompt tells, as soon as so many
-    /// pieces of text are written; does nothing where the text ends before.
+    /// Kills the process running one stage of a prompt's chain once the given number of chunks has
+    /// been printed. Does nothing if the response ends first.
     private func kill(
         stage: Int, of prompt: ProcessMesh.Running, in mesh: ProcessMesh, afterTokenCount: Int
     ) throws {

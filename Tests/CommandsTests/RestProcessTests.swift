@@ -4,7 +4,7 @@ import Runtime
 import TestServer
 import Testing
 
-/// What commands compute while they wait for somebody.
+/// Checks how much CPU commands use while they wait.
 @Suite(.serialized, .built("bored")) struct RestProcessTests {
     @Test func `a command that waits leaves the cores to others`() throws {
         let mesh = try ProcessMesh(named: "rest")
@@ -57,8 +57,8 @@ import Testing
         #expect(page.wait() == 0)
     }
 
-    /// The part of a core that each process uses while nobody asks it anything. What it does to get
-    /// ready does not count: the least of some measurements does.
+    /// The fraction of a core that each process uses while idle. Takes the lowest of several
+    /// measurements, to exclude startup work.
     private func restingShares(of processes: [String: pid_t]) -> [String: Double] {
         var shares: [String: Double] = [:]
         let end = SystemClock.now() + .seconds(30)
@@ -74,10 +74,10 @@ import Testing
         return shares
     }
 
-    /// What all threads of a process have computed since it began.
+    /// The total CPU time of all of a process's threads.
     private func processorSeconds(of process: pid_t) -> Double {
         var (clock, time) = (clockid_t(), timespec())
-        // Both are this function's own.
+        // Both pointers refer to local variables.
         guard unsafe clock_getcpuclockid(process, &clock) == 0,
             unsafe clock_gettime(clock, &time) == 0
         else { return .infinity }

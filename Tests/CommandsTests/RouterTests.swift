@@ -1,9 +1,9 @@
 import Testing
 
-/// The routers of the laboratory, before anything relies on them.
+/// Verifies the lab's routers, which other tests rely on.
 @Suite(.enabled(if: Machines.canHaveRouters, "needs root, iproute2, nftables and Python"))
 struct RouterTests {
-    /// A kind, and what hosts outside find out by sending through it.
+    /// A kind of router, and the behavior that outside hosts should observe through it.
     struct Kind: CustomTestStringConvertible, Sendable {
         let place: String
         let found: [String]

@@ -6,7 +6,7 @@ import Runtime
 import Testing
 import Tokenizers
 
-/// `bored serve` over a mesh of real processes.
+/// Tests `bored serve` on a mesh of real processes.
 @Suite(.serialized, .built("bored")) struct ServeProcessTests {
     @Test func `twenty streams go on unchanged when a stage is killed`() throws {
         let mesh = try ServedMesh(nodeCount: 4, layerCount: 3)
@@ -54,14 +54,14 @@ import Tokenizers
     }
 }
 
-/// Nodes with the embedded model, and a server that asks them.
+/// Nodes with the embedded model, and a gateway that uses them.
 private final class ServedMesh {
     let mesh: ProcessMesh
     let server: ProcessMesh.Running
     private let address: PeerAddress
     private let first: PeerAddress
     private let nodeCount: Int
-    /// Answers go on to their limit without their end tokens.
+    /// The stop tokens, which tests suppress so that responses run to their limit.
     private let endlessly: [Int]
 
     init(nodeCount: Int, layerCount: Int) throws {
@@ -96,7 +96,7 @@ private final class ServedMesh {
             "\"seed\":\(seed),\"max_tokens\":\(tokenCount),\"logit_bias\":{\(biases)}")
     }
 
-    /// What the command line answers to the same question.
+    /// The response of `bored prompt` to the same request.
     func expectedText(seed: Int, tokenCount: Int) throws -> String {
         let biases = endlessly.flatMap { ["--logit-bias", "\($0)=-100"] }
         let run = try mesh.run(
@@ -109,7 +109,7 @@ private final class ServedMesh {
         return try #require(answer["text"]?.string)
     }
 
-    /// The numbers of the nodes that have a stage of somebody's answer.
+    /// The indices of the nodes that are running a stage of any request.
     var workingNodes: [Int] {
         (0..<nodeCount).filter { index in
             let words = mesh.log(index).split(separator: "\n").compactMap { line in

@@ -3,15 +3,15 @@ import Primitives
 import Runtime
 import Testing
 
-/// Which models `bored serve` names, and what it says of those that are asked wrongly.
+/// Tests the models that `bored serve` lists, and its errors for unknown or unsuitable models.
 @Suite(.serialized, .built("bored")) struct ServedModelsTests {
-    /// A server whose store has an encoder and a model with a tag.
+    /// A gateway whose store has an encoder and a model with a tag.
     private final class Site {
         let mesh: ProcessMesh
         private let server: ProcessMesh.Running
         private let address: PeerAddress
 
-        /// - Parameter isAlone: if not, it has a mesh without any node.
+        /// - Parameter isAlone: If false, the gateway uses a mesh that has no nodes.
         init(isAlone: Bool) throws {
             mesh = try ProcessMesh(named: "models")
             let data = ["--data", mesh.clientData]
@@ -118,7 +118,7 @@ import Testing
         let cut = try ask(long)
         #expect(cut.status == 200)
         #expect(try cut.json()["prompt_eval_count"]?.integer == 256)
-        // Only its beginning counts.
+        // Only the start of the text counts.
         let other = try ask(long + "and more")
         #expect(try other.json()["embeddings"] == cut.json()["embeddings"])
         #expect(try ask(long, ",\"truncate\":true").status == 200)

@@ -31,6 +31,7 @@ private func refusal(
     return error?.description
 }
 
+/// Tests option parsing, precedence, error messages and help layout.
 struct SettingsTests {
     @Test
     func `the command line wins over the environment, that over the file, that over defaults`()
@@ -97,7 +98,7 @@ struct SettingsTests {
             #expect(try read(bytes).string("listen") == "zürich:1")
         }
         #expect(try read([0xEF, 0xBB, 0xBF] + Array(text.utf8)).string("listen") == "zürich:1")
-        // As Windows-1252 has it.
+        // The text encoded as Windows-1252.
         let old = Array(text.utf16).map { UInt8($0) }
         let error = #expect(throws: UsageError.self) { try read(old) }
         #expect(

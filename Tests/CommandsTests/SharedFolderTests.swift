@@ -1,6 +1,6 @@
 import Testing
 
-/// A data folder seen from two networks, as from two containers with one volume.
+/// Tests a data directory shared across two networks, as by two containers with one volume.
 @Suite(.built("bored"), .enabled(if: Machines.canBeMade, "needs root and iproute2"))
 struct SharedFolderTests {
     @Test func `programs in a container beside a node find it through its folder`() throws {

@@ -5,9 +5,9 @@ import Runtime
 import Synchronization
 import Testing
 
-/// `bored serve` where several clients ask at once, and where some may not.
+/// Tests `bored serve` with concurrent clients, some of them unauthorized.
 @Suite(.serialized, .built("bored")) struct SharedGatewayTests {
-    /// A server of its own, which computes everything itself.
+    /// A standalone gateway that runs the whole model itself.
     private final class Site {
         let mesh: ProcessMesh
         private let server: ProcessMesh.Running
@@ -30,7 +30,7 @@ import Testing
         }
     }
 
-    /// Requests of other threads that have no answer yet.
+    /// Counts the requests from other threads that are still waiting for a response.
     private final class OpenCount: Sendable {
         private let count: Atomic<Int>
 
@@ -43,7 +43,7 @@ import Testing
     private static let short =
         #"{"messages":[{"role":"user","content":"Hi"}],"max_tokens":3,"temperature":0}"#
 
-    /// What an agent sends: 25 tools whose schemas have 9 MB.
+    /// A typical agent request: 25 tools with 9 MB of schemas.
     private static var long: String {
         let member = #""part NUMBER":{"type":"string","description":"What this part is for"}"#
         let members = (0..<5_000).map { member.replacing("NUMBER", with: "\($0)") }
@@ -78,7 +78,7 @@ import Testing
             answerCount += 1
         }
         for agent in agents { agent.join() }
-        // Read in turns, they would be as many as the long ones.
+        // If requests were read in turn, there would be only as many of these as of the long ones.
         #expect(answerCount > 12)
         let text = try JSONValue(parsing: Array(expected.utf8))["choices"]
         #expect(try site.ask(Self.short).json()["choices"] == text)

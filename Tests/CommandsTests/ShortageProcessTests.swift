@@ -3,13 +3,13 @@ import Primitives
 import Runtime
 import Testing
 
-/// A model that is too large for the nodes that serve it, over real processes.
+/// Tests, on real processes, a model that is too large for the nodes that serve it.
 @Suite(.serialized, .built("bored")) struct ShortageProcessTests {
     @Test func `a prompt says how much memory is missing, and is answered once a node lends it`()
         throws
     {
         let mesh = try ProcessMesh(named: "shortage")
-        // Each has room for two of six layers.
+        // Each node has room for two of the six layers.
         let small = ["--memory", "1M"]
         try mesh.start(0, small)
         let first = try mesh.address(0)

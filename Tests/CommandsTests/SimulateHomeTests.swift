@@ -1,6 +1,6 @@
 import Testing
 
-/// `bored simulate --like`: a home that shares a large model.
+/// Tests `bored simulate --like`, which simulates home computers sharing a large model.
 @Suite(.built("bored")) struct SimulateHomeTests {
     @Test func `a model that is too large is said to be so after the command that repeats it`()
         throws

@@ -2,14 +2,14 @@ import Glibc
 import JSON
 import Primitives
 
-/// Asks `bored serve` for a streamed answer, and reads it without waiting, so that one test has
-/// many at once. It speaks HTTP/1.0: the answer then ends with its connection.
+/// A non-blocking client for streamed responses from `bored serve`, so that one test can run many
+/// at once. It uses HTTP/1.0, so a response ends when its connection closes.
 final class StreamingClient {
     private let descriptor: CInt
     private var bytes: [UInt8] = []
     private(set) var hasEnded = false
 
-    /// - Parameter fields: members of the request besides `stream` and `messages`.
+    /// - Parameter fields: The request's JSON members other than `stream` and `messages`.
     init(_ address: PeerAddress, question: String, _ fields: String) {
         let body = """
             {"stream":true,\(fields),"messages":[{"role":"user","content":"\(question)"}]}
@@ -19,7 +19,7 @@ final class StreamingClient {
         place.sin_family = sa_family_t(AF_INET)
         place.sin_port = address.port.bigEndian
         place.sin_addr.s_addr = UInt32(0x7F00_0001).bigEndian
-        // The structure is this function's own.
+        // The pointer refers to a local variable.
         _ = unsafe withUnsafePointer(to: &place) { pointer in
             unsafe pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { pointer in
                 unsafe connect(descriptor, pointer, socklen_t(MemoryLayout<sockaddr_in>.size))
@@ -36,18 +36,18 @@ final class StreamingClient {
 
     deinit { close() }
 
-    /// Leaves, whatever is still to come.
+    /// Disconnects, even if the response is unfinished.
     func close() {
         guard !hasEnded else { return }
         hasEnded = true
         _ = Glibc.close(descriptor)
     }
 
-    /// Takes what has come.
+    /// Reads the available data.
     func read() {
         var buffer = [UInt8](repeating: 0, count: 16_384)
         while !hasEnded {
-            // The array's own size is passed.
+            // The count is the array's size.
             let count = unsafe recv(descriptor, &buffer, buffer.count, 0)
             if count < 0, errno == EAGAIN || errno == EINTR { return }
             if count <= 0 { return close() }
@@ -80,7 +80,7 @@ final class StreamingClient {
 }
 
 extension [StreamingClient] {
-    /// Reads all of them until this holds; false when it takes too long.
+    /// Reads from all clients until `isDone` holds. Returns false on timeout.
     func read(until isDone: ([StreamingClient]) -> Bool) -> Bool {
         for _ in 0..<30_000 {
             for client in self { client.read() }

@@ -1,7 +1,7 @@
 import Primitives
 import Testing
 
-/// `bored health --swarm-wide`, asked of real processes.
+/// Tests `bored health --swarm-wide` against real processes.
 @Suite(.serialized, .built("bored")) struct SwarmHealthTests {
     @Test func `a small swarm is counted, and the layers at risk are named`() throws {
         let mesh = try ProcessMesh(named: "census")

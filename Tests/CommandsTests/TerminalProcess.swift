@@ -3,20 +3,20 @@ import Primitives
 import Runtime
 import Testing
 
-/// A program on a terminal of its own, with somebody who types and reads.
+/// Runs a program on a pseudoterminal, so that a test can type input and read the output.
 final class TerminalProcess {
     private let terminal: CInt
     let processID: pid_t
-    /// Everything that the terminal was sent.
+    /// All output written to the terminal.
     private(set) var output = ""
-    /// Where the next `wait` begins to look.
+    /// The offset at which the next `wait` starts searching.
     private var mark = 0
 
     init(_ path: String, _ arguments: [String], columns: UInt16 = 80) throws {
         var ends: (own: CInt, other: CInt) = (-1, -1)
         var place = [CChar](repeating: 0, count: 64)
         var size = winsize(ws_row: 24, ws_col: columns, ws_xpixel: 0, ws_ypixel: 0)
-        // All of them are this function's own; a terminal's path is shorter than 64 bytes.
+        // All pointers refer to local variables, and a terminal's path is shorter than 64 bytes.
         guard unsafe openpty(&ends.own, &ends.other, &place, nil, &size) == 0 else {
             throw SystemError(code: errno, call: "openpty")
         }
@@ -25,14 +25,14 @@ final class TerminalProcess {
         _ = fcntl(terminal, F_SETFD, FD_CLOEXEC)
         var actions = unsafe posix_spawn_file_actions_t()
         var attributes = posix_spawnattr_t()
-        // Both structures are initialised before and destroyed after their only use.
+        // Both structs are initialized before their only use and destroyed after it.
         unsafe posix_spawn_file_actions_init(&actions)
         unsafe posix_spawnattr_init(&attributes)
         defer {
             unsafe posix_spawn_file_actions_destroy(&actions)
             unsafe posix_spawnattr_destroy(&attributes)
         }
-        // The first terminal that the leader of a session opens is its own: Ctrl-C reaches it.
+        // A session leader's first terminal becomes its controlling terminal, so Ctrl-C reaches it.
         unsafe posix_spawnattr_setflags(&attributes, 0x80)
         unsafe posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, place, O_RDWR, 0)
         unsafe posix_spawn_file_actions_adddup2(&actions, STDIN_FILENO, STDOUT_FILENO)
@@ -41,37 +41,37 @@ final class TerminalProcess {
         let words: [UnsafeMutablePointer<CChar>?] = unsafe command.map { unsafe strdup($0) } + [nil]
         defer { unsafe words.forEach { word in unsafe free(word) } }
         var processID: pid_t = 0
-        // The vector ends in nil, and its words live until the call returns.
+        // The vector is nil-terminated, and its strings outlive the call.
         let status = unsafe posix_spawn(
             &processID, command[0], &actions, &attributes, words, environ)
         guard status == 0 else { throw SystemError(code: status, call: "posix_spawn \(path)") }
         self.processID = processID
     }
 
-    /// Whether `finish` has taken its exit code.
+    /// Whether `finish` has collected the exit code.
     private var isTaken = false
 
     deinit {
         close(terminal)
         guard !isTaken else { return }
         kill(processID, SIGKILL)
-        // Its status is of no use to anybody.
+        // The exit status is not needed.
         _ = waitpid(processID, nil, 0)
     }
 
     func resize(columns: UInt16) {
         var size = winsize(ws_row: 24, ws_col: columns, ws_xpixel: 0, ws_ypixel: 0)
-        // The structure lives for the length of the call.
+        // The struct outlives the call.
         _ = unsafe ioctl(terminal, UInt(TIOCSWINSZ), &size)
     }
 
     func type(_ text: String) {
         let bytes = Array(text.utf8)
-        // The array's own size is passed.
+        // The count is the array's size.
         _ = unsafe write(terminal, bytes, bytes.count)
     }
 
-    /// Waits until the terminal shows a text behind the last one; returns what came up to its end.
+    /// Waits until the text appears after the previous match. Returns the output up to its end.
     @discardableResult
     func wait(for text: String) throws -> String {
         let deadline = SystemClock.now() + .seconds(30)
@@ -89,13 +89,13 @@ final class TerminalProcess {
         }
     }
 
-    /// Waits until the program has ended; returns its exit code. One that neither ends nor writes
-    /// anything is ended.
+    /// Waits for the program to exit and returns its exit code. Kills it if it neither exits nor
+    /// writes anything.
     func finish() -> Int32 {
         while read() {}
         let end = SystemClock.now() + .seconds(30)
         var status: Int32 = 0
-        // The status is this function's own.
+        // The pointer refers to a local variable.
         while unsafe waitpid(processID, &status, WNOHANG) == 0 {
             if SystemClock.now() > end { kill(processID, SIGKILL) }
             usleep(2_000)
@@ -104,13 +104,13 @@ final class TerminalProcess {
         return status & 0x7F == 0 ? (status >> 8) & 0xFF : -(status & 0x7F)
     }
 
-    /// False where nothing came for long, or the program has closed the terminal.
+    /// Returns false on timeout, or if the program has closed the terminal.
     private func read() -> Bool {
         var wanted = pollfd(fd: terminal, events: Int16(POLLIN), revents: 0)
-        // One structure of this function's own.
+        // The pointer refers to one local struct.
         guard unsafe poll(&wanted, 1, 30_000) > 0 else { return false }
         var bytes = [UInt8](repeating: 0, count: 65_536)
-        // The array's own size is passed.
+        // The count is the array's size.
         let count = unsafe Glibc.read(terminal, &bytes, bytes.count)
         guard count > 0 else { return false }
         output += String(decoding: bytes[..<count], as: UTF8.self)

@@ -2,6 +2,7 @@ import Commands
 import Primitives
 import Testing
 
+/// Tests the sanitizing and word-wrapping of terminal output.
 struct TerminalTextTests {
     @Test(arguments: [
         ("a\tb\nü 世界 👩‍👩‍👧", "a\tb\nü 世界 👩‍👩‍👧"),
@@ -14,8 +15,8 @@ struct TerminalTextTests {
         #expect(TerminalText.shown(text) == shown)
     }
 
-    /// What a terminal shows of a text: letters take one column, Chinese characters two, and the
-    /// codes are those that `WordLines` writes. No character may reach the last column.
+    /// Emulates a terminal: letters take one column, Chinese characters take two, and only the
+    /// escape codes that `WordLines` writes are supported. No character may reach the last column.
     private func screen(_ output: String, width: Int) -> [String] {
         var lines: [[Character]] = [[]]
         var column = 0
@@ -33,7 +34,7 @@ struct TerminalTextTests {
                 lines.append([])
                 column = 0
             } else {
-                // The second half of a wide character is a mark of its own.
+                // A marker fills the second column of a wide character.
                 let isWide = character.unicodeScalars.allSatisfy { $0.value > 0x2E00 }
                 lines[lines.count - 1] += isWide ? [character, "|"] : [character]
                 column += isWide ? 2 : 1
@@ -48,7 +49,7 @@ struct TerminalTextTests {
     @Test(arguments: [
         ("I am sorry to hear that", 11, ["I am sorry", "to hear", "that"]),
         ("one two\n\nthree", 11, ["one two", "", "three"]),
-        // A full line whose end comes by itself is followed by no empty one.
+        // A newline right after a full line does not produce an empty line.
         ("ten letter\nmore", 11, ["ten letter", "more"]),
         ("ten letter more", 11, ["ten letter", "more"]),
         ("an unbelievably long word", 11, ["an", "unbelievab", "ly long", "word"]),
@@ -74,7 +75,7 @@ struct TerminalTextTests {
     }
 }
 
-/// What a real terminal gets, and what a file.
+/// Compares the output on a real terminal with the output to a file.
 @Suite(.serialized, .built("bored")) struct TerminalColourTests {
     private let program: String
     init() throws { program = try BuiltProgram("bored").path }

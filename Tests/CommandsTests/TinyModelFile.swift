@@ -2,18 +2,18 @@ import Glibc
 import Primitives
 import Runtime
 
-/// A GGUF file of a tiny model with random weights: experts, quantised matrices, divisors of their
-/// own for long texts; or an encoder.
+/// Builds a GGUF file for a tiny random-weight model, optionally with experts, quantized matrices
+/// or separate RoPE divisors for long contexts, or for an encoder.
 struct TinyModelFile {
     var layerCount = 4
     var expertCount = 0
     var usesQ8 = false
     var isEncoder = false
     var innerSize = 96
-    /// Longer texts are rotated by other divisors; 0 where there is no such thing.
+    /// Longer sequences use different RoPE divisors; 0 disables this.
     var originalContextLength = 0
     var chatTemplate = ""
-    /// Nil for what the tensors are like.
+    /// Overrides the architecture name. Nil uses the one that matches the tensors.
     var namedArchitecture: String?
 
     private static let words =
@@ -85,7 +85,7 @@ struct TinyModelFile {
         return all
     }
 
-    /// Writes it beside the nodes' folders.
+    /// Writes the file next to the nodes' data directories.
     func write(in mesh: ProcessMesh) throws -> String {
         _ = try DataDirectory(mesh.data(0))
         let path = mesh.data(0) + "/tiny.gguf"
@@ -116,7 +116,7 @@ struct TinyModelFile {
             for index in 0..<shape.reduce(1, *) {
                 let whole = random.below(255) - 127
                 if isQ8 {
-                    // A scale of 2^-9 for each 32.
+                    // A scale of 2^-9 for each block of 32.
                     if index % 32 == 0 { data.write(UInt16(0x1800)) }
                     data.write(UInt8(bitPattern: Int8(whole)))
                 } else {

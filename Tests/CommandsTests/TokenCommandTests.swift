@@ -2,7 +2,7 @@ import Glibc
 import Runtime
 import Testing
 
-/// What engineers check an engine's text with, over real processes.
+/// Tests the tokenizer and chat template commands as real processes.
 @Suite(.built("bored")) struct TokenCommandTests {
     private func write(_ text: String, to path: String) {
         let stream = unsafe fopen(path, "w")
@@ -52,7 +52,8 @@ import Testing
         let chat = ["--messages", first, "--system", "Be short."]
         let answer = try mesh.prompt("Who are you?", chat)
         #expect(answer.code == 0 && answer.output.contains("\"promptIds\":\(ids)]"), "\(answer)")
-        // Nothing of a message is left out: a model without a chat form reads texts alone.
+        // Message parts are never dropped silently: a model without a chat template takes only
+        // text.
         let file = try TinyModelFile().write(in: mesh)
         let added = ["model", "import", file, "--name", "tiny", "--data", mesh.clientData]
         #expect(try mesh.run(added).code == 0)
@@ -76,7 +77,7 @@ import Testing
         let store = ["--data", mesh.data(1)]
         let wrong = try mesh.run(["model", "tokenize", file, "--text", "x"] + store)
         #expect(wrong.code == 1 && wrong.output.contains("'WordLevel' is not supported"))
-        // A folder with a tokenizer alone is one to the commands that need no more.
+        // A directory with only a tokenizer is enough for commands that need nothing else.
         write("{\"model\": {\"type\": \"BPE\", \"vocab\": {\"x\": 0}, \"merges\": []}}", to: file)
         let folder = try mesh.run(["model", "tokenize", mesh.data(0), "--text", "x"] + store)
         #expect(folder.code == 0 && folder.output.hasPrefix("0 "), "\(folder.output)")

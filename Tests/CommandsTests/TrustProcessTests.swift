@@ -6,12 +6,12 @@ import Runtime
 import Testing
 import Wire
 
-/// Checks, private prompts, pinned names and fleets, as people type them.
+/// Tests verification, private prompts, pinned names and fleets through the CLI.
 @Suite(.serialized, .built("bored")) struct TrustProcessTests {
     private static let question = "What is a mesh?"
     private static let seed = ["--seed", "7"]
 
-    /// Nodes that hold all layers; where the first one is.
+    /// Starts nodes that each hold all layers, and returns the first one's address.
     private func start(_ count: Int, in mesh: ProcessMesh) throws -> PeerAddress {
         try mesh.start(0)
         let first = try mesh.address(0)
@@ -24,7 +24,7 @@ import Wire
         try #require(run.field(field), "\(run.output)").filter { $0 != "\"" }
     }
 
-    /// Changes weights under a running node, which has them mapped.
+    /// Corrupts the weights that a running node has memory-mapped.
     private func spoilWeights(of index: Int, in mesh: ProcessMesh, byCutting: Bool = false) throws {
         let model = try #require(ModelStore(in: try DataDirectory(mesh.data(index))).models().first)
         let piece = model.manifest.piece(ofLayer: 2)
@@ -43,7 +43,7 @@ import Wire
         let mesh = try ProcessMesh(named: "disk")
         let peer = try start(2, in: mesh)
         try spoilWeights(of: 1, in: mesh, byCutting: true)
-        // A check has both of them compute.
+        // Verification makes both nodes compute.
         let answer = try mesh.run(
             ["prompt", Self.question, "--json", "--max-tokens", "40", "--check", "twice"]
                 + ["--data", mesh.data(0), "--swarm", mesh.swarm] + Self.seed)
@@ -63,7 +63,7 @@ import Wire
         _ = try start(2, in: mesh)
         try spoilWeights(of: 1, in: mesh)
         let alone = try mesh.prompt(Self.question, Self.seed)
-        // Beside the first node, whose computer decides between the two.
+        // Run on the first node's machine, which arbitrates between the two.
         let checked = try mesh.run(
             ["prompt", Self.question, "--json", "--max-tokens", "40", "--check", "twice"]
                 + ["--data", mesh.data(0), "--swarm", mesh.swarm] + Self.seed)
@@ -134,7 +134,7 @@ import Wire
         let stages = (mesh.log(0) + mesh.log(1)).split(separator: "\n").filter {
             $0.contains(" stage  ")
         }
-        // Nor does a log say who has asked.
+        // The logs do not identify the client either.
         #expect(!stages.isEmpty && stages.allSatisfy { $0.hasSuffix("stage     layers 2-3") })
     }
 
@@ -188,7 +188,7 @@ import Wire
         let nowhere = try run(2, "prompt", "Hi", "--region", "mars", "--peer", peer, "--wait", "3")
         #expect(nowhere.code == 1 && nowhere.output.contains("--region"), "\(nowhere.output)")
         #expect(try run(0, "fleet", "revoke", "laptop").code == 0)
-        // The list outlasts a restart without anybody to tell it again.
+        // The revocation list survives a restart without being sent again.
         for index in 0...1 { mesh.kill(index) }
         try mesh.start(1, swarm: swarm)
         let again = try mesh.address(1).description

@@ -2,7 +2,7 @@ import Glibc
 import Runtime
 import Testing
 
-/// Nodes where people put them: on two machines, in containers, on a laptop that moves.
+/// Tests realistic deployments: two machines, containers, and a laptop that changes networks.
 @Suite(.serialized, .enabled(if: Machines.canBeMade, "needs root and iproute2"))
 struct TwoMachinesTests {
     private let half = ["--layers", "3"]
@@ -20,7 +20,7 @@ struct TwoMachinesTests {
         }
     }
 
-    /// Both containers have the same address, as with two new installations of Docker.
+    /// Both containers have the same address, as with two fresh Docker installations.
     @Test(.enabled(if: Machines.canTranslate, "needs nft and a kernel that translates addresses"))
     func `two containers with published ports share a model, whoever asks`() throws {
         let names = ["a", "b", "c", "d"]
@@ -63,7 +63,7 @@ struct TwoMachinesTests {
             while !output().contains("\n") || output().split(separator: "\n").count < 2 {
                 usleep(500)
             }
-            // The node holds its breath, so that the text is not at its end before the change.
+            // Suspend the node so that the response cannot finish before the change.
             _ = kill(node.processID, SIGSTOP)
             defer { _ = kill(node.processID, SIGCONT) }
             #expect(output().count < whole.output.count)
