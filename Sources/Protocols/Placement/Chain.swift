@@ -1,14 +1,14 @@
 public import Primitives
 public import Wire
 
-/// A node that could run some layers.
+/// A node that could serve as a stage, with its layers, speed and load.
 public struct ChainCandidate: Sendable {
     public var id: NodeID
     public var holding: Holding
-    /// Time of one layer for one position; 0 where nobody measured it.
+    /// The time of one layer for one token; 0 if it has not been measured.
     public var layerMicroseconds: Int
     public var activeRequestCount: Int
-    /// What choosing it costs beyond its hops and layers, as a share of one step.
+    /// An additional cost of choosing this node, beyond its hops and layers, amortized per step.
     public var extraMicroseconds = 0
 
     public init(
@@ -21,7 +21,7 @@ public struct ChainCandidate: Sendable {
     }
 }
 
-/// A node's part in one request: a range inside what it holds.
+/// A node and the layers that it runs for one request: a subrange of those that it holds.
 public struct ChainStage: Hashable, Sendable {
     public var id: NodeID
     public var layers: LayerRange
@@ -39,25 +39,27 @@ public struct Chain: Hashable, Sendable {
     public init(stages: [ChainStage]) { self.stages = stages }
 }
 
+/// The result of `chooseChain`.
 public enum ChainChoice: Hashable, Sendable {
-    /// The estimate is for one step.
+    /// A chain, with its estimated time per step.
     case chain(Chain, estimatedMicroseconds: Int)
-    /// Layers that nobody may run; or, where every layer has a holder, those that no chain of at
+    /// The layers without a usable holder or, if every layer has one, those that no chain of at
     /// most `stageLimit` stages reaches.
     case missing([LayerRange])
 }
 
+/// The stage limit and cost assumptions of `chooseChain`.
 public struct ChainSettings: Sendable {
     public var stageLimit = Limits.chainStageCount
-    /// What a stage costs beside its layers: packing, sealing, a wake-up.
+    /// The fixed overhead of a stage: packing, encryption and a wake-up.
     public var stageMicroseconds = 200
-    /// Assumed where a layer's time is unknown.
+    /// The layer time assumed for a node that has not been measured.
     public var unknownLayerMicroseconds = 1_000
 
     public init() {}
 }
 
-/// The stages before and after a chain; nil is the node that asks.
+/// The stages before and after a partial chain; nil means the entry.
 public struct ChainEnds: Hashable, Sendable {
     public var from: NodeID?
     public var to: NodeID?
@@ -68,18 +70,18 @@ public struct ChainEnds: Hashable, Sendable {
     }
 }
 
-/// The cheapest chain for one step: half a round trip and the transfer time for each hop (from the
-/// entry, between stages, back to the entry), each stage's own cost, and each layer's time,
-/// multiplied by the requests that a node already serves and this one.
+/// Finds the chain with the lowest estimated time per step. The estimate adds half a round trip and
+/// the transfer time for each hop (from the entry, between stages and back), each stage's overhead,
+/// and each layer's time multiplied by the node's active requests including this one.
 ///
-/// A node takes part at most once. Equal costs go to fewer stages, then to lower ids.
+/// A node appears at most once. Ties go to the chain with fewer stages, then to lower IDs.
 ///
 /// - Parameters:
-///   - layers: the part of the model to cover; nil for all layers.
-///   - ends: the stages between which that part lies.
-///   - roundTripMicroseconds: between two nodes; nil is the entry.
-///   - transferMicroseconds: to send a step's activations from the first node to the second.
-///   - positionCount: positions in a step, by which compute is multiplied.
+///   - layers: The part of the model to cover; nil for all layers.
+///   - ends: The stages on either side of that part.
+///   - roundTripMicroseconds: The round trip between two nodes, where nil is the entry.
+///   - transferMicroseconds: The time to send one step from the first node to the second.
+///   - positionCount: The number of tokens per step, which scales the compute time.
 public func chooseChain(
     layerCount: Int, candidates: [ChainCandidate], layers: LayerRange? = nil,
     ends: ChainEnds = ChainEnds(), roundTripMicroseconds: (NodeID?, NodeID?) -> Int,
@@ -118,13 +120,13 @@ public func chooseChain(
 }
 
 extension LayerRange {
-    /// Layers of a part of a model, as layers of the model.
+    /// Converts a range relative to `part` into absolute layer numbers.
     fileprivate func moved(by part: LayerRange) -> LayerRange {
         LayerRange(lower + part.lower, upper + part.lower)
     }
 }
 
-/// Layers without any candidate, as few ranges as possible.
+/// The layers without any candidate, merged into contiguous ranges.
 private func missingLayers(_ layerCount: Int, _ candidates: [ChainCandidate]) -> [LayerRange] {
     var isHeld = Array(repeating: false, count: layerCount)
     for candidate in candidates {
@@ -141,25 +143,26 @@ private func missingLayers(_ layerCount: Int, _ candidates: [ChainCandidate]) ->
     return missing
 }
 
-/// Shortest path, layer by layer, over (stages used, node): all edges lead one layer on.
+/// A layer-by-layer shortest-path search over (stage count, node). Every edge advances one layer.
 struct ChainSearch {
     let layerCount: Int
     let candidates: [ChainCandidate]
     let settings: ChainSettings
-    /// One-way times in microseconds, by candidate; the last two rows and columns are the sender
-    /// to the first stage and the receiver of the last one's results.
+    /// One-way times in microseconds between candidates. The last two rows and columns are the
+    /// nodes before and after the chain.
     private let hops: [[Int]]
-    /// One layer of one step, by candidate.
+    /// Each candidate's cost for one layer of one step.
     private let layerCosts: [Int]
 
     private static let infinite = Int.max / 4
-    /// An upper bound for what nodes claim, so that the sum over all layers can't overflow.
+    /// A cap on the times that nodes claim, so that the sum over all layers cannot overflow.
     private static let layerCostMaximum = infinite / (2 * Limits.layerCount)
 
+    /// The cheapest known path to one state of the search.
     private struct Reach {
         var cost = ChainSearch.infinite
         var stageCount = 0
-        /// Which candidate ran the layer before, -1 for none.
+        /// The index of the predecessor in the previous layer's row; -1 for none.
         var before = -1
 
         func isBetter(than other: Reach) -> Bool {
@@ -199,8 +202,8 @@ struct ChainSearch {
         if let free = cheapest(stageLimit: nil, onlyOnward: false), isFit(free) {
             return .chain(chain(of: free), estimatedMicroseconds: cost(of: free))
         }
-        // Some node came up twice, or there are too many stages: search again with a limit on
-        // stages, then also with each stage reaching farther than the one before.
+        // A node appeared twice, or there are too many stages. Search again with a stage limit, and
+        // then also require each stage to reach farther than the previous one.
         let limit = settings.stageLimit
         var choices: [[Int]] = []
         if let path = cheapest(stageLimit: limit, onlyOnward: false) {
@@ -215,8 +218,8 @@ struct ChainSearch {
         return .chain(chain(of: best), estimatedMicroseconds: cost(of: best))
     }
 
-    /// The candidate that runs each layer, on the cheapest path. With a limit, stages are counted;
-    /// `onlyOnward` goes to a node only where that holds later layers than the one before.
+    /// The candidate for each layer on the cheapest path. Stages are counted only if there is a
+    /// limit. With `onlyOnward`, the path may only switch to a node that holds later layers.
     private func cheapest(stageLimit: Int?, onlyOnward: Bool) -> [Int]? {
         let depth = stageLimit ?? 1
         let width = candidates.count
@@ -289,7 +292,7 @@ struct ChainSearch {
         return path
     }
 
-    /// A node that comes up twice also runs the layers between, where it holds them.
+    /// Merges repeated visits to a node by giving it the layers in between, if it holds them.
     private func withoutReturns(_ path: [Int]) -> [Int] {
         var path = path
         for layer in path.indices {
@@ -339,7 +342,7 @@ struct ChainSearch {
         return Chain(stages: stages)
     }
 
-    /// How many layers a chain of so many stages can reach.
+    /// The number of layers that a chain of `stageLimit` stages can reach.
     private func farthest(_ stageLimit: Int) -> Int {
         var place = 0
         for _ in 0..<stageLimit {

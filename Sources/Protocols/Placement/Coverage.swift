@@ -1,21 +1,22 @@
 internal import Primitives
 internal import Wire
 
-/// How many others hold each layer of a model, and what that is worth without and with this node.
+/// How well other nodes cover each layer of a model, and each layer's score with and without this
+/// node.
 struct Coverage {
-    /// Others that hold the layer, or will once they have loaded what they chose.
+    /// The other nodes that hold each layer, or will once their plans are carried out.
     private(set) var intended: [Holders]
-    /// Others that hold it now and do not plan to drop it.
+    /// The number of other nodes that hold each layer and plan to keep it.
     private(set) var staying: [Int]
-    /// Layers a second that these others run, in thousandths.
+    /// The combined speed of each layer's intended holders, in thousandths of a layer per second.
     private(set) var strength: [Int]
-    /// Holders that the demand calls for, at least the minimum.
+    /// The number of holders that each layer's demand calls for, and at least the minimum.
     private(set) var target: [Int]
-    /// Worth of each layer in quarters (`Holders.worth`).
+    /// Each layer's score (`Holders.worth`), without and with this node as a holder.
     private(set) var without: [Int]
     private(set) var with: [Int]
 
-    /// Counts only `neighbors` that are idle, each once for each layer.
+    /// Counts only idle neighbors, each at most once per layer.
     init(
         of model: WantedModel, by neighbors: [Neighbor], domain: FailureDomain,
         ready: LayerRange?, demand: Int, farLayers: [Bool], settings: PlacementSettings
@@ -37,8 +38,8 @@ struct Coverage {
             for layer in plan.staying?.range ?? 0..<0 { staying[layer] += 1 }
             for layer in plan.ready?.range ?? 0..<0 { load[layer] += plan.demand }
         }
-        // A holder far away, known by hearsay, counts only where nobody near has the layer, and
-        // never as one that stays.
+        // A distant holder is known only second-hand. It counts only for layers that no neighbor
+        // has, and never as staying.
         for layer in farLayers.indices where farLayers[layer] && intended[layer].count == 0 {
             intended[layer].add(FailureDomain(owner: 0, prefix: 0, region: 0))
         }
@@ -63,13 +64,13 @@ struct Coverage {
         return histogram
     }
 
-    /// Whether some layer has no holder now, with one more who holds `layers`.
+    /// Whether some layer would have no staying holder if one more node held `layers`.
     func lacksHolder(beside layers: LayerRange?) -> Bool {
         staying.indices.contains { staying[$0] == 0 && !(layers?.contains($0) ?? false) }
     }
 
-    /// What the layers lack of their targets: the mean of all layers, in sixteenths of a quarter of
-    /// worth. Failure domains do not count here.
+    /// The layers' mean shortfall from their target scores, in sixteenths of a point. Failure
+    /// domains are ignored.
     func need(with window: LayerRange?) -> Int {
         let missing = intended.indices.reduce(0) { sum, layer in
             let count = intended[layer].count + (window?.contains(layer) ?? false ? 1 : 0)
@@ -79,7 +80,7 @@ struct Coverage {
         return missing * 16 / intended.count
     }
 
-    /// The speed of the slowest layer with this node's added.
+    /// The speed of the slowest layer, including this node's contribution.
     func bottleneck(with window: LayerRange?, strength own: Int) -> Int {
         strength.indices.reduce(Int.max) { least, layer in
             min(least, strength[layer] + (window?.contains(layer) ?? false ? own : 0))
@@ -87,12 +88,12 @@ struct Coverage {
     }
 }
 
-/// What one neighbour holds of a model, and plans to.
+/// The layers of a model that one neighbor holds and plans to hold.
 struct NeighborPlan {
     var ready: LayerRange?
-    /// What it will hold once its plan is carried out.
+    /// The layers that the neighbor will hold once its plan is carried out.
     var intended: LayerRange?
-    /// What it holds now and will still hold then.
+    /// The layers that the neighbor holds now and will keep.
     var staying: LayerRange?
     var demand: Int
 }
@@ -111,7 +112,7 @@ extension Neighbor {
             ready: ready, intended: next.isEmpty ? nil : next, staying: staying, demand: demand)
     }
 
-    /// The layers it has ready, and the demand for them.
+    /// The layers that the neighbor has loaded, and the demand for them.
     private func holding(of model: WantedModel) -> (LayerRange?, Int) {
         for (index, holding) in holdings.enumerated() where holding.model == model.model {
             guard fits(holding, model), !holding.layers.isEmpty else { return (nil, 0) }
@@ -120,7 +121,8 @@ extension Neighbor {
         return (nil, 0)
     }
 
-    /// The layers of a model in a list; nil where the list has none that fit the model.
+    /// A model's layers in a list of holdings; nil if there are none, or they do not match the
+    /// model.
     private func window(of model: WantedModel, in list: [Holding]) -> LayerRange? {
         guard let holding = list.first(where: { $0.model == model.model }), fits(holding, model)
         else { return nil }
@@ -132,17 +134,17 @@ extension Neighbor {
     }
 }
 
-/// Layers counted by their worth. Of two, the better has fewer layers of worth 0, then fewer of
-/// the next, and so on: the order of sorted coverage (leximin).
+/// The number of layers with each score. Histograms are in leximin order: the better one has fewer
+/// layers with score 0, then fewer with the next score, and so on.
 struct CoverageHistogram: Comparable {
     private var counts = Array(repeating: 0, count: 32)
 
-    /// Layers of exactly this worth; 31 stands for more.
+    /// The number of layers with this score. Index 31 includes all higher scores.
     subscript(worth: Int) -> Int { counts[worth] }
 
     mutating func add(_ worth: Int) { counts[min(31, worth)] += 1 }
 
-    /// Whether the left one is worse.
+    /// Whether the left histogram has worse coverage.
     static func < (left: CoverageHistogram, right: CoverageHistogram) -> Bool {
         for index in left.counts.indices where left.counts[index] != right.counts[index] {
             return left.counts[index] > right.counts[index]
@@ -151,7 +153,7 @@ struct CoverageHistogram: Comparable {
     }
 }
 
-/// The holders of one layer, and how safe they make it.
+/// A summary of one layer's holders: their number and the diversity of their failure domains.
 struct Holders: Sendable {
     private(set) var count = 0
     private var first = FailureDomain(owner: 0, prefix: 0, region: 0)
@@ -174,12 +176,12 @@ struct Holders: Sendable {
         }
     }
 
-    /// The layer's worth: 0 without a holder, 16 with one, 20 with two. One more for holders that
-    /// differ in both owner and address prefix, one more for a second region, and one for each
-    /// holder from the third up to `target`.
+    /// The layer's redundancy score: 0 without a holder, 16 with one, and 20 with two. Add one if
+    /// two holders differ in both owner and address prefix, another if there is also a second
+    /// region, and one for each holder from the third up to `target`.
     ///
-    /// If there are several owners and several prefixes, some two holders differ in both: pairs
-    /// that all overlap have an element in common.
+    /// Several owners and several prefixes imply that some two holders differ in both, because
+    /// pairs that all overlap share an element.
     func worth(target: Int) -> Int {
         guard count > 0 else { return 0 }
         guard count > 1 else { return 16 }

@@ -1,10 +1,10 @@
 internal import Primitives
 internal import Wire
 
-/// Which layers to hold: when to look, which windows fit, which is best, and whether a move to it
-/// pays.
+/// Choosing the layers to hold: when to reconsider, which windows (contiguous layer ranges) fit,
+/// which is best, and whether moving to it is worth the cost.
 extension PlacementCore {
-    /// Chooses for the first time, or sees whether a move pays.
+    /// Makes the first choice for a model, or checks whether a move is worthwhile.
     mutating func review(_ index: Int, at now: Instant) {
         let placement = placements.values[index]
         let coverage = coverage(of: placement)
@@ -35,7 +35,7 @@ extension PlacementCore {
         placements.update(at: index) { $0.dueAt = now + wait }
     }
 
-    /// The window to hold instead of what is chosen; nil to stay.
+    /// The window to move to; nil to keep the current choice.
     private func decide(
         _ placement: ModelPlacement, _ coverage: Coverage, _ windows: [LayerRange], at now: Instant
     ) -> LayerRange? {
@@ -44,10 +44,10 @@ extension PlacementCore {
             return nil
         }
         guard let chosen = placement.chosen else { return best }
-        // What is chosen no longer fits the budget: this node must move.
+        // If the current choice no longer fits the budget, this node must move.
         guard windows.contains(where: { $0.contains(chosen) }) else { return best }
         let (before, after) = (coverage.histogram(with: chosen), coverage.histogram(with: best))
-        // Holders far away may cover what has no room here: wait to hear of them.
+        // Distant holders may cover what does not fit in the neighborhood, so wait to hear of them.
         let isNarrow = isNarrow(placement)
         if isNarrow, now.since(placement.chosenAt) < settings.farRestTime { return nil }
         if after[0] < before[0] { return isSafe(best, placement, coverage) ? best : nil }
@@ -58,8 +58,8 @@ extension PlacementCore {
         return pays && isSafe(best, placement, coverage) ? best : nil
     }
 
-    /// With no layer uncovered, a move pays where the safety it adds, over the time that a node
-    /// stays (within which each holder is lost about once), outweighs its price.
+    /// Whether a move is worthwhile when all layers are covered. The added redundancy must outweigh
+    /// the move's cost over a node's lifetime, during which each holder is lost about once.
     private func isWorthMoving(
         _ next: LayerRange, _ placement: ModelPlacement, _ coverage: Coverage, at now: Instant
     ) -> Bool {
@@ -70,8 +70,8 @@ extension PlacementCore {
         return gain > 0 && gain >= price(of: next, placement)
     }
 
-    /// What a window adds in safety: quarters of worth gained, each times the cost of losing its
-    /// layer, in milliseconds.
+    /// The benefit of switching windows: each layer's score change, times the cost in milliseconds
+    /// of losing that layer.
     func gain(
         of next: LayerRange?, over last: LayerRange?, _ placement: ModelPlacement,
         _ coverage: Coverage
@@ -89,19 +89,19 @@ extension PlacementCore {
         }
     }
 
-    /// What a move costs, in quarters of milliseconds. The time to fetch and load counts a quarter,
-    /// since the old window serves meanwhile; the time that requests lose counts in full.
+    /// The cost of a move, in quarter milliseconds. Fetching and loading count at a quarter weight,
+    /// since the old window keeps serving; time lost by requests counts in full.
     func price(of next: LayerRange, _ placement: ModelPlacement) -> Int {
         loadMilliseconds(next, placement) + 4
             * (placement.dropped(by: next).isEmpty ? 0 : price(ofDropping: placement))
     }
 
-    /// What requests under way lose when their layers are dropped, in milliseconds.
+    /// The time that running requests lose if their layers are dropped, in milliseconds.
     func price(ofDropping placement: ModelPlacement) -> Int {
         placement.activeRequestCount * Int(settings.requestPrice.milliseconds)
     }
 
-    /// The time to bring what is not ready yet into memory.
+    /// The estimated time to fetch and load the layers of `next` that are not loaded yet.
     func loadMilliseconds(_ next: LayerRange, _ placement: ModelPlacement) -> Int {
         var (loaded, fetched) = (0, 0)
         for layer in next.range where !(placement.ready?.contains(layer) ?? false) {
@@ -112,9 +112,9 @@ extension PlacementCore {
             + fetched / (settings.fetchBytesPerSecond / 1_000)
     }
 
-    /// Where no safety is to be gained, a move also pays if the slowest layer gets a third faster:
-    /// rarely, only while this node serves no request, and not before its layers have served ten
-    /// times as long as others take to come.
+    /// Whether a move is worthwhile for speed alone, by making the slowest layer a third faster.
+    /// Such moves are rare: the node must have no requests, and must have held its layers for ten
+    /// times as long as the new ones take to load.
     private func isFasterBy(
         _ next: LayerRange, _ placement: ModelPlacement, _ coverage: Coverage, at now: Instant
     ) -> Bool {
@@ -137,7 +137,7 @@ extension PlacementCore {
                 ? placement.layerMicroseconds : settings.unknownLayerMicroseconds)
     }
 
-    /// How many nodes with higher ids could make the same move: they go first.
+    /// The number of nodes with higher IDs that could make the same move, and so go first.
     func rank(of placement: ModelPlacement) -> Int {
         guard let chosen = placement.chosen else { return 0 }
         let count = neighbors.reduce(0) { count, neighbor in
@@ -156,8 +156,8 @@ extension PlacementCore {
 
     // MARK: windows
 
-    /// The largest windows that the budget allows, one for each place, none inside another. What
-    /// other wanted models hold, or may claim, is not available.
+    /// The maximal windows that fit the budget, none contained in another. Memory that other wanted
+    /// models hold or may claim is excluded.
     func fittingWindows(for placement: ModelPlacement, without released: Digest? = nil)
         -> [LayerRange]
     {
@@ -173,9 +173,9 @@ extension PlacementCore {
         return LayerRoom(byteCount: bytes, layerLimit: layerLimit ?? Int.max)
     }
 
-    /// The bytes that another model takes of the budget: all that it holds or gets; before its
-    /// first choice an equal share while it lacks holders, or one layer, where a share is less than
-    /// that and its need is greater.
+    /// The bytes of the budget reserved for another model. That is what it holds or is loading.
+    /// Before its first choice, it gets an equal share while it lacks holders; if a share is less
+    /// than a layer, it gets one layer provided that its need is greater.
     private func claim(of other: ModelPlacement, beside placement: ModelPlacement) -> UInt64 {
         let counts = other.model.layerByteCounts
         if let chosen = other.chosen {
@@ -217,9 +217,9 @@ extension PlacementCore {
         return windows
     }
 
-    /// How good a window is, the first difference deciding: what coverage it makes, what it costs
-    /// to load (by powers of two), how slow its slowest layer is without it (likewise), whether its
-    /// edges avoid small gaps, and a hash of node, model and place, so that equal nodes spread.
+    /// A window's rank, compared lexicographically: the resulting coverage, the load time and the
+    /// speed of its slowest layer without this node (both in powers of two), whether its edges
+    /// avoid small gaps, and a hash of node, model and position that spreads equal nodes out.
     private struct Merit {
         var histogram: CoverageHistogram
         var cheapness: Int
@@ -257,8 +257,8 @@ extension PlacementCore {
 
     private func doublings(_ number: Int) -> Int { Int.bitWidth - number.leadingZeroBitCount }
 
-    /// How many edges of a window lie where coverage changes, at an end of the model, or where
-    /// windows of this node's size would meet.
+    /// The number of a window's edges that are aligned: with a change in coverage, an end of the
+    /// model, or a boundary of a tiling by windows of this node's size.
     private func evenEdgeCount(
         _ window: LayerRange, _ coverage: Coverage, meetingAt edges: [Int]
     ) -> Int {
@@ -275,8 +275,8 @@ extension PlacementCore {
         return mixer.next()
     }
 
-    /// This node's place when all windows are laid end to end. Every node computes the same order;
-    /// used where there is room for all layers and yet no single move fills the gap.
+    /// This node's window when all nodes' windows are packed end to end, in an order that every
+    /// node computes alike. Used when all layers would fit but no single move closes the gap.
     func packed(
         _ placement: ModelPlacement, _ coverage: Coverage, _ windows: [LayerRange], at now: Instant
     ) -> LayerRange? {
@@ -298,7 +298,8 @@ extension PlacementCore {
         guard place < model.layerCount else { return nil }
         let target = windows.last { $0.lower <= place } ?? windows.first
         guard let target, target != chosen else { return nil }
-        // Nothing can be answered as it is. Where that lasts, layers that nobody else holds may go.
+        // The model is unusable as it is. If that persists, even a layer's only copy may be
+        // dropped.
         let isLasting =
             now.since(gapSince) >= settings.brokenTime && placement.activeRequestCount == 0
         return isLasting || isSafe(target, placement, coverage) ? target : nil
@@ -306,8 +307,8 @@ extension PlacementCore {
 
     // MARK: trading between models
 
-    /// Gives another model up for this one's sake, where that pays: the gain here outweighs the
-    /// loss there, the weights to load, and the requests that lose their stage.
+    /// Releases another model in favor of this one if the gain outweighs the other model's loss,
+    /// the load time, and the cost to the requests that lose their stage.
     mutating func trade(for placement: ModelPlacement, _ coverage: Coverage, at now: Instant) {
         guard placements.count > 1, coverage.need(with: placement.chosen) > 0 else { return }
         for index in placements.keys.indices where placements.keys[index] != placement.model.model {
@@ -332,8 +333,8 @@ extension PlacementCore {
         }
     }
 
-    /// Of those who hold what this node would give, the highest ids go first, no more of them than
-    /// the other model lacks holders.
+    /// Whether it is this node's turn to release `other`. Among holders of the same layers the
+    /// highest IDs go first, and no more of them than the needy model lacks holders.
     private func isMyTurn(toGive other: ModelPlacement, for coverage: Coverage) -> Bool {
         let lacking = coverage.intended.indices.map {
             coverage.target[$0] - coverage.intended[$0].count

@@ -1,12 +1,12 @@
 internal import Primitives
 internal import Wire
 
-/// Carries out a choice. Layers are dropped in two steps, so that two holders that want to leave a
-/// layer don't both do so: the plan is announced, and takes effect after a notice in which
-/// everybody hears of it. Of those who plan to leave a layer, the highest ids go, as long as enough
-/// others keep it.
+/// Carrying out a choice. Layers are dropped in two phases, so that two holders never abandon a
+/// layer at the same time: the plan is announced, and takes effect after a notice period in which
+/// all neighbors learn of it. Among nodes that plan to drop a layer, the highest IDs proceed, as
+/// long as enough others keep it.
 extension PlacementCore {
-    /// Takes up a choice: at once where it drops nothing, else after its notice.
+    /// Adopts a choice: immediately if it drops no layers, otherwise after the notice period.
     mutating func choose(
         _ layers: LayerRange, of model: Digest, _ coverage: Coverage, at now: Instant
     ) {
@@ -38,11 +38,11 @@ extension PlacementCore {
         }
     }
 
-    /// Has the shell get ready what was chosen; at once, unless others should have the lines for
-    /// themselves.
+    /// Tells the shell to load the chosen layers, unless other nodes should get the bandwidth
+    /// first.
     private mutating func carryOut(_ model: Digest, at now: Instant) {
         guard let placement = placements[model], let layers = placement.chosen else { return }
-        // Nodes that start together hear of each other's choices before they fetch for minutes.
+        // Nodes that start together should learn each other's choices before a long download.
         let isLong = loadMilliseconds(layers, placement) >= 10 * Int(settings.notice.milliseconds)
         if !placement.isUrged, hasToFetch(placement), isLong || isSpare(placement) {
             let until = now + yieldTime(for: placement.model)
@@ -56,14 +56,14 @@ extension PlacementCore {
         }
     }
 
-    /// As long as the whole model takes to come from peers: those who fetch first copies have come
-    /// to nothing then, or their lines are slow.
+    /// The longest that a node yields: the time to download the whole model. By then the nodes
+    /// fetching first copies have either failed or have slow links.
     private func yieldTime(for model: WantedModel) -> Interval {
         let bytes = model.layerByteCounts.reduce(0, +)
         return .milliseconds(Int(bytes) / (settings.fetchBytesPerSecond / 1_000))
     }
 
-    /// Looks whether a node that let others fetch first has its turn.
+    /// Starts the download if a node that was yielding to others now has its turn.
     mutating func endYielding(_ index: Int, at now: Instant) {
         let placement = placements.values[index]
         guard let until = placement.yieldsUntil, let layers = placement.chosen else { return }
@@ -74,19 +74,19 @@ extension PlacementCore {
         emit(.hold(model: placement.model.model, layers: layers))
     }
 
-    /// Whether chosen layers are to come from peers.
+    /// Whether any chosen layer has to be downloaded from peers.
     private func hasToFetch(_ placement: ModelPlacement) -> Bool {
         placement.chosen?.range.contains {
             !placement.isOnDisk[$0] && !(placement.ready?.contains($0) ?? false)
         } ?? false
     }
 
-    /// Whether others fetch everything that nobody has ready. This node's pieces wait then: one
-    /// holder for each layer, and so the first answer, comes sooner if no second copies take room
-    /// on the lines.
+    /// Whether other nodes are fetching all layers that are not loaded anywhere. This node's
+    /// download then waits, because the first response comes sooner if second copies do not compete
+    /// for bandwidth.
     ///
-    /// The others are the fewest whose plans cover what is missing, as every node finds them: from
-    /// the first such layer on always who reaches farthest.
+    /// Every node finds the same minimal cover greedily: from the first missing layer, it picks the
+    /// plan that reaches farthest, and repeats.
     private func isSpare(_ placement: ModelPlacement) -> Bool {
         guard let chosen = placement.chosen else { return false }
         var isReady = placement.model.layerByteCounts.indices.map {
@@ -110,7 +110,7 @@ extension PlacementCore {
         return hasMissing
     }
 
-    /// Goes back to what is ready.
+    /// Cancels a planned move and keeps the loaded layers.
     mutating func stay(_ model: Digest, at now: Instant) {
         guard let placement = placements[model], let ready = placement.ready,
             placement.chosen != ready
@@ -130,7 +130,8 @@ extension PlacementCore {
         }
     }
 
-    /// The notice has run: the plan is carried out, if enough others still keep what goes.
+    /// Carries out a plan after its notice period, if enough other nodes still keep the dropped
+    /// layers.
     mutating func commit(_ index: Int, at now: Instant) {
         let placement = placements.values[index]
         guard let chosen = placement.chosen else { return }
@@ -149,7 +150,7 @@ extension PlacementCore {
             }
             return
         }
-        // Given up for another model's sake: that one chooses first.
+        // The model is released in favor of another one, which gets to choose first.
         placements.update(at: index) {
             $0.noticeUntil = nil
             $0.chosen = nil
@@ -162,7 +163,7 @@ extension PlacementCore {
         emit(.release(model: placement.model.model))
     }
 
-    /// Whether the layers that a request waited for have holders again.
+    /// Whether the layers that a request was waiting for have holders again.
     private func isNeedless(_ placement: ModelPlacement, _ coverage: Coverage) -> Bool {
         guard placement.isUrged, let chosen = placement.chosen, let ready = placement.ready else {
             return false
@@ -170,8 +171,8 @@ extension PlacementCore {
         return chosen.range.allSatisfy { ready.contains($0) || coverage.staying[$0] > 0 }
     }
 
-    /// Whether an announced plan gains nothing any more, since others plan the same. Of these the
-    /// highest ids move, so nodes with lower ids are counted where they are now.
+    /// Whether an announced plan no longer helps, because other nodes plan the same. The highest
+    /// IDs win such a race, so nodes with lower IDs are counted at their current layers.
     func isPointless(_ placement: ModelPlacement) -> Bool {
         guard placement.isOptional, placement.noticeUntil != nil, let chosen = placement.chosen,
             let ready = placement.ready, chosen != ready
@@ -189,13 +190,13 @@ extension PlacementCore {
             <= coverage.bottleneck(with: ready, strength: own)
     }
 
-    /// Whether every layer that this node has ready and would drop is kept by somebody else.
+    /// Whether another node keeps every loaded layer that this node would drop.
     func isSafe(_ next: LayerRange, _ placement: ModelPlacement, _ coverage: Coverage) -> Bool {
         placement.dropped(by: next).allSatisfy { coverage.staying[$0] > 0 }
     }
 
-    /// Whether an announced plan would leave some layer with too few holders. Other leavers with
-    /// lower ids see this node leave and stay; those with higher ids go.
+    /// Whether an announced plan would leave some layer with too few holders. Competing nodes with
+    /// lower IDs are assumed to stay, and those with higher IDs to move.
     func isLeavingTooMuch(_ placement: ModelPlacement, _ coverage: Coverage) -> Bool {
         guard let chosen = placement.chosen, placement.ready != nil, chosen != placement.ready
         else {

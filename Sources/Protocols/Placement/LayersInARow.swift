@@ -1,14 +1,14 @@
 internal import Primitives
 internal import Wire
 
-/// What one node can hold of a model: layers one behind the other, as far as its memory reaches.
+/// One node's capacity for a contiguous range of a model's layers.
 struct LayerRoom: Sendable {
     var byteCount: UInt64
     var layerLimit = Int.max
 }
 
 extension WantedModel {
-    /// Where the longest window ends that begins at `lower` and has room.
+    /// The end of the longest window that starts at `lower` and fits in `room`.
     func end(ofWindowFrom lower: Int, in room: LayerRoom) -> Int {
         var (upper, used) = (lower, UInt64(0))
         while upper < layerCount, upper - lower < room.layerLimit,
@@ -20,8 +20,8 @@ extension WantedModel {
         return upper
     }
 
-    /// Where each node's window begins when all are laid end to end, and the end of the last one.
-    /// Nodes behind the model's end get that as their place.
+    /// The start of each node's window when all are packed end to end, followed by the end of the
+    /// last one. Nodes that are not needed start at the end of the model.
     func places(of rooms: [LayerRoom]) -> [Int] {
         var places = [0]
         for room in rooms {
@@ -31,9 +31,9 @@ extension WantedModel {
         return places
     }
 
-    /// An order in which nodes cover the model, laid end to end, or the one that comes farthest.
-    /// First layers are often small, and one node may have room for them beside its share of the
-    /// others: so each is tried as the first one, the rest in the order given.
+    /// A packing order that covers the model, or else the one that reaches farthest. The first
+    /// layers are often small and may fit alongside one node's share of the rest, so each node is
+    /// tried in first place, with the others in the given order.
     func order(of rooms: [LayerRoom]) -> (order: [Int], reach: Int) {
         var order = Array(rooms.indices)
         var reach = places(of: rooms).last ?? 0
@@ -48,16 +48,16 @@ extension WantedModel {
         return (order, reach)
     }
 
-    /// What these nodes lend for the model, and what the layers weigh that have no room at any of
-    /// them; 0 where the model fits.
+    /// The memory that these nodes lend to the model, and the size of the layers that do not fit on
+    /// them, which is 0 if the whole model fits.
     public func room(
         at neighbors: [Neighbor]
     ) -> (lentByteCount: UInt64, missingByteCount: UInt64) {
-        // In the order of what they hold or get ready: where that is the whole model, it fits.
+        // Sort by intended layers, so that a model that is already fully placed is found to fit.
         let members = neighbors.map { neighbor in
             let layers = neighbor.plan(for: self).intended ?? LayerRange(layerCount, layerCount)
             let taken = layerByteCounts[layers.range].reduce(0, +)
-            // States tell whole mebibytes: a node may lend a little more.
+            // States report whole mebibytes, so a node may lend slightly more than it says.
             let lent = max(taken, neighbor.byteCountLent(to: self))
             return (layers: layers, id: neighbor.id, room: LayerRoom(byteCount: lent))
         }.sorted { ($0.layers, $0.id) < ($1.layers, $1.id) }
@@ -69,18 +69,18 @@ extension WantedModel {
 }
 
 extension Neighbor {
-    /// What this node lends for a model, as far as its state tells: its memory, less what other
-    /// models take of it.
+    /// The memory that this node lends to a model according to its state: its total, minus what
+    /// other models use.
     public func byteCountLent(to model: WantedModel) -> UInt64 {
         let held = plan(for: model).ready.map { model.layerByteCounts[$0.range].reduce(0, +) } ?? 0
-        // States tell whole mebibytes, rounded up.
+        // States report whole mebibytes, rounded up.
         let told = ((held + 0xF_FFFF) >> 20) << 20
         let others = memoryUsedByteCount - min(memoryUsedByteCount, told)
         return memoryByteCount - min(memoryByteCount, others)
     }
 
-    /// The room that this node has for a model. Its owner may allow fewer layers than its memory
-    /// does: a window that could be longer says so.
+    /// This node's capacity for a model. A window that is shorter than memory allows indicates that
+    /// the owner has limited the number of layers.
     func room(for model: WantedModel) -> LayerRoom {
         guard let window = plan(for: model).intended else {
             return LayerRoom(byteCount: 0, layerLimit: 0)

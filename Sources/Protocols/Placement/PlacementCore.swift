@@ -1,16 +1,16 @@
 public import Primitives
 internal import Wire
 
-/// One node's choice of the layers it holds, made without a leader: fill what is least covered,
-/// say so at once, and move only when that pays and uncovers nothing (Protocol.md, "Placement";
-/// after Petals, Borzunov 2023, section 3.2).
+/// Decides which layers this node holds, without a leader. It fills the least covered layers,
+/// announces its choice immediately, and moves only when that is worthwhile and uncovers nothing
+/// (after Petals, Borzunov 2023, section 3.2; see Protocol.md).
 ///
-/// `LayerChoice.swift` decides what to hold; `LayerMove.swift` carries a choice out.
+/// `LayerChoice.swift` makes the choices, and `LayerMove.swift` carries them out.
 public struct PlacementCore: ~Copyable {
     private let place = InMemory()
     public let id: NodeID
     public let settings: PlacementSettings
-    /// Choices made that differ from the one before, first ones included.
+    /// The number of times that a choice was made or changed.
     public internal(set) var moveCount = 0
     var random: SeededRandom
     var memoryByteCount: UInt64 = 0
@@ -28,9 +28,10 @@ public struct PlacementCore: ~Copyable {
         random = SeededRandom(seed: seed)
     }
 
-    // MARK: what the composite asks
+    // MARK: queries
 
-    /// What this node holds, and what it is getting ready or about to give up; by model.
+    /// For each model, the layers that this node holds, and any that it is loading or about to
+    /// release.
     public var holdings: [PlacedLayers] {
         var placed: [PlacedLayers] = []
         for placement in placements.values {
@@ -75,20 +76,20 @@ public struct PlacementCore: ~Copyable {
         precondition(added, "placement events overflow: drain them between inputs")
     }
 
-    // MARK: what the composite tells
+    // MARK: calls from the node
 
-    /// How much may be held: bytes of all models together, layers of each. Takes effect at the next
-    /// look.
+    /// Sets the memory limit for all models together and the layer limit for each. They take effect
+    /// at the next `fire`.
     public mutating func setBudget(memoryByteCount: UInt64, layerLimit: Int?) {
         self.memoryByteCount = memoryByteCount
         self.layerLimit = layerLimit
         hasNewBudget = true
     }
 
-    /// What else fails when this node does.
+    /// Sets this node's failure domain.
     public mutating func setDomain(_ domain: FailureDomain) { self.domain = domain }
 
-    /// The node is to help to hold this model; ignored beyond `Limits.modelsPerNode` models.
+    /// Makes this node help to host a model. Ignored beyond `Limits.modelsPerNode` models.
     public mutating func want(_ model: WantedModel, at now: Instant) {
         guard placements[model.model] == nil, placements.count < Limits.modelsPerNode else {
             return
@@ -102,15 +103,15 @@ public struct PlacementCore: ~Copyable {
         if placement.chosen != nil || placement.ready != nil { emit(.release(model: model)) }
     }
 
-    /// Which layers of a model lie on this node's disk: they need not be fetched.
+    /// Sets which of a model's layers are on this node's disk, and so need no download.
     public mutating func setOnDisk(_ model: Digest, layers: [Bool]) {
         placements.update(model) { placement in
             if layers.count == placement.model.layerCount { placement.isOnDisk = layers }
         }
     }
 
-    /// How much this node's layers of a model are used: requests under way, and their recent mean
-    /// in tenths.
+    /// Sets the load on this node's layers of a model: the number of active requests, and its
+    /// recent mean in tenths.
     public mutating func setDemand(_ model: Digest, activeRequestCount: Int, tenths: Int) {
         placements.update(model) {
             $0.activeRequestCount = activeRequestCount
@@ -118,12 +119,12 @@ public struct PlacementCore: ~Copyable {
         }
     }
 
-    /// Whether the neighbourhood can't hold all layers of some model: who is far away then wants to
-    /// know what this node holds.
+    /// Whether some model does not fit in the neighborhood, so that distant nodes need to know what
+    /// this node holds.
     public var isPartOfMore: Bool { placements.values.contains { isNarrow($0) } }
 
-    /// Models of which the neighbourhood can't hold all layers, with those that nobody near holds:
-    /// the composite asks for holders far away.
+    /// The models that do not fit in the neighborhood, each with the layers that no neighbor holds.
+    /// The node looks up distant holders for them.
     public var farQuestions: [(model: Digest, layers: [Int])] {
         placements.values.compactMap { placement in
             guard placement.ready != nil, isNarrow(placement) else { return nil }
@@ -137,14 +138,14 @@ public struct PlacementCore: ~Copyable {
         }
     }
 
-    /// Layers of a model that somebody far away is known to hold.
+    /// Sets which of a model's layers distant nodes are known to hold.
     public mutating func setFar(_ model: Digest, layers: [Bool]) {
         placements.update(model) { placement in
             if layers.count == placement.model.layerCount { placement.farLayers = layers }
         }
     }
 
-    /// What the neighbourhood holds has changed; `neighbors` is all of it, not the difference.
+    /// Handles a change in the neighborhood. `neighbors` is the full list, not a delta.
     public mutating func neighborsChanged(_ neighbors: [Neighbor], at now: Instant) {
         self.neighbors = neighbors.filter { $0.id != id }
         for index in placements.keys.indices {
@@ -170,9 +171,9 @@ public struct PlacementCore: ~Copyable {
         }
     }
 
-    /// A request waits for layers that nobody in the neighbourhood seems to hold. Whoever waits
-    /// asks one node after the other, so this node does not wait for its turn; only requests that
-    /// it serves itself delay the move.
+    /// Reconsiders a model early, because a request is waiting for layers that no neighbor seems to
+    /// hold. The requester asks one node at a time, so this node need not wait for its turn; only
+    /// its own active requests delay the move.
     public mutating func urge(_ model: Digest, at now: Instant) {
         guard let placement = placements[model], placement.noticeUntil == nil,
             placement.failures == 0
@@ -185,7 +186,7 @@ public struct PlacementCore: ~Copyable {
         }
     }
 
-    /// The shell has these layers ready.
+    /// Records that the shell has loaded these layers.
     public mutating func held(
         model: Digest, layers: LayerRange, layerMicroseconds: Int = 0, at now: Instant
     ) {
@@ -198,7 +199,7 @@ public struct PlacementCore: ~Copyable {
         }
     }
 
-    /// The shell could not get ready what was chosen: what it had before stays.
+    /// Records that the shell could not load the chosen layers. The previous layers stay loaded.
     public mutating func loadFailed(model: Digest, at now: Instant) {
         guard let placement = placements[model] else { return }
         var wait = settings.retryTime
@@ -227,13 +228,13 @@ public struct PlacementCore: ~Copyable {
             farLayers: isNarrow(placement) ? placement.farLayers : [], settings: settings)
     }
 
-    /// Whether the neighbourhood, this node included, has no room for the whole model: then a layer
-    /// that nobody near holds may well have holders far away.
+    /// Whether the whole model does not fit in the neighborhood, including this node. A layer
+    /// without a nearby holder may then well have distant ones.
     func isNarrow(_ placement: ModelPlacement) -> Bool {
         guard !neighbors.isEmpty else { return false }
         let model = placement.model
         var rooms: [LayerRoom] = []
-        // Without a choice of its own this node does not count; `room` needs no coverage then.
+        // This node counts only once it has chosen, which also keeps `room` from needing coverage.
         if placement.chosen?.isEmpty == false { rooms.append(room(for: placement)) }
         var place = rooms.first.map { model.end(ofWindowFrom: 0, in: $0) } ?? 0
         for neighbor in neighbors where neighbor.presence == .idle {
@@ -246,35 +247,37 @@ public struct PlacementCore: ~Copyable {
     }
 }
 
-/// How one wanted model stands on this node.
+/// This node's placement state for one wanted model.
 struct ModelPlacement: Sendable {
     let model: WantedModel
-    /// What this node is to hold: equal to `ready` once loaded, empty when the model is about to
-    /// be given up.
+    /// The layers that this node intends to hold. Equal to `ready` once they are loaded, and empty
+    /// if the model is about to be released.
     var chosen: LayerRange?
-    /// What the shell has loaded.
+    /// The layers that the shell has loaded.
     var ready: LayerRange?
-    /// While it runs, the choice is announced and nothing is done yet.
+    /// The end of the notice period, during which the choice is announced but not carried out.
     var noticeUntil: Instant?
-    /// While it runs, nothing is fetched, for others fetch layers that nobody has ready.
+    /// Until when the download is deferred, while other nodes fetch layers that are not loaded
+    /// anywhere.
     var yieldsUntil: Instant?
-    /// Before this moment too little is known of others to begin.
+    /// The earliest start of the download. Before then, too little is known about other nodes.
     var fetchesFrom = Instant.origin
-    /// Each layer that the choice drops must keep so many other holders.
+    /// The number of other holders that each dropped layer must keep.
     var stayingMinimum = 1
     /// The move is optional: neither forced by a smaller budget nor made for an uncovered layer.
     var isOptional = false
-    /// It drops layers that nobody else holds, since others have no holder at all.
+    /// Whether the move drops the only copy of some layers, in order to cover others that have
+    /// none.
     var isForced = false
-    /// A request waits for layers without a holder.
+    /// Whether a request is waiting for layers without a holder.
     var isUrged = false
     var chosenAt = Instant.origin
     var dueAt: Instant
     var hasWaited = false
-    /// Since when some layer had no holder that anybody plans.
+    /// Since when some layer has had no current or planned holder.
     var gapSince: Instant?
     var failures = 0
-    /// A window that failed to load: the next choice is another, where there is one.
+    /// A window that failed to load. The next choice avoids it if possible.
     var failed: LayerRange?
     var isOnDisk: [Bool]
     var farLayers: [Bool] = []
@@ -288,7 +291,7 @@ struct ModelPlacement: Sendable {
         isOnDisk = Array(repeating: false, count: model.layerCount)
     }
 
-    /// Layers that are ready and that holding `next` instead would drop.
+    /// The loaded layers that a move to `next` would drop.
     func dropped(by next: LayerRange) -> [Int] {
         (ready?.range ?? 0..<0).filter { !next.contains($0) }
     }

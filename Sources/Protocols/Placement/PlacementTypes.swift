@@ -1,13 +1,14 @@
 public import Primitives
 public import Wire
 
-/// A model that this node should help to hold.
+/// A model that this node should help to host, with the sizes that placement needs.
 public struct WantedModel: Hashable, Sendable {
     public var model: Digest
     public var layerCount: Int
-    /// Weights of each layer, in bytes; `layerCount` of them.
+    /// The size of each layer's weights; one entry per layer.
     public var layerByteCounts: [UInt64]
-    /// Embedding, final norm and head. Not counted against the budget: entries hold them.
+    /// The size of the embedding, final norm and output head. Entries hold these, so they do not
+    /// count against the budget.
     public var endsByteCount: UInt64
 
     public init(
@@ -21,23 +22,23 @@ public struct WantedModel: Hashable, Sendable {
     }
 }
 
-/// What a neighbour says it holds and is about to hold.
+/// A neighbor's announced holdings, plans and capacity.
 public struct Neighbor: Hashable, Sendable {
     public var id: NodeID
     public var holdings: [Holding]
-    /// An empty window says that the node is about to give the model up.
+    /// The planned holdings. An empty window means that the node is about to release the model.
     public var pending: [Holding]
     public var presence: Presence
     public var domain: FailureDomain
-    /// Time of one layer for one position; 0 where nobody measured it.
+    /// The time of one layer for one token; 0 if it has not been measured.
     public var layerMicroseconds: Int
-    /// Memory lent for weights, and what of it is taken; 0 where that is not known.
+    /// The memory lent for weights, and how much of it is in use; 0 if unknown.
     public var memoryByteCount: UInt64
     public var memoryUsedByteCount: UInt64
-    /// For each holding, how many requests it served at once of late, in tenths.
+    /// For each holding, the recent number of concurrent requests, in tenths.
     public var demands: [Int]
 
-    /// Without a `domain` the node gets one of its own.
+    /// If `domain` is nil, the node gets a failure domain of its own.
     public init(
         id: NodeID, holdings: [Holding], pending: [Holding], presence: Presence,
         domain: FailureDomain? = nil, layerMicroseconds: Int = 0, memoryByteCount: UInt64 = 0,
@@ -55,30 +56,31 @@ public struct Neighbor: Hashable, Sendable {
     }
 }
 
-/// What the shell should do.
+/// An instruction from `PlacementCore` to the shell.
 public enum PlacementEvent: Hashable, Sendable {
-    /// What this node plans has changed, and the neighbourhood should hear of it.
+    /// This node's plan has changed, and should be announced to the neighborhood.
     case announce(model: Digest)
-    /// Get these layers ready, then drop what the node holds of the model beside them.
+    /// Load these layers, then drop the model's other layers.
     case hold(model: Digest, layers: LayerRange)
     case release(model: Digest)
 }
 
-/// One model's layers on this node. An empty window that is not ready: about to be given up.
+/// One model's layers on this node. An empty window that is not ready means that the model is about
+/// to be released.
 public struct PlacedLayers: Hashable, Sendable {
     public var model: Digest
     public var layers: LayerRange
     public var isReady: Bool
 }
 
-/// With which others a node is likely to fail: those of its owner, on its line, or in its region.
-/// Equal numbers are one domain.
+/// The groups of nodes that are likely to fail together: by owner, network and region. Equal values
+/// mean the same group.
 public struct FailureDomain: Hashable, Sendable {
-    /// The owner or fleet; a node of an unknown owner is its own.
+    /// The owner or fleet. A node with an unknown owner gets a unique value.
     public var owner: UInt64
     /// The address prefix: /24 or /48.
     public var prefix: UInt64
-    /// The region, 0 where nobody says.
+    /// The region; 0 if unknown.
     public var region: UInt64
 
     public init(owner: UInt64, prefix: UInt64, region: UInt64) {
@@ -87,7 +89,7 @@ public struct FailureDomain: Hashable, Sendable {
         self.region = region
     }
 
-    /// The domain of a node of which nothing but its id is known.
+    /// The domain of a node about which only the ID is known.
     public init(of id: NodeID) {
         self.init(owner: id.raw.first, prefix: id.raw.first, region: 0)
     }
