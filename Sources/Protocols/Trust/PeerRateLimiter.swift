@@ -1,10 +1,10 @@
 public import Primitives
 public import Wire
 
-/// What questions have cost this node lately: an account for each peer, one for each network and
-/// one for all. Who has overdrawn is not answered.
+/// Limits the CPU time and reply bytes that peers' requests may consume, per peer, per network and
+/// overall. Requests over a limit are not answered.
 public struct PeerRateLimiter: Sendable {
-    /// The accounts of one resource. Amounts are kept as the time that it takes to earn them.
+    /// The rate limiters for one resource. Usage is stored as the time needed to earn it back.
     private struct Resource: Sendable {
         let perSecond: (peer: Int, network: Int, all: Int)
         var peers = RateLimits<NodeID>(limit: Limits.accountCount)
@@ -13,7 +13,7 @@ public struct PeerRateLimiter: Sendable {
 
         func admits(_ party: Party, at now: Instant) -> Bool {
             let (debt, burst) = (networks.debt(of: party.network, at: now), Limits.accountBurst)
-            // The second half of everybody's credit is for those who have asked little.
+            // The second half of the overall budget is reserved for networks that have used little.
             let common = debt < burst / 16 ? burst : burst / 2
             return peers.debt(of: party.peer, at: now) < burst && debt < burst
                 && allSpentUntil.since(now) < common
@@ -32,7 +32,7 @@ public struct PeerRateLimiter: Sendable {
 
     public init() {}
 
-    /// Whether a message is read; then its work is charged.
+    /// Whether a message may be processed. If so, its CPU cost is charged to the sender.
     public mutating func admits(
         _ kind: MessageKind, byteCount: Int, from party: Party, at now: Instant
     ) -> Bool {
@@ -43,7 +43,7 @@ public struct PeerRateLimiter: Sendable {
         return true
     }
 
-    /// What was sent because of a message.
+    /// Charges a party for the size of the reply to its message.
     public mutating func answered(
         _ kind: MessageKind, byteCount: Int, to party: Party, at now: Instant
     ) {
@@ -52,13 +52,14 @@ public struct PeerRateLimiter: Sendable {
 }
 
 extension MessageKind {
-    /// What reading it costs; nil for answers, and for the steps of requests, which have a place.
+    /// The estimated CPU cost of processing the message. Nil for replies, and for steps, which
+    /// their request's slot already limits.
     fileprivate func workMicroseconds(byteCount: Int) -> Int? {
         switch self {
         case .findNodes, .findAds, .askStates, .askManifest, .askChunkList, .askChunk,
             .layersWanted, .openChannel:
             30
-        // They have a signature in every 150 bytes or so, and one takes some 70 µs to verify.
+        // These carry a signature about every 150 bytes, and each takes about 70 µs to verify.
         case .openStage, .relinkStage, .putAd, .join, .forwardJoin, .neighbor, .shuffle, .states,
             .channelOpened:
             30 + byteCount / 2

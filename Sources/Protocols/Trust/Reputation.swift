@@ -1,23 +1,25 @@
 public import Primitives
 
-/// What peers were worth to this prompter: in time or not, right or not. It is never told,
-/// and nobody else's word changes it.
+/// A client's local record of how reliable and how correct each peer has been. It is never shared,
+/// and reports from other nodes do not affect it.
 ///
-/// It outlives the process, so its times are seconds since 1970.
+/// It persists across runs, so its times are Unix timestamps in seconds.
 public struct Reputation: Sendable {
+    /// An observation of a peer's behavior in one request.
     public enum Conduct: Sendable {
-        /// Another chain had the same results.
+        /// A second chain produced the same results.
         case right
-        /// It stopped answering in the middle of a request.
+        /// The peer stopped responding in the middle of a request.
         case late
-        /// It was part of a chain that was wrong.
+        /// The peer was part of a chain that produced a wrong result.
         case doubted
-        /// The wrong result was its own.
+        /// The wrong result was attributed to this peer.
         case lied
     }
 
+    /// One peer's track record and ban.
     private struct Standing: Sendable {
-        /// Checked requests in a row that were right.
+        /// The number of consecutive checked requests that were correct.
         var streak = 0
         var faultCount = 0
         var shunnedUntil: UInt64 = 0
@@ -30,7 +32,7 @@ public struct Reputation: Sendable {
 
     public init() {}
 
-    /// With what is forgotten by now.
+    /// A peer's standing, with decay applied up to the given time.
     private func standing(of peer: NodeID, at seconds: UInt64) -> Standing {
         var standing = standings[peer] ?? Standing()
         let age = seconds - min(seconds, standing.notedAt)
@@ -76,15 +78,16 @@ public struct Reputation: Sendable {
         standing(of: peer, at: seconds).faultCount
     }
 
-    /// The chance that a request with this peer in it is checked.
+    /// The probability, in parts per million, that a request involving this peer is checked.
     public func checksPerMillion(of peer: NodeID, least: Int, at seconds: UInt64) -> Int {
         isNew(peer, at: seconds)
             ? 1_000_000 : max(least, 1_000_000 / standing(of: peer, at: seconds).streak)
     }
 
-    // MARK: between processes
+    // MARK: persistence
 
-    /// Takes in what another process has noted: the later word counts, and a lie always.
+    /// Merges another process's records. The more recent record of a peer wins, but a ban is always
+    /// kept.
     public mutating func merge(_ other: Reputation) {
         for (peer, theirs) in zip(other.standings.keys, other.standings.values) {
             let ours = standings[peer] ?? theirs

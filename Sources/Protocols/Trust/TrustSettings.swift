@@ -1,39 +1,42 @@
 public import Primitives
 
-/// Whom a prompter lets compute, and what it believes of them.
+/// A client's policy on which nodes may compute its requests, and how their results are verified.
 public struct TrustSettings: Sendable {
-    /// Which requests a second chain computes as well.
+    /// Which requests are also computed by a second chain.
     public enum Check: String, Sendable, CaseIterable {
         case none
-        /// As `spot`, but nodes of this computer's own network are believed.
+        /// Like `spot`, but nodes on this computer's local network are trusted.
         case strangers
-        /// Some, by chance and by what is known of their nodes, where there is a second chain.
+        /// A random sample, weighted by the nodes' reputation, whenever a second chain is
+        /// available.
         case spot
-        /// All; a request without a second chain fails.
+        /// Every request. A request fails if there is no second chain.
         case twice
     }
 
     public var check = Check.strangers
-    /// Spot checks never get rarer than this.
+    /// The minimum rate of spot checks.
     public var leastChecksPerMillion = 20_000
-    /// Nodes that are believed as this one is.
+    /// The nodes that are trusted as much as this one.
     public var trusted: [NodeID] = []
-    /// Layers at each end of a model that nobody else may run.
+    /// The number of layers at each end of a model that untrusted nodes may not run.
     public var privateLayerCount = 0
-    /// In a fleet: only nodes compute whose certificates name this region.
+    /// In a fleet, restricts computation to nodes whose certificates name this region.
     public var region: String?
-    /// What earlier runs have learnt.
+    /// The reputation data from earlier runs.
     public var reputation = Reputation()
 
     public init() {}
 
-    /// So many first requests of a peer are all checked (BOINC's adaptive replication).
+    /// The number of a new peer's first requests that are all checked (BOINC's adaptive
+    /// replication).
     static let probationCount = 10
-    /// A proven liar is not asked for so long.
+    /// How long a node that was proven dishonest is banned.
     static let shunSeconds: UInt64 = 7 * 86_400
-    /// After so long without news half of a streak is forgotten, and half of the faults.
+    /// The half-lives of a peer's streak and of its fault count, measured from its last update.
     static let streakHalfLifeSeconds: UInt64 = 7 * 86_400
     static let faultHalfLifeSeconds: UInt64 = 3_600
-    /// How long a spot check waits for nodes, and a wrong chain's testimonies are waited for.
+    /// How long to wait for a spot check's nodes, and for the attestations of a chain that was
+    /// wrong.
     public static let witnessPatience = Interval.seconds(2)
 }
