@@ -2,10 +2,11 @@ internal import Identity
 public import Primitives
 public import Wire
 
-/// How this node gets manifests and pieces from others.
+/// Downloading manifests and pieces from peers.
 extension PieceCore {
-    /// Asks peers for a manifest, three at a time; ends in `manifestArrived` with the first that is
-    /// authentic, or `manifestMissing`. Peers asked earlier for the same query stay asked.
+    /// Requests a manifest from up to three peers at a time. Emits `manifestArrived` for the first
+    /// authentic one, or `manifestMissing`. If the same query is already running, the peers are
+    /// added to it.
     public mutating func findManifest(
         _ query: ManifestQuery, from peers: [NodeID], at now: Instant,
         into outgoing: inout MessageQueue
@@ -30,9 +31,9 @@ extension PieceCore {
         search(number, at: now, into: &outgoing)
     }
 
-    /// Fetches a piece from any of `sources`. `presentChunks` lie verified on the disk already, and
-    /// `knownChunkDigests` is the list kept from an earlier try. A piece that is being fetched
-    /// gains sources.
+    /// Downloads a piece from any of `sources`. `presentChunks` are already verified and on disk,
+    /// and `knownChunkDigests` is the chunk list from an earlier attempt. If the piece is already
+    /// being fetched, the sources are added to it.
     public mutating func fetch(
         _ piece: PieceEntry, from sources: [NodeID], knownChunkDigests: [Digest]?,
         presentChunks: [Int], at now: Instant, into outgoing: inout MessageQueue
@@ -57,7 +58,7 @@ extension PieceCore {
             emit(.pieceComplete(root: piece.root))
             return
         }
-        // Every node begins elsewhere, so that those who fetch together do not queue for one chunk.
+        // Use a random order, so that nodes downloading together do not queue for the same chunk.
         pending.shuffle(using: &random)
         var fetch = Fetch(piece: piece, pending: pending, missingCount: pending.count)
         if let known = knownChunkDigests, piece.matches(chunkDigests: known) {
@@ -69,10 +70,10 @@ extension PieceCore {
         pump(at: now, into: &outgoing)
     }
 
-    /// Chunks of a piece that are still to come; nil where it is not being fetched.
+    /// The number of chunks still missing from a piece; nil if it is not being fetched.
     public func missingChunkCount(of root: Digest) -> Int? { fetches[root]?.missingCount }
 
-    /// More peers that may have a piece. Nothing happens where it is not being fetched.
+    /// Adds peers that may have a piece. Does nothing unless the piece is being fetched.
     public mutating func addSources(
         _ peers: [NodeID], for root: Digest, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -80,7 +81,7 @@ extension PieceCore {
         pump(at: now, into: &outgoing)
     }
 
-    /// Stops fetching a piece; what was stored stays stored, and no event follows.
+    /// Stops fetching a piece without emitting an event. Stored chunks are kept.
     public mutating func cancel(root: Digest) {
         fetches.remove(root)
         order.removeAll { $0 == root }
@@ -92,7 +93,7 @@ extension PieceCore {
 
     // MARK: requests
 
-    /// Sends every request that may be sent now, the earliest wanted piece first.
+    /// Sends as many requests as the limits allow, oldest piece first.
     mutating func pump(at now: Instant, into outgoing: inout MessageQueue) {
         nextPumpAt = .never
         for root in order {
@@ -128,9 +129,9 @@ extension PieceCore {
         return requests.count < limit && budget.hasRoom(beside: requests.count + reads.count)
     }
 
-    /// The nearest source that may be asked now and has not its full number of requests, so that
-    /// many chunks come from several at once; who was silent comes behind all who were not. Nil
-    /// where there is none, and then it is noted when to look again.
+    /// The nearest available source that is below its request limit, which spreads a large download
+    /// over several sources. Sources that have timed out come last. If there is none, schedules the
+    /// next attempt and returns nil.
     private mutating func chooseSource(_ root: Digest, at now: Instant) -> NodeID? {
         guard let fetch = fetches[root] else { return nil }
         var (best, bestOrder, usableCount) = (NodeID?.none, (Int.max, Int.max), 0)
@@ -154,7 +155,7 @@ extension PieceCore {
         return best
     }
 
-    /// Nobody can be asked: waits for a while, because new sources may be announced.
+    /// Waits a while for new sources to be announced, then fails the fetch.
     private mutating func waitForSources(_ root: Digest, _ fetch: Fetch, at now: Instant) {
         let since = fetch.sourcelessSince ?? now
         fetches.update(root) { $0.sourcelessSince = since }
@@ -178,14 +179,14 @@ extension PieceCore {
         return number
     }
 
-    /// The request needs no answer any more.
+    /// Removes a request that no longer needs a reply.
     mutating func endRequest(_ number: UInt32) {
         guard let request = requests.remove(number) else { return }
         let load = (loads[request.peer] ?? 1) - 1
         loads[request.peer] = load > 0 ? load : nil
     }
 
-    /// The request came to nothing: what it asked for is to be asked for again.
+    /// Removes a failed request, and requeues what it asked for.
     mutating func abandon(_ number: UInt32, at now: Instant, into outgoing: inout MessageQueue) {
         guard let request = requests[number] else { return }
         endRequest(number)
@@ -198,7 +199,7 @@ extension PieceCore {
         }
     }
 
-    /// Asks the next peers for a manifest; ends the search where nobody is left.
+    /// Asks the next peers for a manifest, and ends the search if none are left.
     mutating func search(_ number: UInt64, at now: Instant, into outgoing: inout MessageQueue) {
         while var search = searches[number], search.askedCount < 3, !search.peers.isEmpty {
             let peer = search.peers.removeFirst()
@@ -216,7 +217,7 @@ extension PieceCore {
         }
     }
 
-    /// The source sent something else than the digest says: it is not asked again for ten minutes.
+    /// Bans a source for ten minutes because its data did not match the digest.
     mutating func ban(_ peer: NodeID, at now: Instant, into outgoing: inout MessageQueue) {
         counters.wrongAnswers += 1
         bans.removeAll { $1 <= now }
@@ -232,7 +233,7 @@ extension PieceCore {
 
     // MARK: replies
 
-    /// The request that a reply belongs to; nil where this peer was not asked that.
+    /// The request that a reply belongs to; nil if the reply was not expected from this peer.
     private mutating func request(_ number: UInt32, from peer: NodeID) -> PieceRequest? {
         guard let request = requests[number], request.peer == peer else {
             counters.repliesUnexpected += 1
@@ -332,31 +333,31 @@ extension PieceCore {
     }
 }
 
-/// Somebody who may have a piece.
+/// The download state of one peer that may have a piece.
 struct Source: Sendable {
-    /// Its place among the sources, the nearest first.
+    /// The source's rank by proximity; 0 is the nearest.
     var rank = 0
-    /// In a row; an answer sets both to zero.
+    /// Consecutive timeouts and refusals. A reply resets both.
     var silenceCount = 0
     var refusalCount = 0
     var restUntil = Instant.origin
 }
 
-/// A piece on its way here.
+/// The state of one piece's download.
 struct Fetch: Sendable {
     let piece: PieceEntry
-    /// Nil until a list came that the root commits to.
+    /// Nil until a chunk list that matches the root has arrived.
     var digests: [Digest]?
     var isListAsked = false
-    /// Chunks to ask for, the next one last.
+    /// The chunks still to request, with the next one last.
     var pending: [Int]
-    /// Chunks that were not given to the shell yet.
+    /// The number of chunks not yet handed to the shell.
     var missingCount: Int
     var sources = OrderedTable<NodeID, Source>()
-    /// Since when nobody is left to ask.
+    /// Since when there has been no usable source.
     var sourcelessSince: Instant?
 
-    /// Takes sources in, nearest first; the order of the latest list counts.
+    /// Adds sources, listed nearest first. The latest list determines their ranks.
     mutating func add(_ peers: [NodeID]) {
         for (rank, peer) in peers.enumerated() {
             if sources[peer] == nil {
@@ -367,7 +368,7 @@ struct Fetch: Sendable {
         }
     }
 
-    /// The source answered.
+    /// Resets a source's backoff after a reply.
     mutating func noteAnswer(_ peer: NodeID) {
         sources.update(peer) { source in
             let rank = source.rank
@@ -376,12 +377,12 @@ struct Fetch: Sendable {
         }
     }
 
-    /// The source has sent as many bytes as its owner allows.
+    /// Backs off from a source that has reached its owner's data limit.
     mutating func restOverBudget(_ peer: NodeID, at now: Instant) {
         sources.update(peer) { $0.restUntil = now + PieceSettings.budgetRest }
     }
 
-    /// The source did not answer, or was busy; it is given up where that happens too often.
+    /// Backs off from a source that timed out or was busy, and drops it if that happens too often.
     mutating func rest(_ peer: NodeID, isSilence: Bool, at now: Instant) {
         guard var source = sources[peer] else { return }
         source.silenceCount += isSilence ? 1 : 0
@@ -394,16 +395,17 @@ struct Fetch: Sendable {
     }
 }
 
-/// A manifest that is looked for.
+/// The state of one search for a manifest.
 struct ManifestFetch: Sendable {
     let query: ManifestQuery
-    /// Whom to ask yet, the next one first.
+    /// The peers still to ask, in order.
     var peers: [NodeID]
     var askedCount = 0
 }
 
-/// A request that waits for its reply.
+/// A request that is awaiting its reply.
 struct PieceRequest: Sendable {
+    /// The item that a request asks for.
     enum Purpose: Sendable {
         case manifest(search: UInt64)
         case list(root: Digest)

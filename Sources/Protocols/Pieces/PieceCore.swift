@@ -2,20 +2,20 @@ public import Identity
 public import Primitives
 internal import Wire
 
-/// A node's part in moving models about: pieces named by their content, chunk by chunk, from
-/// whoever has them (Protocol.md).
+/// The state machine for peer-to-peer model distribution. It serves and downloads content-addressed
+/// pieces chunk by chunk, using any peer that has them (see Protocol.md).
 public struct PieceCore: ~Copyable, MessageCore {
     let suite: CryptoSuite
     var random: SeededRandom
     var manifests = OrderedTable<Digest, SignedManifest>()
-    /// Of these, the ones that nobody here asked for, the latest last.
+    /// The manifests that were overheard rather than requested by this node, oldest first.
     var heardManifests: [Digest] = []
     var offers = OrderedTable<Digest, Int>()
     var reads = OrderedTable<ReadToken, PieceRead>()
-    /// Pieces whose chunk lists are being read again, to learn whether the disk has taken them.
+    /// Pieces whose chunk lists are being read back, to confirm that they were stored.
     var listChecks = OrderedTable<ReadToken, Digest>()
     var fetches = OrderedTable<Digest, Fetch>()
-    /// Roots in the order in which they were asked for: the order in which they are fetched.
+    /// The roots of pending fetches, in the order in which they were requested and are served.
     var order: [Digest] = []
     var searches = OrderedTable<UInt64, ManifestFetch>()
     var requests = OrderedTable<UInt32, PieceRequest>()
@@ -23,13 +23,14 @@ public struct PieceCore: ~Copyable, MessageCore {
     var loads = OrderedTable<NodeID, Int>()
     var bans = OrderedTable<NodeID, Instant>()
     var budget = PieceBudget()
-    /// Requests run on this node: pieces move slowly, so that steps find the line free.
+    /// Set while this node runs inference requests. Transfers are then throttled to keep the link
+    /// free for steps.
     public var isYielding = false
     var events = Ring<PieceEvent>(capacity: Limits.pieceEventCount)
     var nextRequest: UInt32
     var nextToken: UInt64 = 1
     var nextSearch: UInt64 = 1
-    /// When a source may be asked again, or a piece without sources is given up.
+    /// When a source's backoff ends, or a fetch without sources times out.
     var nextPumpAt = Instant.never
     public internal(set) var counters = PieceCounters()
 
@@ -69,10 +70,10 @@ public struct PieceCore: ~Copyable, MessageCore {
         }
     }
 
-    // MARK: what it may cost
+    // MARK: data budget
 
-    /// How many bytes of pieces may still be taken and given away; nil for any number. What does
-    /// not fit waits for the next word.
+    /// Sets the remaining bytes for downloads and uploads; nil for no limit. Downloads that do not
+    /// fit wait until the budget is set again.
     public mutating func setBudget(
         byteCount: Int?, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -82,7 +83,8 @@ public struct PieceCore: ~Copyable, MessageCore {
 
     // MARK: time and peers
 
-    /// A peer can't be reached: its requests go to others, and its reads are forgotten.
+    /// Handles an unreachable peer: reassigns the requests sent to it and drops the reads made for
+    /// it.
     public mutating func peerGone(_ id: NodeID, at now: Instant, into outgoing: inout MessageQueue)
     {
         reads.removeAll { $1.asker == id }
@@ -101,7 +103,8 @@ public struct PieceCore: ~Copyable, MessageCore {
         fire(at: now, paths: { _ in nil }, into: &outgoing)
     }
 
-    /// - Parameter paths: a source whose data is still arriving is slow, not silent.
+    /// - Parameter paths: Used to tell a slow source, whose data is still arriving, from a silent
+    ///   one.
     public mutating func fire(at now: Instant, paths: PathLookup, into outgoing: inout MessageQueue)
     {
         for number in requests.keys {
@@ -123,7 +126,7 @@ public struct PieceCore: ~Copyable, MessageCore {
         pump(at: now, into: &outgoing)
     }
 
-    /// The oldest event that was not taken yet.
+    /// The oldest pending event, or nil.
     public mutating func nextEvent() -> PieceEvent? { events.popFirst() }
 
     mutating func emit(_ event: PieceEvent) {
@@ -132,16 +135,16 @@ public struct PieceCore: ~Copyable, MessageCore {
     }
 }
 
-/// Bytes that pieces may still cost this node's owner, taken and given together.
+/// The remaining data allowance for pieces, counting both downloads and uploads.
 struct PieceBudget: Sendable {
-    /// Nil where there is no limit.
+    /// Nil if there is no limit.
     var remaining: Int?
 
     mutating func spend(_ byteCount: Int) {
         if let left = remaining { remaining = max(0, left - byteCount) }
     }
 
-    /// Whether another chunk may move beside those on their way here or from here.
+    /// Whether another chunk fits in the budget, with `count` chunks already in transit.
     func hasRoom(beside count: Int) -> Bool {
         remaining.map { $0 / Limits.chunkByteCount > count } ?? true
     }

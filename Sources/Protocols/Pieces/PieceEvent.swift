@@ -1,65 +1,65 @@
 public import Primitives
 public import Wire
 
-/// One read from disk that a core asked its shell for.
+/// Identifies a disk read that the core has requested from its shell.
 public struct ReadToken: Hashable, Comparable, Sendable {
     public let number: UInt64
 
     public static func < (left: ReadToken, right: ReadToken) -> Bool { left.number < right.number }
 }
 
-/// What somebody looks for: a model by the digest of its manifest, or by its name.
+/// Identifies a model to search for, by its manifest's digest or by its name.
 public enum ManifestQuery: Hashable, Sendable {
     case digest(Digest)
     case name(String)
 }
 
-/// Why a piece was given up.
+/// The reason why a piece's download failed.
 public enum FetchFailure: Hashable, Sendable {
-    /// Nobody is left to ask, and nobody came for 30 seconds.
+    /// No sources were left, and no new one appeared for 30 seconds.
     case noSources
-    /// More chunks than a list may have, or more pieces than may be fetched at once.
+    /// The piece has too many chunks, or too many pieces are being fetched.
     case overLimit
     /// The disk has no room for it.
     case notStored
 }
 
-/// What a shard core wants done, or has to tell.
+/// A notification or disk operation that `PieceCore` hands to its shell.
 public enum PieceEvent: Sendable {
-    /// Authentic, and what was asked for. A name proves nothing about who published it.
+    /// An authentic manifest that matches the query. A name proves nothing about the publisher.
     case manifestArrived(SignedManifest)
-    /// Nobody who was asked had it.
+    /// None of the queried peers had the manifest.
     case manifestMissing(ManifestQuery)
-    /// The shell reads and answers with `chunkRead`.
+    /// The shell reads the chunk and answers with `chunkRead`.
     case readChunk(ReadToken, root: Digest, index: Int)
-    /// The shell reads and answers with `chunkListRead`.
+    /// The shell reads the chunk list and answers with `chunkListRead`.
     case readChunkList(ReadToken, root: Digest)
-    /// The list that the piece's root commits to; worth keeping beside the chunks.
+    /// The chunk list that matches the piece's root. The shell should store it with the chunks.
     case chunkListArrived(root: Digest, [Digest])
-    /// A chunk whose digest was checked. The shell writes it.
+    /// A verified chunk for the shell to write.
     case storeChunk(root: Digest, index: Int, bytes: [UInt8])
-    /// Every chunk of the piece was given to the shell, now or earlier.
+    /// All chunks of the piece have been handed to the shell, now or in an earlier attempt.
     case pieceComplete(root: Digest)
     case fetchFailed(root: Digest, FetchFailure)
 }
 
-/// What happened, counted from the start.
+/// Counters for piece transfers since the core was created.
 public struct PieceCounters: NamedCounters, Hashable {
     public var chunksServed: UInt64 = 0
     public var chunksFetched: UInt64 = 0
     public var bytesServed: UInt64 = 0
     public var bytesFetched: UInt64 = 0
-    /// Requests of others that were refused, whatever the reason.
+    /// Incoming requests that were refused, for any reason.
     public var requestsRefused: UInt64 = 0
-    /// Our requests that were refused, and those that found no answer in time.
+    /// Outgoing requests that were refused, and those that timed out.
     public var refusalsMet: UInt64 = 0
     public var requestsMissed: UInt64 = 0
     public var messagesMalformed: UInt64 = 0
-    /// Replies to nothing we asked, or from somebody else.
+    /// Replies that matched no request or came from the wrong peer.
     public var repliesUnexpected: UInt64 = 0
-    /// Chunks, lists and manifests that are not what their digest says; their source is banned.
+    /// Chunks, chunk lists and manifests that failed verification. Their source is banned.
     public var wrongAnswers: UInt64 = 0
-    /// Offers over the limit.
+    /// Offers that were dropped because a limit was reached.
     public var offersDropped: UInt64 = 0
 
     public init() {}

@@ -2,17 +2,17 @@ internal import Identity
 internal import Primitives
 internal import Wire
 
-/// Why a request is not answered with what it asked for.
+/// The reason why a peer refuses a request.
 enum PieceRefusal: UInt8, Sendable {
-    /// The peer does not have it.
+    /// The peer does not have the data.
     case absent = 0
-    /// The peer has too much to do.
+    /// The peer is overloaded.
     case busy = 1
-    /// The peer's owner allows no more bytes today.
+    /// The peer has reached its owner's daily data limit.
     case overBudget = 2
 }
 
-/// The messages of this room; each carries the asker's request number.
+/// A message of the piece transfer protocol. Each one carries the requester's request number.
 enum PieceMessage: Sendable {
     case askManifest(UInt32, ManifestQuery)
     case manifest(UInt32, SignedManifest)
@@ -115,7 +115,7 @@ extension ManifestQuery {
         }
     }
 
-    /// Whether a manifest is what the query asks for.
+    /// Whether a manifest matches the query.
     func isAnswered(by manifest: ModelManifest) -> Bool {
         switch self {
         case .digest(let digest): manifest.digest == digest

@@ -2,11 +2,11 @@ internal import Identity
 public import Primitives
 public import Wire
 
-/// What others may have from this node: manifests, and pieces chunk by chunk.
+/// Serving manifests and pieces to peers.
 extension PieceCore {
     // MARK: offers
 
-    /// A manifest that others may have from us. The caller checked it.
+    /// Offers a manifest to peers. The caller must have verified it.
     public mutating func offer(_ manifest: SignedManifest) {
         let digest = manifest.manifest.digest
         heardManifests.removeAll { $0 == digest }
@@ -18,9 +18,9 @@ extension PieceCore {
         manifests[digest] = manifest
     }
 
-    /// An authentic manifest of a model that nobody here asked for: others may have it too, until
-    /// enough newer ones replace it. They have a limit of their own, so that a peer that names many
-    /// models displaces none that this node offers.
+    /// Offers an authentic manifest that this node overheard but did not request, until newer ones
+    /// evict it. These have their own limit, so that a peer that announces many models cannot
+    /// displace this node's own.
     public mutating func keepHeard(_ manifest: SignedManifest) {
         let digest = manifest.manifest.digest
         guard !manifests.contains(digest) else { return }
@@ -31,7 +31,7 @@ extension PieceCore {
         if manifests.contains(digest) { heardManifests.append(digest) }
     }
 
-    /// A whole piece on our disk.
+    /// Offers a piece that is complete on this node's disk.
     public mutating func offer(root: Digest, chunkCount: Int) {
         precondition(chunkCount > 0)
         let isRoom = offers.count < Limits.offeredPieceCount
@@ -42,7 +42,8 @@ extension PieceCore {
         offers[root] = chunkCount
     }
 
-    /// The piece is no longer on our disk; reads under way are answered as the shell answers them.
+    /// Stops offering a piece that is no longer on disk. Pending reads complete with whatever the
+    /// shell returns.
     public mutating func withdraw(root: Digest) { offers.remove(root) }
 
     public mutating func withdraw(manifest digest: Digest) {
@@ -52,7 +53,7 @@ extension PieceCore {
 
     public func manifest(_ digest: Digest) -> SignedManifest? { manifests[digest] }
 
-    /// Every offered manifest of a model of this name, in order of digest.
+    /// All offered manifests with this model name, ordered by digest.
     public func manifests(named name: String) -> [SignedManifest] {
         manifests.values.filter { $0.manifest.name == name }
     }
@@ -111,8 +112,8 @@ extension PieceCore {
         outgoing.send(PieceMessage.refused(request, reason).encoded, to: peer)
     }
 
-    /// The shell's answer to `readChunk`; nil where the chunk could not be read. Answers to reads
-    /// of peers that are gone are dropped.
+    /// Handles the shell's answer to `readChunk`; `bytes` is nil if the read failed. Reads for
+    /// peers that are gone are dropped.
     public mutating func chunkRead(
         _ token: ReadToken, bytes: [UInt8]?, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -129,9 +130,8 @@ extension PieceCore {
         outgoing.send(message.encoded, to: read.asker, priority: .bulk)
     }
 
-    /// The shell was told to keep the chunk list of a piece that is being fetched. It is to read
-    /// the list again under this token: if it is not there, the disk has no room, and the piece is
-    /// given up before its bytes travel for nothing.
+    /// Returns a token under which the shell reads back a chunk list that it was told to store. If
+    /// the list is missing, the disk is full, and the fetch fails before any bandwidth is wasted.
     public mutating func checkList(of root: Digest) -> ReadToken {
         let token = ReadToken(number: nextToken)
         nextToken += 1
@@ -139,7 +139,7 @@ extension PieceCore {
         return token
     }
 
-    /// The shell's answer to `readChunkList`; nil where the list could not be read.
+    /// Handles the shell's answer to `readChunkList`; `digests` is nil if the read failed.
     public mutating func chunkListRead(
         _ token: ReadToken, digests: [Digest]?, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -159,11 +159,11 @@ extension PieceCore {
     }
 }
 
-/// A read that the shell was asked for.
+/// A pending disk read on behalf of a peer.
 struct PieceRead: Sendable {
     var asker: NodeID
     var request: UInt32
     var root: Digest
-    /// Nil for the list of chunks.
+    /// The chunk index; nil for the chunk list.
     var index: Int?
 }
