@@ -1,15 +1,17 @@
 internal import Identity
 internal import Primitives
 
-/// What peers say of our address. One that enough of them agree on goes into our record
-/// (Protocol.md, "Own address"); a single liar moves nothing, nor do many in one network, and
-/// nobody moves it often.
+/// Peers' observations of this node's external address. An address goes into the record once enough
+/// peers agree on it (see Protocol.md). Neither one dishonest peer nor many in a single network can
+/// change it, and changes are rate limited.
 struct AddressVotes: Sendable {
+    /// One peer's observation of this node's address.
     private struct Vote: Sendable {
         var address: PeerAddress
-        /// Where the voter is.
+        /// The voter's own address.
         var origin: PeerAddress
-        /// It has called this node there, which this node could not have prepared.
+        /// Whether the voter dialed this node at that address unsolicited, with no hole punched for
+        /// it.
         var isCaller: Bool
         var at: Instant
     }
@@ -17,13 +19,13 @@ struct AddressVotes: Sendable {
     private var votes = OrderedTable<NodeID, Vote>()
     private var restsUntil = Instant.origin
 
-    /// The last word of each peer counts; at the limit the oldest vote makes room.
+    /// Records a peer's latest vote, evicting the oldest vote if the table is full.
     mutating func add(
         _ address: PeerAddress, by voter: NodeID, from origin: PeerAddress, isCaller: Bool,
         at now: Instant
     ) {
         guard !address.isUnspecified else { return }
-        // One network can't push the others' votes out.
+        // One vote per network, so that a network cannot evict the others' votes.
         if !origin.isPrivate { votes.removeAll { $1.origin.prefix == origin.prefix } }
         if votes[voter] == nil, votes.count >= Limits.addressVoteCount {
             let oldest = votes.values.reduce(Instant.never) { min($0, $1.at) }
@@ -32,10 +34,11 @@ struct AddressVotes: Sendable {
         votes[voter] = Vote(address: address, origin: origin, isCaller: isCaller, at: now)
     }
 
-    /// A new address that enough agree on, and clearly more than on any other of its family; none
-    /// so soon after another. A vote for a told address counts while its voter's session lives.
+    /// A new address with enough votes, and clearly more than any other of its IP version; nil if
+    /// the address changed recently. A vote for an announced address counts as long as the voter's
+    /// session lasts.
     ///
-    /// - Parameter trustsCallers: whether one who has called this node there is enough.
+    /// - Parameter trustsCallers: Whether one unsolicited dial to an address is enough.
     mutating func takeAgreed(
         beside told: [PeerAddress], trustsCallers: Bool, peers: [NodeID], at now: Instant
     ) -> PeerAddress? {
@@ -57,8 +60,8 @@ struct AddressVotes: Sendable {
         }
     }
 
-    /// One owner may have all of a public network (libp2p counts observers likewise); in private
-    /// ones peers are told apart by their ids alone.
+    /// The votes for an address. Each public network counts once, since it may have a single owner
+    /// (libp2p does the same). On private networks each peer counts.
     func count(for address: PeerAddress) -> Int {
         let origins = votes.values.filter { $0.address == address }.map(\.origin)
         let networks = Set(origins.filter { !$0.isPrivate }.map(\.prefix))

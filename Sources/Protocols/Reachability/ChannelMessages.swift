@@ -2,15 +2,15 @@ public import Identity
 public import Primitives
 internal import Wire
 
-/// What nodes say to meet through a common peer (Protocol.md, "Reachability").
+/// A NAT traversal message, exchanged with a relay or a home relay (see Protocol.md).
 public enum ChannelMessage: Equatable, Sendable {
-    /// To a peer that may have a session with the target: open a channel between us.
+    /// Asks a peer that may have a session with `target` to open a relay circuit to it.
     case openChannel(target: NodeID)
-    /// To both ends.
+    /// Sent by the relay to both endpoints of a new circuit.
     case channelOpened(ChannelEnd)
-    /// Keeps the way through a router open.
+    /// Keeps a NAT mapping alive.
     case keepAlive
-    /// To a peer that strangers reach: send one packet after so many seconds.
+    /// Asks a publicly reachable peer to send a NAT timeout probe after this delay.
     case askKnock(seconds: UInt8)
 
     public init(decoding bytes: [UInt8]) throws(WireError) {
@@ -52,14 +52,14 @@ public enum ChannelMessage: Equatable, Sendable {
     }
 }
 
-/// One end of a channel, as its relay tells it.
+/// A relay's description of a circuit, as sent to one of its endpoints.
 public struct ChannelEnd: Equatable, Sendable {
-    /// Whether the receiver has asked for it.
+    /// Whether the recipient requested the circuit.
     public var wasAsked: Bool
     public var number: UInt32
-    /// Where the relay sees the other end.
+    /// The other endpoint's address as seen by the relay.
     public var address: PeerAddress
-    /// Of the other end.
+    /// The other endpoint's record.
     public var record: NodeRecord
 
     public init(wasAsked: Bool, number: UInt32, address: PeerAddress, record: NodeRecord) {

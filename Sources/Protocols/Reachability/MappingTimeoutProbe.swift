@@ -1,45 +1,47 @@
 public import Primitives
 
-/// For how long this node's router lets a peer in to which nothing was sent. It is found by
-/// trials: a peer is asked to knock after some time, and is heard or not (Protocol.md,
-/// "Reachability").
+/// Measures the NAT mapping timeout: asks a peer to send a probe after a delay, and checks whether
+/// it arrives (see Protocol.md).
 public struct MappingTimeoutProbe: Sendable {
+    /// A requested probe that has not arrived yet.
     private struct Trial: Sendable {
         let peer: NodeID
         let wait: Interval
         let begunAt: Instant
     }
 
-    /// The longest wait that the router has passed.
+    /// The longest idle time that the mapping is known to survive.
     private var proven: Interval?
     private var trial: Trial?
-    /// Trials passed in a row since the measuring began.
+    /// The number of consecutive successful trials in the current measurement.
     private var passedCount = 0
     private var nextTrialAt = Instant.origin
 
-    /// After what silence an anchor gets a packet.
+    /// The idle time after which a home relay is sent a keepalive.
     public var keepAliveInterval: Interval {
         proven.map { $0 * 9 / 10 } ?? ReachabilitySettings.keepAliveInterval
     }
 
-    /// Who is to knock.
+    /// The peer that sends the probe in the running trial.
     public var helper: NodeID? { trial?.peer }
 
     public func wantsTrial(at now: Instant) -> Bool { trial == nil && nextTrialAt <= now }
 
-    /// - Parameter peer: one with which this node has nothing else to say.
-    /// - Returns: after what time it is to knock.
+    /// Starts a trial.
+    ///
+    /// - Parameter peer: A peer with which this node has no other traffic.
+    /// - Returns: The delay after which the peer should send its probe.
     public mutating func begin(with peer: NodeID, at now: Instant) -> Interval {
         let wait = ReachabilitySettings.trialWaits[passedCount / ReachabilitySettings.trialCount]
         trial = Trial(peer: peer, wait: wait, begunAt: now)
         return wait
     }
 
-    /// Looks at the session with the helper.
+    /// Evaluates the running trial from the state of the helper's session.
     ///
     /// - Parameters:
-    ///   - heardAt: when its last packet came; nil where the session has ended.
-    ///   - silence: the longest time without a packet either way after which one came.
+    ///   - heardAt: When the helper's last packet arrived; nil if the session has ended.
+    ///   - silence: The longest idle period in both directions after which a packet arrived.
     public mutating func look(heardAt: Instant?, silence: Interval, at now: Instant) {
         guard let trial else { return }
         let slack = ReachabilitySettings.trialSlack
@@ -49,7 +51,7 @@ public struct MappingTimeoutProbe: Sendable {
             if passedCount % count == 0 { proven = max(proven ?? .zero, trial.wait) }
             if passedCount == waits.count * count { finish(at: now) }
         } else if heardAt.map({ $0 > trial.begunAt + slack }) ?? true {
-            // The two had something to say after all.
+            // Other traffic interrupted the trial, or the helper left.
             nextTrialAt = now + ReachabilitySettings.trialRest
         } else if now > trial.begunAt + trial.wait + slack * 2 {
             finish(at: now)
@@ -59,7 +61,7 @@ public struct MappingTimeoutProbe: Sendable {
         self.trial = nil
     }
 
-    /// What was passed this time counts, until the next day.
+    /// Ends the measurement. Its result applies until the next one, a day later.
     private mutating func finish(at now: Instant) {
         proven =
             ReachabilitySettings.trialWaits.prefix(

@@ -1,20 +1,20 @@
 internal import Primitives
 
-/// Where peers reach this node: what goes into its record (Protocol.md, "Own address").
+/// Selects the addresses that this node announces in its record (see Protocol.md).
 ///
-/// A machine may have more addresses than a record holds, and most of them may lead nowhere: those
-/// of containers' networks, or of a VPN that nobody else is in. What the owner says comes first,
-/// then what several peers agree on, then those of the machine at which any peer was met.
+/// A machine may have more addresses than a record holds, and many may be useless, such as those of
+/// container networks or of a VPN without other nodes. Addresses configured by the owner come
+/// first, then external ones, then local ones at which a peer has seen this node.
 struct OwnAddresses: Sendable {
-    /// By the owner: a published or forwarded port.
+    /// The addresses configured by the owner, such as a published or forwarded port.
     private let advertised: [PeerAddress]
-    /// Of the machine's interfaces, the likeliest first.
+    /// The addresses of the machine's interfaces, most likely first.
     private var local: [PeerAddress]
-    /// Those of `local` at which peers see this node, in the order in which that was learnt.
+    /// The local addresses at which peers see this node, in order of discovery.
     private var met: [PeerAddress] = []
-    /// None of the machine's, but peers agree on them: outside of a router. Newest first.
+    /// The external NAT addresses on which peers agree, newest first.
     private var outside: [PeerAddress] = []
-    /// What the router forwards, as it was asked to.
+    /// The external address of the port mapping that the router has granted.
     private(set) var mapped: PeerAddress?
 
     init(local: [PeerAddress], advertised: [PeerAddress]) {
@@ -22,10 +22,10 @@ struct OwnAddresses: Sendable {
         self.advertised = advertised
     }
 
-    /// What the record says.
+    /// The addresses for the record, in priority order.
     var told: [PeerAddress] {
         var networks: Set<UInt64> = []
-        // One of each network, and then the others: IPv6 gives an interface several.
+        // List one address per network first, since IPv6 gives an interface several.
         let first = local.filter { networks.insert($0.prefix).inserted }
         var told: [PeerAddress] = []
         let routers = [mapped].compactMap { $0 } + outside
@@ -37,28 +37,29 @@ struct OwnAddresses: Sendable {
 
     func isLocal(_ address: PeerAddress) -> Bool { local.contains(address) }
 
-    /// Whether peers may add what they agree on: an owner who says an address knows better.
+    /// Whether peers' observations are used. Addresses configured by the owner take precedence.
     var listensToPeers: Bool { advertised.isEmpty }
 
-    /// A peer sees this node at one of its machine's addresses.
+    /// Records that a peer sees this node at one of its local addresses.
     mutating func meet(at address: PeerAddress) {
         if isLocal(address), !met.contains(address) { met.append(address) }
     }
 
-    /// Peers agree on an address outside. The earlier one with most sessions stays.
+    /// Adds an external address on which peers agree. Of the earlier ones, the best supported is
+    /// kept.
     mutating func learn(_ address: PeerAddress, witnessCount: (PeerAddress) -> Int) {
         let earlier = outside.sorted { witnessCount($0) > witnessCount($1) }
         outside = [address] + earlier.prefix(Limits.outsideAddressCount - 1)
     }
 
-    /// Whether something is known of an address outside of this machine's network.
+    /// Whether any external address is known.
     var hasOutside: Bool { mapped != nil || !outside.isEmpty }
 
-    /// The router forwards an address to this node, or no longer does.
+    /// Sets or clears the router's port mapping.
     mutating func map(to address: PeerAddress?) { mapped = address }
 
-    /// The machine has other addresses. True where its first one is new: it is in another network,
-    /// and what peers saw before is no longer so.
+    /// Updates the local addresses. Returns true if the first one changed, which means that the
+    /// machine is in another network and its external addresses are no longer valid.
     mutating func change(to addresses: [PeerAddress]) -> Bool {
         let hasMoved = addresses.first != local.first
         local = addresses

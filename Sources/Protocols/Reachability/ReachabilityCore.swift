@@ -1,18 +1,19 @@
 public import Identity
 public import Primitives
 
-/// A peer that could be an anchor: this node called it, and it relays or at least introduces.
+/// A possible home relay: a peer that this node has dialed, and that relays traffic or at least
+/// introduces peers.
 public struct RelayCandidate: Sendable {
     public var id: NodeID
     public var address: PeerAddress
-    /// Whether strangers reach it, as it says.
+    /// Whether the peer claims to be publicly reachable.
     public var isOpen: Bool
-    /// Whether there is a link with it anyway.
+    /// Whether this node already has a gossip link with the peer.
     public var isLink: Bool
-    /// Where it is publicly reachable in the other IP version than that of `address`.
+    /// The peer's publicly reachable address in the IP version that `address` does not use.
     public var otherFamilyAddress: PeerAddress?
 
-    /// - Parameter address: of the session with the record's owner.
+    /// - Parameter address: The address of the session with the record's owner.
     public init(_ record: NodeRecord, at address: PeerAddress, isLink: Bool) {
         id = record.id
         self.address = address
@@ -25,30 +26,30 @@ public struct RelayCandidate: Sendable {
     }
 }
 
-/// How others reach this node: its addresses, what its router does with its packets, and who opens
-/// channels to it (Protocol.md, "Reachability").
+/// The NAT traversal state of a node: its addresses, its NAT type, its home relays and its requests
+/// for relay circuits (see Protocol.md).
 public struct ReachabilityCore: Sendable {
-    /// How a peer sees this node.
+    /// This node's address as seen by one peer.
     private struct Mapping: Sendable {
         var voter: NodeID
         var address: PeerAddress
-        /// Whether it is an address of this machine: no router translates it.
+        /// Whether the address is local to this machine, which means that there is no NAT.
         var isOwn: Bool
     }
 
     private(set) var own: OwnAddresses
     private var votes = AddressVotes()
     private var mappings: [Mapping] = []
-    /// When a stranger last called, over IPv4 and IPv6.
+    /// When the last unsolicited handshake arrived, over IPv4 and IPv6.
     private var calledAt: (ipv4: Instant?, ipv6: Instant?) = (nil, nil)
     private var strangers = ExpiringSet<NodeID>(limit: Limits.mappingCount)
-    /// Since when there are peers on the internet.
+    /// Since when this node has had peers on the internet.
     private var outsideSince: Instant?
     private var anchors: [RelayCandidate] = []
-    /// What the record says of it.
+    /// The reachability announced in the record.
     public private(set) var reach = Reach()
     private var reachChangedAt = Instant.origin
-    /// Peers for whom channels are waited for, and for whom none is asked again so soon.
+    /// Peers to which a circuit is awaited, and peers for which none may be requested again yet.
     private var wanted = ExpiringSet<NodeID>(limit: Limits.channelMarkCount)
     private var asked = ExpiringSet<NodeID>(limit: Limits.channelMarkCount)
     private var askers = OrderedTable<NodeID, TokenBucket>()
@@ -58,23 +59,23 @@ public struct ReachabilityCore: Sendable {
     private var failedDiallers: [NodeID] = []
     /// Rises whenever the router seems to have lost or moved the port mapping.
     public private(set) var portMappingDoubtCount = 0
-    /// Peers that measure their routers, until they are to be knocked at.
+    /// Peers that are measuring their NAT timeout, with the time at which each probe is due.
     private var knocks = ExpiringSet<NodeID>(limit: Limits.channelMarkCount)
 
     /// - Parameters:
-    ///   - local: the machine's addresses, the likeliest first.
-    ///   - advertised: what the owner says instead of all that peers could find out.
+    ///   - local: The machine's addresses, most likely first.
+    ///   - advertised: Addresses configured by the owner, which override peers' observations.
     public init(local: [PeerAddress], advertised: [PeerAddress]) {
         own = OwnAddresses(local: local, advertised: advertised)
     }
 
     // MARK: addresses
 
-    /// What the record says.
+    /// The addresses to announce in the record.
     public var addresses: [PeerAddress] { own.told }
     public func isLocal(_ address: PeerAddress) -> Bool { own.isLocal(address) }
 
-    /// The machine has other addresses: what peers saw before is no longer so.
+    /// Updates the machine's addresses, and discards all observations if the network has changed.
     public mutating func networkChanged(to addresses: [PeerAddress]) {
         guard own.change(to: addresses) else { return }
         (votes, mappingLife, shortTimeout) = (
@@ -83,15 +84,15 @@ public struct ReachabilityCore: Sendable {
         (mappings, anchors, calledAt, outsideSince) = ([], [], (nil, nil), nil)
     }
 
-    /// The router forwards an address to this node, or no longer does.
+    /// Sets or clears the router's port mapping.
     public mutating func map(to address: PeerAddress?) {
         if address == nil, own.mapped != nil { calledAt.ipv4 = nil }
         own.map(to: address)
     }
 
-    /// A peer says how it sees this node. One word is enough for an address that the machine has,
-    /// and for one at which a stranger has reached it; of others outside several must agree, and
-    /// who is on this very machine knows nothing of them.
+    /// Records this node's address as seen by a peer. One report suffices for a local address, or
+    /// for one at which an unsolicited handshake arrived. Other external addresses need several
+    /// peers to agree, and reports over loopback do not count.
     public mutating func observed(
         _ address: PeerAddress, by voter: NodeID, from origin: PeerAddress, at now: Instant
     ) {
@@ -104,9 +105,9 @@ public struct ReachabilityCore: Sendable {
             address, by: voter, from: origin, isCaller: strangers.contains(voter, at: now), at: now)
     }
 
-    /// An address outside that enough peers agree on by now; it is among the addresses then.
+    /// Returns a new external address on which enough peers agree, and adds it to `addresses`.
     public mutating func takeAgreed(peers: [NodeID], at now: Instant) -> PeerAddress? {
-        // One word is enough for others to try a published or forwarded port.
+        // One report is enough to let other peers try a published or forwarded port.
         let address = votes.takeAgreed(
             beside: own.told, trustsCallers: !own.hasOutside, peers: peers, at: now)
         guard let address else { return nil }
@@ -116,7 +117,7 @@ public struct ReachabilityCore: Sendable {
 
     // MARK: access
 
-    /// A host that this node had not called has called it.
+    /// Records an unsolicited handshake from a host that this node had not dialed.
     public mutating func called(by peer: NodeID, from origin: PeerAddress, at now: Instant) {
         strangers.insert(peer, until: now + .seconds(10))
         guard !origin.isPrivate else { return }
@@ -124,8 +125,9 @@ public struct ReachabilityCore: Sendable {
         failedDiallers = []
     }
 
-    /// A relay introduces a peer whose own handshake has not arrived. If the port that it dialled
-    /// was open, it may have closed: routers reboot, and owners remove forwards.
+    /// Records that a relay introduced a peer whose direct handshake did not arrive. If the port
+    /// that it dialed was open, it may have closed: routers reboot, and owners remove port
+    /// forwards.
     public mutating func missedDial(
         by peer: NodeID, from origin: PeerAddress, through relay: NodeID, at now: Instant
     ) {
@@ -146,7 +148,8 @@ public struct ReachabilityCore: Sendable {
         mappings.contains { $0.address.hasSameHost(as: address) }
     }
 
-    /// Notes the port that a peer on the internet sees; the last word of each counts.
+    /// Records the address and port that a peer on the internet sees, replacing its previous
+    /// report.
     private mutating func note(
         _ address: PeerAddress, by voter: NodeID, from origin: PeerAddress, at now: Instant
     ) {
@@ -165,7 +168,7 @@ public struct ReachabilityCore: Sendable {
         if let called, now.since(called) < ReachabilitySettings.callLifetime { return .open }
         let seen = mappings.filter { $0.address.isIPv4 == isIPv4 }
         guard let outsideSince, !seen.isEmpty else { return .unknown }
-        // Without a router between them strangers may only not have come yet.
+        // Without a NAT, the node may be reachable and simply not have been dialed yet.
         if seen.allSatisfy(\.isOwn) {
             return now.since(outsideSince) < ReachabilitySettings.strangerWait ? .unknown : .steady
         }
@@ -173,10 +176,10 @@ public struct ReachabilityCore: Sendable {
         return seen.count == 1 || 2 * most > seen.count ? .steady : .hard
     }
 
-    /// Judges anew how others reach this node. Peers hear of each change of `reach`: what doesn't
-    /// keep them from reaching it waits until the last one is some time ago.
+    /// Recomputes `reach`. Every change is announced to peers, so changes that do not affect
+    /// whether they can connect are rate limited.
     ///
-    /// - Parameter isVolunteer: whether the node would relay for others.
+    /// - Parameter isVolunteer: Whether the node is willing to relay for others.
     public mutating func judge(isVolunteer: Bool, at now: Instant) {
         var next = Reach(
             ipv4: access(isIPv4: true, at: now), ipv6: access(isIPv4: false, at: now))
@@ -194,28 +197,28 @@ public struct ReachabilityCore: Sendable {
         (reach, reachChangedAt) = (next, now)
     }
 
-    // MARK: anchors
+    // MARK: home relays
 
-    /// Chooses peers that open channels to this node. Those that it has stay as long as they can;
-    /// open ones come first, then those with which there is a link anyway.
+    /// Chooses this node's home relays. Current ones are kept as long as possible. Publicly
+    /// reachable candidates are preferred, then those that are already links.
     public mutating func chooseAnchors(among candidates: [RelayCandidate], count: Int) {
         let kept = anchors.compactMap { old in candidates.first { $0.id == old.id } }
         let others = candidates.filter { one in !kept.contains { $0.id == one.id } }.sorted {
             ($0.isOpen ? 0 : 1, $0.isLink ? 0 : 1, $0.id)
                 < ($1.isOpen ? 0 : 1, $1.isLink ? 0 : 1, $1.id)
         }
-        // Of a peer that doesn't know yet whether strangers reach it, nothing is sure.
+        // A peer that does not know its own reachability yet is only a fallback.
         let open = (kept + others).filter(\.isOpen)
         anchors = Array(
             (open.isEmpty ? kept + others : open).prefix(min(count, Limits.anchorCount)))
-        // One dual-stack anchor lets peers of either IP version in.
+        // One dual-stack home relay admits peers of either IP version.
         guard !anchors.isEmpty, !anchors.contains(where: { $0.otherFamilyAddress != nil }),
             let dualStack = open.first(where: { $0.otherFamilyAddress != nil })
         else { return }
         anchors[anchors.count - 1] = dualStack
     }
 
-    /// The anchors as the record lists them, with an address of each IP version if possible.
+    /// The home relays as the record lists them, with an address of each IP version if possible.
     private var announcedAnchors: [Reach.Anchor] {
         var listed = anchors.map { Reach.Anchor($0.id, at: $0.address) }
         guard let index = anchors.lastIndex(where: { $0.otherFamilyAddress != nil }),
@@ -226,7 +229,7 @@ public struct ReachabilityCore: Sendable {
         return listed + [Reach.Anchor(anchors[index].id, at: address)]
     }
 
-    /// The idle time after which an anchor gets a keep-alive.
+    /// The idle time after which a home relay is sent a keepalive.
     public var keepAliveInterval: Interval {
         shortTimeout.isTimeoutShort
             ? ReachabilitySettings.shortKeepAliveInterval : mappingLife.keepAliveInterval
@@ -234,7 +237,7 @@ public struct ReachabilityCore: Sendable {
 
     public var anchorIDs: [NodeID] { anchors.map(\.id) }
 
-    /// A peer asks for a packet after some time.
+    /// Schedules a NAT timeout probe that a peer has requested.
     public mutating func knock(at peer: NodeID, when moment: Instant) {
         knocks.insert(peer, until: moment)
     }
@@ -243,9 +246,9 @@ public struct ReachabilityCore: Sendable {
         knocks.removeExpired(at: now)
     }
 
-    // MARK: channels
+    // MARK: relay circuits
 
-    /// Whether a channel to a peer is to be asked for now.
+    /// Whether to request a circuit to a peer now. If so, the request is recorded.
     public mutating func wantsChannel(to peer: NodeID, isUrgent: Bool, at now: Instant) -> Bool {
         guard !asked.contains(peer, at: now) else { return false }
         let rest =
@@ -256,13 +259,13 @@ public struct ReachabilityCore: Sendable {
         return true
     }
 
-    /// Peers to whom no channel has been opened yet.
+    /// The peers to which a circuit was recently requested.
     public func wantedPeers(at now: Instant) -> [NodeID] { wanted.members(at: now) }
 
-    /// Whether a channel that a relay has opened was asked for.
+    /// Whether this node recently requested a circuit to the peer.
     public func isWanted(_ peer: NodeID, at now: Instant) -> Bool { wanted.contains(peer, at: now) }
 
-    /// Whether this node opens one more channel for a peer.
+    /// Charges a peer's circuit request to its rate limit. Returns whether it may be served.
     public mutating func allows(_ asker: NodeID, at now: Instant) -> Bool {
         if !askers.contains(asker) {
             if askers.count >= Limits.channelMarkCount {
@@ -278,8 +281,8 @@ public struct ReachabilityCore: Sendable {
         return isAllowed
     }
 
-    /// Where a peer may be reached without a relay: where the relay sees it, and what its record
-    /// says. Private addresses only where both are seen at one address, and so in one network.
+    /// The hole punching candidates for a peer: the address that the relay sees, and those in its
+    /// record. Private addresses are included only if both nodes appear to be in the same network.
     public func directAddresses(of end: ChannelEnd) -> [PeerAddress] {
         let isNear = end.address.isPrivate || isBehindSameNAT(end.address)
         let told = end.record.addresses.filter { $0.isPrivate ? isNear : true }

@@ -1,41 +1,41 @@
 internal import Primitives
 
-/// The paces at which a node learns how it is reached.
+/// The intervals and timeouts of address discovery and NAT traversal.
 enum ReachabilitySettings {
-    /// For how long the address that peers agreed on does not change again.
+    /// The minimum time between changes of the agreed external address.
     static let addressRest = Interval.minutes(1)
-    /// A stranger's call shows for so long that strangers reach this node.
+    /// How long an unsolicited handshake counts as proof that this node is publicly reachable.
     static let callLifetime = Interval.hours(2)
-    /// How long a node that called others waits for a first stranger, before it looks for anchors.
+    /// How long a node waits for its first unsolicited handshake before it looks for home relays.
     static let strangerWait = Interval.seconds(3)
-    /// How long the record keeps anchors that still serve, though better ones are known.
+    /// How long the record keeps working home relays although better ones are known.
     static let reachRest = Interval.seconds(30)
-    /// How long a channel is waited for, and after what time it may be asked for again.
+    /// How long a requested circuit is awaited, and the interval before it may be requested again.
     static let channelWait = Interval.seconds(4)
     static let channelAskInterval = Interval.milliseconds(700)
-    /// The same where nobody waits: by then an anchor far away was called, and has answered.
+    /// The interval for requests that are not urgent. It allows for dialing a distant home relay.
     static let calmChannelAskInterval = Interval.milliseconds(1_700)
-    /// Routers forget a way that nothing used for 30 s at the worst; anchors are looked after every
-    /// 2 s.
+    /// The shortest common NAT timeout is 30 s, and home relays are checked every 2 s.
     static let keepAliveInterval = Interval.seconds(26)
-    /// Silences that are tried, each so often. Most routers that pass 30 s have 60, 120 or more,
-    /// and a session is idle after 180.
+    /// The idle times to test, and the trials for each. Most NATs that last over 30 s last 60 s,
+    /// 120 s or more, and a session times out after 180 s.
     static let trialWaits = [Interval.seconds(55), .seconds(110)]
     static let trialCount = 2
-    /// Some carrier-grade NATs drop idle flows after 10 s. The silence that tests for one fits
-    /// between two probes of an idle link; if it fails, anchors get a packet this often.
+    /// Some carrier-grade NATs drop idle flows after 10 s. The trial that tests for this fits
+    /// between two probes of an idle link. If it fails, home relays get keepalives at the short
+    /// interval.
     static let shortTrialWait = Interval.seconds(11)
     static let shortKeepAliveInterval = Interval.seconds(7)
-    /// The pause after a first miss, or after so many trials that other traffic interrupted.
+    /// The pause after a first miss, or after this many trials that other traffic interrupted.
     static let shortTrialRest = Interval.hours(1)
     static let shortTrialLimit = 16
-    /// So many peers that needed a relay show that a port has closed, if no unsolicited handshake
-    /// arrived for this long.
+    /// A port counts as closed once this many peers have needed a relay, provided that no
+    /// unsolicited handshake has arrived for this long.
     static let failedDialCount = 2
     static let failedDialGrace = Interval.minutes(1)
-    /// For the way of a packet, and for a helper that looks at its clock every 2 s.
+    /// The allowance for a packet's transit time, and for a helper whose timer runs every 2 s.
     static let trialSlack = Interval.seconds(2)
-    /// The pause after a trial that has shown nothing, and after the last one.
+    /// The pause after an inconclusive trial, and the interval between measurements.
     static let trialRest = Interval.minutes(2)
     static let measuringInterval = Interval.hours(24)
 }

@@ -1,13 +1,14 @@
 public import Primitives
 
-/// Detects a NAT that drops idle flows sooner than the default keep-alive interval assumes
-/// (Protocol.md, "Reachability").
+/// Detects a NAT that drops idle flows sooner than the default keepalive interval assumes (see
+/// Protocol.md).
 ///
-/// A packet from an anchor that ends a long silence proves the timeout long enough. Once the
-/// session with an anchor becomes quiet, the anchor is asked to send such a packet.
+/// A packet from a home relay that ends a long silence proves that the timeout is long enough. Once
+/// the session with a home relay becomes quiet, the relay is asked to send such a packet.
 public struct ShortTimeoutProbe: Sendable {
+    /// The progress of the measurement.
     private enum State: Sendable {
-        /// The session with the anchor has been too busy for a trial.
+        /// The session with the home relay has been too busy for a trial.
         case waitingForSilence
         /// The session is quiet; a trial starts right after its next exchange.
         case armed
@@ -21,15 +22,15 @@ public struct ShortTimeoutProbe: Sendable {
     /// Whether the NAT dropped the last probe.
     public private(set) var isTimeoutShort = false
 
-    /// The anchor of the running trial.
+    /// The home relay of the running trial.
     public var anchor: NodeID? { if case .running(let anchor, _) = state { anchor } else { nil } }
 
-    /// Advances the probe by what the session with an anchor shows.
+    /// Advances the probe from the state of the session with a home relay.
     ///
     /// - Parameters:
-    ///   - heardAt: when the anchor's last packet arrived; nil if the session has ended.
-    ///   - longestSilence: the longest idle time after which one of its packets arrived.
-    /// - Returns: the delay after which to ask the anchor for a packet, when a trial starts.
+    ///   - heardAt: When the relay's last packet arrived; nil if the session has ended.
+    ///   - longestSilence: The longest idle time after which one of its packets arrived.
+    /// - Returns: If a trial starts, the delay after which the relay should send its packet.
     public mutating func advance(
         anchor: NodeID, heardAt: Instant?, longestSilence: Interval, at now: Instant
     ) -> Interval? {
@@ -47,7 +48,7 @@ public struct ShortTimeoutProbe: Sendable {
         case .running(_, let start):
             let end = start + wait + slack
             if heardAt.map({ $0 > start + slack && $0 <= end }) ?? (now <= end) {
-                // Other traffic refreshed the mapping, or the anchor left: nothing was measured.
+                // Other traffic refreshed the mapping, or the relay left: nothing was measured.
                 let isExhausted = trialCount >= ReachabilitySettings.shortTrialLimit
                 state =
                     isExhausted
