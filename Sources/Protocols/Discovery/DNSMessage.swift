@@ -1,21 +1,21 @@
 public import Primitives
 
-/// A name of the DNS: labels, which letter case makes no difference to (RFC 1035 section 2.3.3).
+/// A DNS name: a sequence of case-insensitive labels (RFC 1035 section 2.3.3).
 public struct DNSName: Hashable, Sendable {
     public let labels: [String]
 
     public init(labels: [String]) { self.labels = labels.map { $0.lowercased() } }
 
-    /// `_bored._udp.local`
+    /// Parses a dotted name such as `_bored._udp.local`.
     public init(_ text: String) { self.init(labels: text.split(separator: ".").map(String.init)) }
 
-    /// A name below this one.
+    /// The name with `label` prepended.
     public func child(_ label: String) -> DNSName { DNSName(labels: [label] + labels) }
 }
 
-/// One message of multicast DNS (RFC 6762), as far as DNS-SD (RFC 6763) needs it.
+/// A multicast DNS message (RFC 6762), limited to what DNS-SD (RFC 6763) needs.
 public struct DNSMessage: Hashable, Sendable {
-    /// Numbers of RFC 1035, 2782 and 3596.
+    /// The supported record types, from RFCs 1035, 2782 and 3596.
     public enum Kind: UInt16, Sendable {
         case address4 = 1
         case pointer = 12
@@ -25,9 +25,10 @@ public struct DNSMessage: Hashable, Sendable {
         case any = 255
     }
 
+    /// A query for the records of one name and type.
     public struct Question: Hashable, Sendable {
         public var name: DNSName
-        /// Nil for a kind that this program has none of.
+        /// Nil for an unsupported record type.
         public var kind: Kind?
 
         public init(_ name: DNSName, _ kind: Kind) {
@@ -41,11 +42,12 @@ public struct DNSMessage: Hashable, Sendable {
         }
     }
 
+    /// The data of a PTR, SRV, TXT or address record.
     public enum Content: Hashable, Sendable {
         case pointer(DNSName)
         case service(port: UInt16, host: DNSName)
         case text([String])
-        /// With the port 0.
+        /// An A or AAAA record. The port is always 0.
         case address(PeerAddress)
 
         var kind: Kind {
@@ -58,12 +60,13 @@ public struct DNSMessage: Hashable, Sendable {
         }
     }
 
+    /// A resource record.
     public struct Record: Hashable, Sendable {
         public var name: DNSName
-        /// Nobody else has records of this name and kind (the cache-flush bit, RFC 6762 section
-        /// 10.2).
+        /// Whether no other host has records of this name and type (the cache-flush bit, RFC 6762
+        /// section 10.2).
         public var isUnique: Bool
-        /// For how long others may keep it; 0 takes it back.
+        /// The time to live. 0 withdraws the record.
         public var seconds: UInt32
         public var content: Content
 
@@ -79,13 +82,13 @@ public struct DNSMessage: Hashable, Sendable {
         }
     }
 
-    /// Zero, unless somebody asked who knows only plain DNS.
+    /// Zero, except in legacy unicast queries and their responses.
     public var id: UInt16 = 0
     public var isAnswer: Bool
     public var questions: [Question] = []
-    /// In a question, what the asker knows already.
+    /// In a query, these are the known answers.
     public var answers: [Record] = []
-    /// What the asker will want to know next.
+    /// The additional section: records that the querier is likely to need next.
     public var additions: [Record] = []
 
     public init(isAnswer: Bool) { self.isAnswer = isAnswer }
@@ -94,13 +97,13 @@ public struct DNSMessage: Hashable, Sendable {
 // MARK: reading
 
 extension DNSMessage {
-    /// Reads a message. Records of other kinds are passed by.
+    /// Decodes a message, skipping records of unsupported types.
     public init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = DNSReader(bytes)
         id = try reader.readUInt16()
         let flags = try reader.readUInt16()
         isAnswer = flags & 0x8000 != 0
-        // Only plain questions and answers without an error count (RFC 6762 section 18).
+        // Accept only standard queries and responses without an error (RFC 6762 section 18).
         guard flags & 0x780F == 0 else { throw .invalid }
         var counts: [Int] = []
         for _ in 0..<4 { counts.append(Int(try reader.readUInt16())) }
@@ -120,7 +123,7 @@ extension DNSMessage {
     }
 }
 
-/// Reads big-endian fields, and names that go on at an earlier place (RFC 1035 section 4.1.4).
+/// Reads big-endian fields and compressed names (RFC 1035 section 4.1.4).
 private struct DNSReader {
     private let bytes: [UInt8]
     private var index = 0
@@ -153,7 +156,7 @@ private struct DNSReader {
         var labels: [String] = []
         var byteCount = 0
         var end: Int?
-        // Every jump leads further back than the last one, so that no name goes round in a circle.
+        // Each pointer must lead further back than the last, so that names cannot loop.
         var lowest = index
         while true {
             let length = Int(try readUInt8())
@@ -174,7 +177,7 @@ private struct DNSReader {
         return DNSName(labels: labels)
     }
 
-    /// Nil for a record of another kind, or another class than the Internet's.
+    /// Returns nil for a record of an unsupported type, or of a class other than IN.
     mutating func readRecord() throws(WireError) -> DNSMessage.Record? {
         let name = try readName()
         let kind = DNSMessage.Kind(rawValue: try readUInt16())
@@ -198,7 +201,7 @@ private struct DNSReader {
         switch kind {
         case .pointer: return .pointer(try readName())
         case .service:
-            // Priority and weight choose among several hosts of one service: a node has one.
+            // Skip priority and weight: they choose among several hosts, and a node has only one.
             _ = try readWord(4)
             let port = try readUInt16()
             return .service(port: port, host: try readName())
@@ -224,7 +227,7 @@ private struct DNSReader {
 extension DNSMessage {
     public var encoded: [UInt8] {
         var writer = DNSWriter()
-        // Whoever answers is the authority for its own names (RFC 6762 section 18.4).
+        // A responder is authoritative for its own names (RFC 6762 section 18.4).
         for field in [
             id, isAnswer ? 0x8400 : 0, UInt16(questions.count), UInt16(answers.count), 0,
             UInt16(additions.count),
@@ -239,7 +242,7 @@ extension DNSMessage {
     }
 }
 
-/// Writes big-endian fields, and each name's known end as its place in the message.
+/// Writes big-endian fields, and compresses names by pointing to earlier suffixes.
 private struct DNSWriter {
     private(set) var bytes: [UInt8] = []
     private var places: [[String]: Int] = [:]
@@ -249,7 +252,7 @@ private struct DNSWriter {
     }
 
     private mutating func write(_ text: String) {
-        // A label has 63 bytes at most, a text of a record 255: ours are far shorter.
+        // Labels may have 63 bytes and TXT strings 255. Ours are far shorter.
         let text = text.utf8.prefix(63)
         bytes.append(UInt8(text.count))
         bytes += text

@@ -1,40 +1,40 @@
 public import Identity
 public import Primitives
 
-/// Why a text is no invitation.
+/// The reason why a text is not a valid invite code.
 public enum InvitationError: Error, Hashable, Sendable {
-    /// Nothing in it looks like one.
+    /// The text contains nothing that looks like an invite code.
     case absent
-    /// Its end is missing.
+    /// The code is truncated.
     case short
-    /// A letter is another one, or is missing.
+    /// A character is wrong or missing.
     case damaged
-    /// Made by a program that writes them in another way.
+    /// The code uses an unsupported format version.
     case unknownVersion
 }
 
-/// What somebody needs to join a swarm, as one word that survives shells, messengers and paper:
-/// `bored`, then Base32 (RFC 4648) without its padding. Letter case makes no difference.
+/// An invite code: everything needed to join a swarm, as one word that survives shells, chat apps
+/// and paper. It is `bored` followed by unpadded Base32 (RFC 4648), and is case-insensitive.
 ///
-///     1  version, 1
-///     1…  count of the bytes that follow, as a varint
-///     fields: a byte for the kind, a varint for the length, and so many bytes
-///         1  the swarm's name, in UTF-8; absent for the public one
-///         2  an address of a node: 4 or 16 bytes in reading order, then its port, high byte first
-///         3  a fleet's key, in place of a name
-///         4  a certificate of that fleet
-///         5  the seed of its member's signing key, where the member is no node yet
-///         others are passed by
-///     4  the beginning of BLAKE2b-256 of everything before
+///     1   version (1)
+///     1…  length of the fields, as a varint
+///     fields, each a kind byte, a varint length and the value:
+///         1  the swarm's name in UTF-8; omitted for the public swarm
+///         2  a node's address: 4 or 16 bytes, then the port, both in network byte order
+///         3  a fleet's key, instead of a name
+///         4  a certificate issued by that fleet
+///         5  the seed of the member's signing key, if the member is not a node yet
+///         unknown kinds are skipped
+///     4   the first bytes of the BLAKE2b-256 hash of everything before
 public struct Invitation: Hashable, Sendable {
     public static let publicSwarm = "public"
 
     public var swarm: String
-    /// Where to knock, the likeliest first.
+    /// The addresses to dial, most likely first.
     public var addresses: [PeerAddress]
-    /// Where the swarm is a fleet.
+    /// The new member's certificate, if the swarm is a fleet.
     public var certificate: Certificate?
-    /// Whoever has it is the certificate's member.
+    /// The seed of the member's signing key. Anyone who has it can act as that member.
     public var secret: Bytes32?
 
     public init(swarm: String, addresses: [PeerAddress]) {
@@ -46,6 +46,7 @@ public struct Invitation: Hashable, Sendable {
     private static let version: UInt8 = 1
     private static let checksumByteCount = 4
 
+    /// The kind byte of an encoded field.
     private enum Field: UInt8 {
         case swarm = 1
         case address = 2
@@ -95,12 +96,12 @@ public struct Invitation: Hashable, Sendable {
 
     // MARK: reading
 
-    /// Finds the invitation in a text. Blanks, quotation marks, line ends and the signs that mail
-    /// programs put before quoted lines may stand within it, and words around it.
+    /// Extracts the invite code from a text. The code may contain spaces, quotes, line breaks and
+    /// email quote markers, and may be surrounded by other words.
     public init(in text: String) throws(InvitationError) {
         let letters = text.utf8.prefix(Limits.invitationCharacterCount).compactMap { byte in
             switch byte {
-            // Who copies it by hand takes letters for digits.
+            // People who copy a code by hand mistake these letters for digits.
             case UInt8(ascii: "0"): UInt8(ascii: "o")
             case UInt8(ascii: "1"): UInt8(ascii: "l")
             case UInt8(ascii: "8"): UInt8(ascii: "b")
@@ -109,14 +110,14 @@ public struct Invitation: Hashable, Sendable {
             default: nil
             }
         }
-        // The word itself may also stand before it, as in a whole command.
+        // The word "bored" may also appear before the code, as in a full command line.
         var failure = InvitationError.absent
         for start in letters.indices where letters[start...].starts(with: Self.prefix) {
             do throws(InvitationError) {
                 try self.init(decoding: Base32.bytes(letters[(start + Self.prefix.count)...]))
                 return
             } catch {
-                // The invitation itself comes last.
+                // Keep the last error, since the code itself comes last.
                 if error != .absent { failure = error }
             }
         }
@@ -175,7 +176,7 @@ public struct Invitation: Hashable, Sendable {
     }
 }
 
-/// RFC 4648 section 6, in small letters and without padding.
+/// Base32 (RFC 4648 section 6), in lowercase and without padding.
 private enum Base32 {
     private static let letters = Array("abcdefghijklmnopqrstuvwxyz234567".utf8)
 
@@ -193,7 +194,7 @@ private enum Base32 {
         return String(decoding: result, as: UTF8.self)
     }
 
-    /// The bytes up to the first letter that there is none of.
+    /// Decodes up to the first character that is not in the alphabet.
     static func bytes(_ text: ArraySlice<UInt8>) -> [UInt8] {
         var (result, buffer, bitCount): ([UInt8], UInt64, Int) = ([], 0, 0)
         for letter in text {

@@ -1,22 +1,24 @@
 public import Primitives
 
-/// What a node says and hears on its local networks: it answers questions, tells of itself when it
-/// comes, and asks for others until it has peers (RFC 6762, RFC 6763). At rest it is silent.
+/// Peer discovery on local networks with mDNS and DNS-SD (RFC 6762, RFC 6763). A node answers
+/// queries, announces itself when it joins a network, and queries until it has peers. Otherwise it
+/// is silent.
 ///
-/// The probing of section 8.1 is left out, as section 8 advises for names that nobody else can
-/// have: these come from the node's key.
+/// Probing (section 8.1) is skipped, as section 8 advises for names that are known to be unique.
+/// These names derive from the node's key.
 public struct LocalDiscovery: Sendable {
-    /// A message for everybody in a network, or for one asker.
+    /// An outgoing message on one link: multicast if `target` is nil, otherwise unicast.
     public struct Datagram: Hashable, Sendable {
         public var link: Int
         public var target: PeerAddress?
         public var bytes: [UInt8]
     }
 
+    /// The mDNS state for one local network.
     private struct Link: Sendable {
         var addresses: [PeerAddress]
         var announcementsLeft = DiscoverySettings.announcementCount
-        /// When the node's records go to everybody; `never` where nobody wants them.
+        /// When the node's records are next multicast; `never` if no response is pending.
         var nextAnswer: Instant
         var earliestAnswer = Instant.origin
         var resolver: ServiceResolver
@@ -24,6 +26,7 @@ public struct LocalDiscovery: Sendable {
         var nextFollowUp = Instant.never
     }
 
+    /// A unicast response and the time at which it is due.
     private struct Reply: Sendable {
         var datagram: Datagram
         var moment: Instant
@@ -40,15 +43,15 @@ public struct LocalDiscovery: Sendable {
     private var questionCount = 0
     private var questionWait = Interval.zero
     private var lastQuestion = Instant.origin
-    /// Whether the node has no peer.
+    /// Whether the node has no peers.
     private var isAlone = true
     private var found: [PeerAddress] = []
-    /// Everything that was found since the node began to look round.
+    /// All addresses reported since the current search began.
     private var told: [PeerAddress] = []
 
     /// - Parameters:
-    ///   - label: the node's name, which nobody else has: letters, digits and dashes.
-    ///   - port: where it listens.
+    ///   - label: The node's unique name, made of letters, digits and hyphens.
+    ///   - port: The port on which the node listens.
     public init(label: String, port: UInt16, swarm: LocalSwarm, seed: UInt64) {
         self.swarm = swarm
         self.port = port
@@ -57,9 +60,9 @@ public struct LocalDiscovery: Sendable {
         random = SeededRandom(seed: seed)
     }
 
-    // MARK: what happens
+    // MARK: inputs
 
-    /// The machine is in these networks from now on, each by its own addresses there.
+    /// Sets the networks that the machine is on, each given by the machine's addresses in it.
     public mutating func change(to networks: [[PeerAddress]], at now: Instant) {
         let resolver = ServiceResolver(swarm: swarm, ownInstance: instance)
         links = networks.map { Link(addresses: $0, nextAnswer: now + delay(), resolver: resolver) }
@@ -67,15 +70,15 @@ public struct LocalDiscovery: Sendable {
         askAnew(at: now)
     }
 
-    /// The node has lost its last peer, or has one.
+    /// Records that the node has lost its last peer or gained its first.
     public mutating func change(isAlone: Bool, at now: Instant) {
         guard isAlone != self.isAlone else { return }
         self.isAlone = isAlone
         if isAlone { askAnew(at: now) }
     }
 
-    /// A message has come from a network. What can't be read is somebody else's business, or a
-    /// mistake: either is passed by.
+    /// Handles a message from a network. Messages that cannot be decoded are ignored, whether they
+    /// are malformed or meant for other software.
     public mutating func receive(
         _ bytes: [UInt8], from source: PeerAddress, on link: Int, at now: Instant
     ) {
@@ -89,20 +92,20 @@ public struct LocalDiscovery: Sendable {
         }
     }
 
-    /// Addresses of nodes that were found: each once, until the node looks round anew.
+    /// Returns the newly found node addresses. Each is reported once per search.
     public mutating func takeFound() -> [PeerAddress] {
         defer { found = [] }
         return found
     }
 
-    // MARK: what to say
+    // MARK: outputs
 
     public var nextDeadline: Instant {
         let answers = links.map { min($0.nextAnswer, $0.nextFollowUp) }.min() ?? .never
         return min(min(answers, replies.map(\.moment).min() ?? .never), nextQuestion)
     }
 
-    /// Everything that is to be said by now.
+    /// Returns the messages that are due.
     public mutating func fire(at now: Instant) -> [Datagram] {
         var due = replies.filter { $0.moment <= now }.map(\.datagram)
         replies.removeAll { $0.moment <= now }
@@ -127,11 +130,11 @@ public struct LocalDiscovery: Sendable {
         return due
     }
 
-    /// Takes back what the node has told of itself.
+    /// The goodbye messages that withdraw this node's records.
     public func farewell() -> [Datagram] {
         links.indices.map { index in
             var message = DNSMessage(isAnswer: true)
-            // That there is such a service is true for others as well.
+            // Keep the service enumeration record, which is still true for other nodes.
             message.answers = records(on: index).dropLast().map { record in
                 var record = record
                 record.seconds = 0
@@ -141,7 +144,7 @@ public struct LocalDiscovery: Sendable {
         }
     }
 
-    // MARK: questions
+    // MARK: queries
 
     private mutating func askAnew(at now: Instant) {
         told = []
@@ -158,7 +161,8 @@ public struct LocalDiscovery: Sendable {
         nextQuestion = goesOn ? now + questionWait : .never
         return links.indices.map { index in
             var message = LocalSwarm.question
-            // Nobody need tell this node of itself (section 7.1).
+            // Known-answer suppression: no host needs to send this node its own record (section
+            // 7.1).
             message.answers = records(on: index).filter { $0.content == .pointer(instance) }
             return Datagram(link: index, bytes: message.encoded)
         }
@@ -183,7 +187,7 @@ public struct LocalDiscovery: Sendable {
         }
     }
 
-    // MARK: answers
+    // MARK: responses
 
     private mutating func answer(
         _ message: DNSMessage, of source: PeerAddress, on link: Int, at now: Instant
@@ -199,12 +203,12 @@ public struct LocalDiscovery: Sendable {
         guard !wanted.isEmpty else { return }
         let moment = now + delay()
         guard source.port != LocalSwarm.port else {
-            // Also where an answer to the asker alone would do: neighbours learn from it, too.
+            // Multicast even if a unicast response would do, so that neighbors learn from it too.
             let next = max(moment, links[link].earliestAnswer)
             links[link].nextAnswer = min(links[link].nextAnswer, next)
             return
         }
-        // Plain DNS (section 6.7) wants its question again, and knows no unique records.
+        // A legacy unicast response repeats the question and has no cache-flush bits (section 6.7).
         guard message.questions.count == 1, replies.count < Limits.localReplyCount else { return }
         var reply = DNSMessage(isAnswer: true)
         reply.id = message.id
@@ -220,8 +224,8 @@ public struct LocalDiscovery: Sendable {
         replies.append(Reply(datagram: datagram, moment: moment))
     }
 
-    /// The node's records in one network, with its addresses there; the last one says that there is
-    /// such a service at all (RFC 6763 section 9).
+    /// The node's records for one network, with its addresses there. The last is the service
+    /// enumeration record (RFC 6763 section 9).
     private func records(on link: Int) -> [DNSMessage.Record] {
         let service = LocalSwarm.service
         let (short, long) = (DiscoverySettings.hostSeconds, DiscoverySettings.serviceSeconds)

@@ -1,40 +1,40 @@
 public import Identity
 public import Primitives
 
-/// A swarm as it is called on the local network: by the service `_bored._udp` of DNS-SD (RFC 6763),
-/// with the beginning of the swarm's digest in its TXT record, so that others are passed by.
+/// A swarm's identity in DNS-SD (RFC 6763): the service `_bored._udp`, with a prefix of the swarm's
+/// digest in the TXT record so that other swarms can be ignored.
 public struct LocalSwarm: Hashable, Sendable {
     public static let service = DNSName("_bored._udp.local")
-    /// Where multicast DNS is spoken.
+    /// The multicast DNS port and groups.
     public static let port: UInt16 = 5_353
     public static let groups = [
         PeerAddress(224, 0, 0, 251, port: port),
         PeerAddress(high: 0xFF02 << 48, low: 0xFB, port: port),
     ]
 
-    /// `swarm=0f1e2d3c`
+    /// The TXT entry, such as `swarm=0f1e2d3c`.
     let mark: String
 
     public init(_ key: SwarmKey) { mark = "swarm=" + key.digest.short }
 
-    /// Asks for all nodes.
+    /// The query for all nodes.
     public static var question: DNSMessage {
         var message = DNSMessage(isAnswer: false)
         message.questions = [DNSMessage.Question(service, .pointer)]
         return message
     }
 
-    /// A node of this swarm, by a message of its own or of whoever speaks for it.
+    /// A discovered node of this swarm, announced by itself or by an mDNS reflector.
     public struct Node: Hashable, Sendable {
         public var instance: DNSName
         public var address: PeerAddress
     }
 
-    /// The nodes of this swarm that a message tells of.
+    /// The nodes of this swarm that a message announces.
     ///
     /// - Parameters:
-    ///   - source: who sent it.
-    ///   - own: this machine's addresses in the network that it came from.
+    ///   - source: The message's sender.
+    ///   - own: This machine's addresses in the network that the message came from.
     public func nodes(
         in message: DNSMessage, from source: PeerAddress, own: [PeerAddress]
     ) -> [Node] {
@@ -64,13 +64,13 @@ public struct LocalSwarm: Hashable, Sendable {
         }
     }
 
-    /// Responses from any other port than 5353 must be ignored (RFC 6762 section 6).
+    /// Responses from any port other than 5353 must be ignored (RFC 6762 section 6).
     static func isResponse(_ message: DNSMessage, from source: PeerAddress) -> Bool {
         message.isAnswer && source.port == port
     }
 
-    /// The address to reach a node at: the one that it spoke from, or else one that it named and
-    /// that belongs to a local network. Link-local ones of IPv6 mean nothing without an interface.
+    /// The address at which to dial a node: the message's source, or else an announced address on a
+    /// local network. IPv6 link-local addresses are skipped, since they need an interface.
     private static func near(
         _ named: [PeerAddress], source: PeerAddress, own: [PeerAddress]
     ) -> PeerAddress? {

@@ -2,7 +2,7 @@ public import Primitives
 
 /// The IPv6 prefix under which a network's NAT64 gateway represents IPv4 hosts (RFC 6052).
 public struct NAT64Prefix: Hashable, Sendable {
-    /// A DNS64 resolver synthesises AAAA records for this IPv4-only name (RFC 7050).
+    /// A DNS64 resolver synthesizes AAAA records for this IPv4-only name (RFC 7050).
     public static let discoveryName = "ipv4only.arpa"
     /// Its A records, 192.0.0.170 and 192.0.0.171.
     private static let wellKnownHosts: [UInt32] = [0xC000_00AA, 0xC000_00AB]
@@ -11,7 +11,7 @@ public struct NAT64Prefix: Hashable, Sendable {
     private let bits: UInt128
     private let bitCount: Int
 
-    /// Extracts the prefix from an address of `discoveryName`; nil if it was not synthesised.
+    /// Extracts the prefix from an address of `discoveryName`; nil if it was not synthesized.
     public init?(synthesized address: PeerAddress) {
         guard !address.isIPv4 else { return nil }
         let found = Self.bitCounts.map { NAT64Prefix(of: address, bitCount: $0) }.first {
@@ -26,7 +26,8 @@ public struct NAT64Prefix: Hashable, Sendable {
         self.bitCount = bitCount
     }
 
-    /// Where to send what is meant for `address`. Only public IPv4 addresses are translated.
+    /// The address to use for packets meant for `address`. Only public IPv4 addresses are
+    /// translated.
     public func synthesize(_ address: PeerAddress) -> PeerAddress {
         guard address.isIPv4, !address.isPrivate else { return address }
         var bits = bits
@@ -37,7 +38,7 @@ public struct NAT64Prefix: Hashable, Sendable {
             high: UInt64(bits >> 64), low: UInt64(truncatingIfNeeded: bits), port: address.port)
     }
 
-    /// The inverse of `synthesize`: who sent what came from `address`.
+    /// The inverse of `synthesize`: the original sender of a packet that came from `address`.
     public func extract(_ address: PeerAddress) -> PeerAddress {
         let host = UInt64(embeddedHost(in: address.bits))
         let ipv4 = PeerAddress(high: 0, low: 0xFFFF << 32 | host, port: address.port)

@@ -35,7 +35,8 @@ struct ServiceResolver: Sendable {
     /// The nodes of the swarm whose records are complete.
     func nodes(from source: PeerAddress, own: [PeerAddress]) -> [LocalSwarm.Node] {
         var merged = DNSMessage(isAnswer: true)
-        // Without an address a node would be looked for at the sender, which may be a reflector.
+        // Without an address record, a node would be dialed at the sender, which may be a
+        // reflector.
         merged.answers = cache.map(\.record).filter { record in
             guard case .pointer(let instance) = record.content else { return true }
             return missingRecords(of: instance).isEmpty
