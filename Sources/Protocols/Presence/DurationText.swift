@@ -1,4 +1,4 @@
-/// A time as people say it: `40 s`, `14 min`, `3 h 20 min`, `2 days`.
+/// Formats a duration for people: `40 s`, `14 min`, `3 h 20 min`, `2 days`.
 public func durationText(seconds: Int) -> String {
     let minutes = seconds / 60 + (seconds % 60 < 30 ? 0 : 1)
     let hours = minutes / 60 + (minutes % 60 < 30 ? 0 : 1)
@@ -10,7 +10,7 @@ public func durationText(seconds: Int) -> String {
     }
 }
 
-/// Both, or the first alone where nothing is left for the second.
+/// Formats two units, omitting the second if it is zero.
 private func parts(_ first: (Int, String), _ second: (Int, String)) -> String {
     "\(first.0) \(first.1)" + (second.0 == 0 ? "" : " \(second.0) \(second.1)")
 }

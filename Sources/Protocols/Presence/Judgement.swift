@@ -1,32 +1,34 @@
 public import Primitives
 public import Wire
 
-/// One reason, judged: what was read, what is asked, and what would have to change.
+/// The evaluation of one reason to suspend work: its state, the policy's requirement, and the
+/// remedy.
 public struct Judgement: Hashable, Sendable {
+    /// The current state of a reason.
     public enum Outcome: String, Hashable, Sendable {
-        /// The policy does not ask.
+        /// The policy does not check this condition.
         case off
-        /// There is no such sensor here.
+        /// This machine has no sensor for the condition.
         case unreadable
         case fine
-        /// It holds, but not for long enough yet.
+        /// The condition is met, but has not lasted long enough yet.
         case pending
-        /// It keeps the node from working.
+        /// The condition is suspending work.
         case held
-        /// It has ended; the node waits whether that lasts.
+        /// The condition has ended, and the cooldown is running.
         case resting
     }
 
     public var reason: Presence
     public var outcome: Outcome
-    /// What the policy asks, as a clause: `other programs take at most 25 %`.
+    /// The policy's requirement as a clause, such as `the vehicle is parked`.
     public var demand: String
-    /// What would have to change, as a sentence; empty where nothing has to.
+    /// A sentence that says what would have to change; empty if nothing does.
     public var remedy: String
 }
 
 extension Presence {
-    /// What a node is, behind "the node is" or "it would be".
+    /// Describes the state as a phrase that completes "the node is" or "it would be".
     public var clause: String {
         switch self {
         case .idle: "idle"
@@ -46,7 +48,7 @@ extension Presence {
 }
 
 extension PresenceCore {
-    /// Every reason in the order in which one is named.
+    /// Evaluates every reason, in order of precedence.
     public func judgements(at now: Instant) -> [Judgement] {
         zip(PresencePolicy.reasons, standings).map { reason, standing in
             let condition = policy.condition(reason, signals, isHeld: standing.holds)
@@ -86,7 +88,7 @@ extension PresenceCore {
 }
 
 extension PresencePolicy {
-    /// What is asked, whether it holds or not.
+    /// The policy's requirement for a reason, whether or not it is currently met.
     func demand(_ reason: Presence) -> String {
         switch reason {
         case .paused: "the owner has not paused the node"
@@ -114,7 +116,7 @@ extension PresencePolicy {
         }
     }
 
-    /// What has to change before the reason ends.
+    /// Describes what has to change for a reason to end.
     func remedy(_ reason: Presence, _ signals: Signals) -> String {
         switch reason {
         case .paused:

@@ -1,18 +1,19 @@
 public import Primitives
 public import Wire
 
-/// From signals to a verdict: idle, or the reason why not.
+/// Idle detection: turns sensor readings into a verdict, which is either idle or a reason to
+/// suspend work.
 ///
-/// A reason that begins to hold is believed at once (load, after its patience); one that ends is
-/// believed after a rest. A value near its threshold has to come some way back first.
+/// A reason takes effect immediately (CPU load after a short delay), and ends only after a
+/// cooldown. Thresholds have hysteresis.
 public struct PresenceCore: Sendable {
-    /// How one reason stands.
+    /// The debounce state of one reason.
     enum Standing: Hashable, Sendable {
         case clear
-        /// The condition is met, but not for long enough.
+        /// The condition is met, but has not lasted long enough yet.
         case pending(since: Instant)
         case held
-        /// The condition has ended; the rest runs.
+        /// The condition has ended, and the cooldown is running.
         case resting(until: Instant)
 
         var holds: Bool {
@@ -27,10 +28,11 @@ public struct PresenceCore: Sendable {
     public private(set) var signals = Signals()
     /// Idle, or the first reason of `PresencePolicy.reasons` that holds.
     public private(set) var presence = Presence.idle
-    /// Since when the verdict is what it is.
+    /// When the verdict last changed.
     public private(set) var since: Instant
     private(set) var standings: [Standing]
-    /// Reclaims, minus one for each idle hour since: each one doubles the rest.
+    /// The number of recent suspensions, minus one per idle hour. Each one after the first doubles
+    /// the cooldown.
     private var unrest = 0
 
     public init(policy: PresencePolicy, at now: Instant) {
@@ -39,13 +41,13 @@ public struct PresenceCore: Sendable {
         standings = Array(repeating: .clear, count: PresencePolicy.reasons.count)
     }
 
-    /// Whether traffic is to be saved because the connection is metered, even where `presence`
-    /// names another reason.
+    /// Whether to save traffic because the connection is metered, even if `presence` names another
+    /// reason.
     public var isLineSpared: Bool {
         PresencePolicy.reasons.firstIndex(of: .meteredLine).map { standings[$0].holds } ?? false
     }
 
-    /// Takes in new readings; true where the verdict has changed.
+    /// Applies new readings. Returns true if the verdict changed.
     public mutating func observe(_ signals: Signals, at now: Instant) -> Bool {
         self.signals = signals
         for (index, reason) in PresencePolicy.reasons.enumerated() {
@@ -60,7 +62,7 @@ public struct PresenceCore: Sendable {
         return true
     }
 
-    /// When time alone may change the verdict.
+    /// The next time at which the verdict may change without new readings.
     public var nextDeadline: Instant {
         var earliest = Instant.never
         for (index, standing) in standings.enumerated() {
@@ -87,7 +89,7 @@ public struct PresenceCore: Sendable {
                 ? .held : .pending(since: since)
         case .held:
             if isMet { return .held }
-            // A policy that no longer asks, or a sensor that is gone, needs no rest.
+            // No cooldown is needed if the check was disabled or the sensor has disappeared.
             guard condition == .fine else { return .clear }
             let rest = rest(after: reason)
             return rest == .zero ? .clear : .resting(until: now + rest)
@@ -103,7 +105,7 @@ public struct PresenceCore: Sendable {
         return min(rest, policy.restLimit)
     }
 
-    /// Only reasons that may flicker make rests longer.
+    /// Counts a suspension. Only reasons that can flap lengthen the cooldown.
     private mutating func noteReclaim(_ reason: Presence, at now: Instant) {
         guard policy.restTime(after: reason) > .zero else { return }
         let idleHours = now.since(since).nanoseconds / Interval.hours(1).nanoseconds
@@ -111,36 +113,37 @@ public struct PresenceCore: Sendable {
     }
 }
 
-/// What the sensors read of one machine at one moment. What can't be read is nil, and keeps nobody
-/// from working.
+/// A snapshot of one machine's sensor readings. An unavailable reading is nil, and never suspends
+/// work.
 public struct Signals: Hashable, Sendable {
-    /// Processor time of all cores that went to other people's foreground work, in percent.
+    /// The CPU time of other processes' foreground work, as a percentage of all cores.
     public var foreignLoadPercent: Int?
-    /// Since somebody last typed in a terminal.
+    /// The time since the last keystroke in a terminal.
     public var userIdleSeconds: Int?
     public var batteryPercent: Int?
-    /// Whether the machine is fed from outside: the battery charges, is full, or the mains is on.
+    /// Whether the machine is on external power: the battery is charging or full, or AC is
+    /// connected.
     public var isCharging: Bool?
-    /// Whether the battery takes no more, though it is fed: it is full, or at the limit that spares
-    /// it.
+    /// Whether the battery has stopped charging on external power, because it is full or at its
+    /// charge limit.
     public var isBatteryFull: Bool?
     public var batteryCelsius: Int?
     /// The hottest thermal zone.
     public var zoneCelsius: Int?
-    /// Whether the line that leads to the world is paid by volume.
+    /// Whether the internet connection is metered.
     public var isMetered: Bool?
-    /// Sent and received today.
+    /// The bytes sent and received today.
     public var trafficByteCount: UInt64?
-    /// Local time: 0 is midnight.
+    /// The local time in minutes since midnight.
     public var minuteOfDay: Int?
     public var isMoving: Bool?
-    /// Present while the owner has paused the node.
+    /// Set while the owner has paused the node.
     public var pause: Pause?
 
     public init() {}
 }
 
-/// How long an owner wants to be left alone.
+/// The duration of a pause requested by the owner.
 public enum Pause: Hashable, Sendable {
     case untilResumed
     case secondsLeft(Int)

@@ -1,47 +1,49 @@
 public import Primitives
 public import Wire
 
-/// When a node may work for others. What is here by default is BOINC's (`lib/prefs.cpp`, its
-/// Android values where the desktop has none); zone temperature, patience and rests are ours.
+/// The conditions under which a node may work for others. The defaults follow BOINC
+/// (`lib/prefs.cpp`, using its Android values where the desktop has none), except for the zone
+/// temperature, load delay and cooldowns.
 public struct PresencePolicy: Hashable, Sendable {
     /// BOINC's run modes.
     public enum Mode: String, Hashable, Sendable, CaseIterable {
-        /// Whatever the signals say; only a pause by hand stops the node.
+        /// Ignores all sensors. Only a manual pause stops the node.
         case always
         case auto
         case never
     }
 
     public var mode = Mode.auto
-    /// Work stops above it (`suspend_cpu_usage`); nil: load does not matter.
+    /// Work stops above this CPU load from other processes (`suspend_cpu_usage`); nil ignores load.
     public var foreignLoadPercentMaximum: Int? = 25
-    /// Work waits until nobody has typed for so long. Nil, as BOINC has it for work on processors
-    /// (`run_if_user_active`): a user at the keyboard does not matter, the load does.
+    /// Work waits until the keyboard has been idle for this long. The default is nil, as in BOINC
+    /// for CPU work (`run_if_user_active`): only the load matters, not the user's presence.
     public var userIdleMinimum: Interval?
-    /// Work stops below it (`battery_charge_min_pct`).
+    /// Work stops below this charge level (`battery_charge_min_pct`).
     public var batteryPercentMinimum = 90
-    /// Whether to work while the battery feeds the machine (`run_on_batteries`).
+    /// Whether to work on battery power (`run_on_batteries`).
     public var runsOnBattery = false
-    /// Work stops above it (`battery_max_temperature`).
+    /// Work stops above this battery temperature (`battery_max_temperature`).
     public var batteryCelsiusMaximum = 40
     public var zoneCelsiusMaximum = 85
     public var runsOnMeteredLine = false
-    /// Everything sent and received in one day (`daily_xfer_limit_mb`); nil: no limit.
+    /// The limit on bytes sent and received per day (`daily_xfer_limit_mb`); nil for no limit.
     public var dailyByteLimit: UInt64?
-    /// Work happens only within one of them; none: at any time.
+    /// The times of day at which work is allowed; empty means always.
     public var hours: [Hours] = []
     public var runsWhileMoving = false
 
-    /// How long load must last before it counts: a page that loads is no reason to leave.
+    /// How long CPU load must last before it counts, so that loading a web page does not suspend
+    /// work.
     public var loadPatience = Interval.seconds(2)
-    /// How long no reason may hold before work begins again. Doubled for each reclaim, halved for
-    /// each idle hour after it, up to the limit.
+    /// The cooldown before work resumes. It doubles with each suspension up to the limit, and
+    /// halves for each idle hour.
     public var restTime = Interval.seconds(60)
     public var restLimit = Interval.minutes(15)
 
     public init() {}
 
-    /// The reasons in the order in which they are named, where several hold.
+    /// The reasons in order of precedence. If several hold, the first is reported.
     public static let reasons: [Presence] = [
         .paused, .outsideHours, .vehicleMoving, .notCharging, .batteryLow, .tooWarm, .meteredLine,
         .dataBudgetSpent, .userActive, .foreignLoad,
@@ -51,7 +53,8 @@ public struct PresencePolicy: Hashable, Sendable {
         reason == .foreignLoad ? loadPatience : .zero
     }
 
-    /// Reasons that end by hand or by the clock don't flicker, and need no rest.
+    /// The cooldown after a reason. Those that end manually or by the clock cannot flap, and need
+    /// none.
     func restTime(after reason: Presence) -> Interval {
         switch reason {
         case .paused, .outsideHours, .dataBudgetSpent, .userActive: .zero
@@ -61,8 +64,8 @@ public struct PresencePolicy: Hashable, Sendable {
 }
 
 extension PresencePolicy {
-    /// - Parameter isHeld: the reason holds already. It then ends only some way off its threshold,
-    ///   so that a value on the threshold does not flicker.
+    /// - Parameter isHeld: Whether the reason already holds. A stricter threshold then applies, so
+    ///   that a value near the threshold does not flap.
     func condition(_ reason: Presence, _ signals: Signals, isHeld: Bool) -> Condition {
         if reason == .paused { return Condition(mode == .never || signals.pause != nil) }
         guard mode == .auto else { return .off }
@@ -75,7 +78,7 @@ extension PresencePolicy {
         case .notCharging: return judge(signals.isCharging, unless: runsOnBattery) { !$0 }
         case .batteryLow:
             let floor = batteryFloor(isHeld: isHeld)
-            // One that is charged to 80 % to spare it never has more.
+            // A battery with a charge limit of 80% never gets above that level.
             let isFull = signals.isBatteryFull == true && signals.isCharging != false
             return judge(signals.batteryPercent, unless: batteryPercentMinimum == 0) {
                 $0 < floor && !isFull
@@ -124,11 +127,11 @@ extension PresencePolicy {
     func zoneCeiling(isHeld: Bool) -> Int { zoneCelsiusMaximum - (isHeld ? 5 : 0) }
 }
 
-/// Whether one reason holds by the signals of one moment.
+/// The state of one reason in a single set of readings, before debouncing.
 enum Condition: Hashable, Sendable {
-    /// The policy does not ask.
+    /// The policy does not check this condition.
     case off
-    /// There is no signal to judge by.
+    /// The required reading is unavailable.
     case unreadable
     case fine
     /// The reason holds.
@@ -137,19 +140,20 @@ enum Condition: Hashable, Sendable {
     init(_ isMet: Bool) { self = isMet ? .met : .fine }
 }
 
-/// A part of each day, from one minute up to another; past midnight where the end comes first.
+/// A daily time window, in minutes since midnight. It wraps past midnight if it ends before it
+/// starts.
 public struct Hours: Hashable, Sendable, CustomStringConvertible {
     public var start: Int
     public var end: Int
 
-    /// Minutes since midnight, each below 1,440.
+    /// Both values must be in `0..<1_440`.
     public init(start: Int, end: Int) {
         precondition((0..<1_440).contains(start) && (0..<1_440).contains(end))
         self.start = start
         self.end = end
     }
 
-    /// `22:00-07:00` or `22-7`; nil for everything else.
+    /// Parses `22:00-07:00` or `22-7`. Returns nil for any other format.
     public init?(_ text: String) {
         let parts = text.split(separator: "-", omittingEmptySubsequences: false)
         guard parts.count == 2, let start = Self.minute(parts[0]), let end = Self.minute(parts[1])
@@ -170,7 +174,7 @@ public struct Hours: Hashable, Sendable, CustomStringConvertible {
         (1...2).contains(text.utf8.count) && text.utf8.allSatisfy { (0x30...0x39).contains($0) }
     }
 
-    /// Equal ends stand for the whole day.
+    /// Whether a minute is in the window. If start and end are equal, the window is the whole day.
     public func contains(_ minute: Int) -> Bool {
         if start == end { return true }
         return start < end
@@ -179,7 +183,7 @@ public struct Hours: Hashable, Sendable, CustomStringConvertible {
 
     public var description: String { Self.clock(start) + "-" + Self.clock(end) }
 
-    /// A minute of the day as `22:00`.
+    /// Formats a minute of the day as `22:00`.
     public static func clock(_ minute: Int) -> String {
         let (hour, rest) = minute.quotientAndRemainder(dividingBy: 60)
         return (hour < 10 ? "0" : "") + "\(hour):" + (rest < 10 ? "0" : "") + "\(rest)"

@@ -1,25 +1,26 @@
-/// A value as a vehicle's broker gives it.
+/// A signal value from a vehicle's data broker.
 public enum VehicleValue: Hashable, Sendable {
     case bool(Bool)
     case number(Double)
     case text(String)
 }
 
-/// What a vehicle has said of itself, by the names of COVESA's Vehicle Signal Specification 4.
+/// A vehicle's latest signals, named according to COVESA's Vehicle Signal Specification 4.
 ///
-/// A value holds until the next one of its name: brokers speak when something changes. Names that
-/// matter to nobody here, and values that are none, are counted and dropped.
+/// Brokers report only changes, so a value holds until it is replaced. Unknown names and malformed
+/// values are counted and dropped.
 public struct VehicleSignals: Hashable, Sendable {
     public private(set) var isMoving: Bool?
-    /// Kilometres an hour; negative backwards.
+    /// In kilometers per hour; negative in reverse.
     public private(set) var speed: Double?
-    /// Whether the low-voltage system is `ON` or `START`: somebody is about to drive.
+    /// Whether the low-voltage system is `ON` or `START`, which suggests that a trip is about to
+    /// start.
     public private(set) var isSwitchedOn: Bool?
     public private(set) var batteryPercent: Double?
     public private(set) var isCharging: Bool?
     public private(set) var batteryCelsius: Double?
     public private(set) var isPluggedIn: Bool?
-    /// The charge at which charging ends, in percent.
+    /// The level at which charging stops, in percent.
     public private(set) var chargeLimit: Double?
 
     public private(set) var takenCount: UInt64 = 0
@@ -30,7 +31,7 @@ public struct VehicleSignals: Hashable, Sendable {
 
     private static let battery = "Vehicle.Powertrain.TractionBattery."
 
-    /// The names that are understood.
+    /// The supported signal names.
     public static let names = [
         "Vehicle.IsMoving", "Vehicle.Speed", "Vehicle.LowVoltageSystemState",
         battery + "StateOfCharge.Current", battery + "Charging.IsCharging",
@@ -39,7 +40,7 @@ public struct VehicleSignals: Hashable, Sendable {
         battery + "Charging.ChargingPort.AnyPosition.IsChargingCableConnected",
     ]
 
-    /// One signal; true where it was understood.
+    /// Applies one signal. Returns true if it was understood.
     @discardableResult
     public mutating func take(_ name: String, _ value: VehicleValue) -> Bool {
         guard let index = Self.names.firstIndex(of: name) else {
@@ -61,10 +62,10 @@ public struct VehicleSignals: Hashable, Sendable {
         return isGood
     }
 
-    /// A line that held no signal.
+    /// Counts an input line that held no signal.
     public mutating func countMalformed() { malformedCount += 1 }
 
-    /// Puts what the vehicle said in place of what the machine's own sensors read.
+    /// Overrides the machine's own sensor readings with the vehicle's signals.
     public func write(into signals: inout Signals) {
         let moves = [isMoving, speed.map { $0 != 0 }, isSwitchedOn].compactMap { $0 }
         if !moves.isEmpty { signals.isMoving = moves.contains(true) }
@@ -76,7 +77,7 @@ public struct VehicleSignals: Hashable, Sendable {
         if let batteryCelsius { signals.batteryCelsius = Int(batteryCelsius.rounded(.up)) }
     }
 
-    /// Whether charging has ended by itself, and does not wait for a cheaper hour.
+    /// Whether charging has finished, as opposed to waiting for a cheaper time.
     private var isAtLimit: Bool {
         guard let batteryPercent, let chargeLimit else { return true }
         return batteryPercent >= chargeLimit - 1
@@ -110,7 +111,7 @@ extension VehicleValue {
         }
     }
 
-    /// A number within bounds, also one that stands in a string, as VISS writes it.
+    /// The value as a number, if it is within `range`. Accepts numeric strings, as VISS sends them.
     func number(in range: ClosedRange<Double>) -> Double? {
         let value: Double?
         switch self {
