@@ -2,7 +2,8 @@ import Checkpoints
 import ModelFiles
 import Testing
 
-/// `config.json` as transformers 5.24 reads it, and not as its fields suggest.
+/// Tests that `config.json` is interpreted as transformers 5.24 does, even where field names
+/// suggest otherwise.
 struct ConfigurationTests {
     static func metadata(
         _ type: String, _ fields: String, _ more: (inout DirectoryBuilder) -> Void = { _ in }
@@ -45,15 +46,16 @@ struct ConfigurationTests {
             builder.configuration = "{\"model_type\": \"llama\"\(fields)}"
             _ = try builder.open()
         }
-        #expect(error.map { "\($0)" }?.contains("quantised by \(method)") == true)
+        #expect(error.map { "\($0)" }?.contains("quantized with \(method)") == true)
     }
 
-    /// Folders of MLX say it by other words than those of transformers, or by their tensors alone.
+    /// MLX directories declare quantization in a different field than transformers does, or only
+    /// through their tensor names.
     @Test(arguments: [
         (", \"quantization\": {\"group_size\": 64, \"bits\": 4}", "x.weight", "MLX"),
         ("", "model.layers.0.mlp.up_proj.scales", "MLX"),
         ("", "model.layers.0.mlp.up_proj.qweight", "GPTQ"),
-        ("", "model.layers.0.mlp.up_proj.weight_scale", "scales"),
+        ("", "model.layers.0.mlp.up_proj.weight_scale", "separate scale tensors"),
     ])
     func `weights that say in another way that they are quantised are refused, too`(
         fields: String, tensor: String, tool: String
@@ -63,7 +65,7 @@ struct ConfigurationTests {
         builder.configuration += fields + "}"
         builder.tensors.append((tensor, [2, 8]))
         let error = failure(builder.open)
-        #expect(error.map { "\($0)" }?.contains("quantised by \(tool)") == true)
+        #expect(error.map { "\($0)" }?.contains("quantized with \(tool)") == true)
     }
 
     private static let windowed = ", \"sliding_window\": 8, \"num_hidden_layers\": 2"

@@ -2,13 +2,13 @@ import Checkpoints
 import ModelFiles
 import Testing
 
-/// Matrices of eight-bit floating-point numbers with scales of their own.
+/// Tests FP8 matrices with separate scale tensors.
 struct EightBitTests {
-    /// A head of four queries with three numbers each, in blocks of two by two.
+    /// Builds a directory with a 4 x 3 query matrix for one head, in 2 x 2 blocks.
     private static func folder(
         _ fields: String, scaleShape: [Int], scales: [Float], type: String = "ministral3"
     ) throws(CheckpointError) -> Checkpoint {
-        // The least number, 1, the greatest one, 2^-6, -1 and others.
+        // The smallest value, 1, the largest value, 2^-6, -1 and others.
         let matrix: [UInt8] = [
             0x01, 0x38, 0x7E, 0x08, 0xB8, 0x40, 0x00, 0x30, 0x3C, 0x39, 0xC0, 0x48,
         ]
@@ -35,7 +35,7 @@ struct EightBitTests {
     func `each number is multiplied by the scale of its block`(type: String) throws {
         let checkpoint = try Self.folder(
             ",\"weight_block_size\":[2,2]", scaleShape: [2, 2], scales: [1, 2, 4, 8], type: type)
-        // Rows come out for neighbouring pairs: 0 2 1 3.
+        // The rows are permuted for interleaved RoPE: 0 2 1 3.
         let numbers: [Float] = [
             0x1p-9, 1, 2 * 448, 4 * 0, 4 * 0.5, 8 * 1.5, 0x1p-6, -1, 2 * 2, 4 * 1.125, 4 * -2,
             8 * 4,
@@ -63,12 +63,12 @@ struct EightBitTests {
         let few = failure { () throws(CheckpointError) in
             try Self.folder(",\"weight_block_size\":[2,2]", scaleShape: [2, 1], scales: [1, 2])
         }
-        #expect(few.map { "\($0)" }?.contains("numbers of shape [2, 2]") == true)
+        #expect(few.map { "\($0)" }?.contains("scales of shape [2, 2]") == true)
         let none = failure { () throws(CheckpointError) in
             try Self.folder(",\"weight_block_size\":[0,2]", scaleShape: [1], scales: [1])
         }
         #expect(none.map { "\($0)" }?.contains("in blocks") == true)
-        // The numbers of gpt-oss are read in blocks of another kind.
+        // gpt-oss supports MXFP4 but not FP8.
         let other = failure { () throws(CheckpointError) in
             try Self.folder("", scaleShape: [1], scales: [1], type: "gpt_oss")
         }

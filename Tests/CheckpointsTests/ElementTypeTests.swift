@@ -4,7 +4,7 @@ import JSON
 import ModelFiles
 import Testing
 
-/// Random blocks of every quantised type, beside what the gguf library makes of them
+/// Compares random blocks of every quantized type with the gguf library's decoding
 /// (Tests/Vectors/element-types.py).
 @Suite struct `blocks of every type` {
     private struct Row {
@@ -48,7 +48,7 @@ import Testing
     private func digest(_ numbers: [Float]) -> String {
         var value: UInt64 = 0xCBF2_9CE4_8422_2325
         for number in numbers {
-            // A zero without its sign: which one a format gives is of no effect.
+            // Ignore the sign of zero, which has no effect.
             let bits = number == 0 ? 0 : number.bitPattern
             for shift in stride(from: UInt32(0), to: 32, by: 8) {
                 value = (value ^ UInt64(bits >> shift & 255)) &* 0x100_0000_01B3
@@ -79,7 +79,7 @@ import Testing
         #expect(quantised.filter { !named.contains($0) } == [.q8_1, .q8_K] + newer)
     }
 
-    /// Where a type is kept in another, but not in Float16, no number changes.
+    /// Re-encoding to any storage type other than Float16 is lossless.
     @Test func `keep their numbers in the blocks that stand for them`() throws {
         let kept: [ElementType: UInt32] = [.q4_0: 2, .q8_0: 8, .q4_K: 12, .q5_K: 13, .q6_K: 14]
         var exact: [String] = []

@@ -2,9 +2,9 @@ import Checkpoints
 import ModelFiles
 import Testing
 
-/// Directories of BERT and RoBERTa.
+/// Tests reading BERT and RoBERTa directories.
 struct EncoderFilesTests {
-    /// A file of one table of positions, ten rows of eight numbers.
+    /// Builds a directory with a 10 x 8 position embedding table.
     static func directory(
         _ type: String, _ more: String = "", _ others: [(name: String, text: String)] = []
     ) -> DirectoryBuilder {
@@ -40,7 +40,7 @@ struct EncoderFilesTests {
         let all = try Self.directory("bert").open().floats("position_embd.weight")
         let rest = try checkpoint.floats("position_embd.weight")
         #expect(rest == Array(all.dropFirst(8 * skippedCount)))
-        // A head for guessing words is of no use to a vector.
+        // The masked language modeling head is dropped, because embeddings do not need it.
         #expect(checkpoint.tensors.count == 1)
     }
 
@@ -141,7 +141,7 @@ struct EncoderFilesTests {
         let file = (name: "1_Pooling/config.json", text: text)
         let checkpoint = try Self.directory("bert", "", [file]).open()
         #expect(try checkpoint.metadata.integer("bert.pooling_type") == kind)
-        // Its folder is where the list of modules has it.
+        // The pooling directory is the one that `modules.json` names.
         func modules(_ path: String) -> (name: String, text: String) {
             ("modules.json", "[{\"type\": \"a.Pooling\", \"path\": \"\(path)\"}]")
         }
@@ -149,7 +149,7 @@ struct EncoderFilesTests {
         #expect(try other.open().metadata.integer("bert.pooling_type") == kind)
         for path in ["../2_P", "/etc", "a/../../b"] {
             let reason = Self.reason(Self.directory("bert", "", [modules(path)]))
-            #expect(reason.contains("a folder of the model's"), "\(reason)")
+            #expect(reason.contains("a subdirectory of the model"), "\(reason)")
         }
     }
 }

@@ -1,7 +1,8 @@
 import Checkpoints
 import Testing
 
-/// Folders of safetensors look like the GGUF files that llama.cpp makes of them.
+/// Tests that safetensors directories read the same as the GGUF files that llama.cpp converts them
+/// to.
 @Suite(.enabled(if: ReferenceData.isPresent))
 struct FamilyFilesTests {
     static let models = [
@@ -32,7 +33,7 @@ struct FamilyFilesTests {
             if folder.tensor(tensor.name) != nil {
                 let other = try folder.tensor(tensor.name, shape: tensor.shape)
                 let (wanted, found) = try (gguf.floats(tensor.name), folder.floats(tensor.name))
-                // PyTorch rounds exponentials in other places.
+                // PyTorch rounds exponentials differently.
                 let error: Float = tensor.name.hasSuffix("ssm_a") ? 0x1p-23 : 0
                 try #require(found.count == wanted.count)
                 #expect(
@@ -59,7 +60,8 @@ struct FamilyFilesTests {
         }
     }
 
-    /// A folder may keep each expert's matrix apart, as older GGUF files do.
+    /// Compares a stacked GGUF tensor with a directory that stores each expert separately, as older
+    /// GGUF files do.
     private static func compareExperts(
         _ tensor: TensorEntry, _ gguf: Checkpoint, _ folder: Checkpoint, _ names: inout Set<String>
     ) throws {
@@ -82,19 +84,19 @@ struct FamilyFilesTests {
         )
     }
 
-    /// Keys that a forward pass or the end of a text depends on.
+    /// Whether a key affects the forward pass or the start and end of a sequence.
     private static func isNeeded(_ key: String, _ architecture: String) -> Bool {
         key.hasPrefix(architecture + ".")
             || ["tokenizer.ggml.bos_token_id", "tokenizer.ggml.eos_token_id"].contains(key)
     }
 
-    /// What GGUF leaves to its readers to conclude.
+    /// The keys that GGUF omits and leaves its readers to infer.
     private static let extra = [
         "vocab_size", "tied_embeddings", "attention.key_length", "attention.value_length",
         "rope.dimension_count", "rope.scaling.yarn_attn_factor",
     ]
 
-    /// Numbers as Float32, which GGUF rounds them to.
+    /// Rounds numbers to Float32, as GGUF does.
     private static func plain(_ value: MetadataValue) -> MetadataValue {
         switch value {
         case .integer(let number): .double(Double(number))

@@ -2,7 +2,7 @@ import Checkpoints
 import ModelFiles
 import Testing
 
-/// Orders of numbers that no reference file shows.
+/// Tests the element orders that no reference file covers.
 struct FamilyOrderTests {
     private static func open(
         _ type: String, _ fields: String, _ tensors: [(name: String, shape: [Int])]
@@ -13,7 +13,8 @@ struct FamilyOrderTests {
         return try builder.open()
     }
 
-    /// The places in the file of a tensor's numbers: the builder writes (place mod 31) / 8 - 1.
+    /// Recovers the file offset of each element of a tensor. The builder writes (offset mod 31) / 8
+    /// - 1.
     private static func places(_ checkpoint: Checkpoint, _ name: String) throws -> [Int] {
         try checkpoint.floats(name).map { Int(8 * ($0 + 1)) }
     }

@@ -2,6 +2,7 @@ import Checkpoints
 import ModelFiles
 import Testing
 
+/// Tests the GGUF reader on valid and malformed files.
 struct GGUFTests {
     @Test(arguments: [
         ("clip", "mmproj", "images"), ("clip", nil, "images"), ("llama", "adapter", "LoRA"),
@@ -48,7 +49,8 @@ struct GGUFTests {
         #expect(
             open(Array("GGML".utf8))
                 == .malformed(
-                    file: "x.gguf", offset: 0, expected: "the four bytes 'GGUF'", found: "others"))
+                    file: "x.gguf", offset: 0, expected: "the magic bytes 'GGUF'",
+                    found: "other bytes"))
         #expect(open([]) != nil)
         var old = bytes
         old[4] = 1

@@ -5,8 +5,9 @@ import ModelFiles
 import Primitives
 import Testing
 
+/// Tests reading tensor values and converting them to Float16.
 struct NumbersTests {
-    /// A checkpoint with one tensor "x" of these bytes.
+    /// Builds a checkpoint with a single tensor "x" that holds `bytes`.
     static func tensor(
         _ type: UInt32, columns: Int, _ bytes: [UInt8]
     ) throws(CheckpointError) -> Checkpoint {
@@ -56,7 +57,7 @@ struct NumbersTests {
         var random = SeededRandom(seed: seed)
         var values: [Float] = []
         for half in stride(from: UInt16(0), to: 0x7BFF, by: 7) {
-            // The middle between two neighbours, and its own neighbours.
+            // The midpoint between two adjacent Float16 values, and the floats next to it.
             let (low, high) = (Float16(bitPattern: half), Float16(bitPattern: half + 1))
             let middle = (Float(low) + Float(high)) / 2
             values += [middle, middle.nextUp, -middle.nextDown]
@@ -79,9 +80,9 @@ struct NumbersTests {
         #expect(try checkpoint.floats("x").count == 2)
     }
 
-    /// Four halves are looked at together, and those beyond the last four alone.
+    /// Float16 values are checked four at a time, and any remainder individually.
     @Test func `halves that are no numbers are found wherever they stand`() throws {
-        // The largest there are, with either sign: next to what is refused.
+        // The largest finite values of either sign, which are adjacent to the rejected ones.
         let largest = (0..<11).map { UInt16($0 % 2 == 0 ? 0x7BFF : 0xFBFF) }
         func stored(_ halves: [UInt16]) throws(CheckpointError) -> [UInt8] {
             let bytes = halves.flatMap { GGUFBuilder.integer($0) }
@@ -126,9 +127,10 @@ struct NumbersTests {
             for tensor in checkpoint.tensors where ElementType.decodable.contains(tensor.type) {
                 let values = try checkpoint.floats(tensor.name)
                 #expect(values.count == tensor.shape.reduce(1, *))
-                // By design: Gemma 4 rotates a quarter of each head in layers without a window, and
-                // llama.cpp's converter divides the frequencies of the rest by 1e30, which stops
-                // them (conversion/gemma.py, Gemma4Model.generate_extra_tensors).
+                // This is intended. Gemma 4 applies RoPE to a quarter of each head in
+                // full-attention layers, and llama.cpp's converter disables the rest by dividing
+                // their frequencies by 1e30 (conversion/gemma.py,
+                // Gemma4Model.generate_extra_tensors).
                 let limit: Float = tensor.name == "rope_freqs.weight" ? 1e31 : 1e4
                 #expect(values.allSatisfy { $0.isFinite && $0.magnitude < limit })
                 readCount += 1

@@ -4,7 +4,7 @@ import JSON
 import ModelFiles
 import Testing
 
-/// Blocks made by ggml's own quantiser, with values by gguf-py.
+/// Compares blocks from ggml's own quantizer with the values that gguf-py decodes.
 @Suite(.enabled(if: ReferenceData.isPresent)) struct `a quantised tensor` {
     private struct Vector {
         var type: ElementType
@@ -42,7 +42,7 @@ import Testing
         return try builder.open()
     }
 
-    /// Numbers of the types that matrices are kept in.
+    /// The GGML type IDs of the storage types.
     private let kept: [ElementType: UInt32] = [
         .f16: 1, .q4_0: 2, .q8_0: 8, .q4_K: 12, .q5_K: 13, .q6_K: 14,
     ]

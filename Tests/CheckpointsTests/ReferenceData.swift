@@ -3,7 +3,8 @@ import Foundation
 import JSON
 import Testing
 
-/// Where reference models are, or nil where there are none: tests that need them then skip loudly.
+/// Access to the optional reference models. If they are absent, tests that need them are skipped
+/// with a notice.
 enum ReferenceData {
     static let root: String? = {
         let path = ProcessInfo.processInfo.environment["BORED_REFERENCE"] ?? "../shared/models"
@@ -27,7 +28,7 @@ enum ReferenceData {
         try GGUF.open(NamedRegion(name: path, region: Region(bytes(path))))
     }
 
-    /// A Hugging Face directory; files named in `without` are left out.
+    /// Opens a Hugging Face directory, leaving out the files named in `without`.
     static func directory(_ path: String, without: [String] = []) throws -> Checkpoint {
         let root = try #require(root)
         let names = try FileManager.default.contentsOfDirectory(atPath: root + "/" + path).sorted()

@@ -1,6 +1,7 @@
 import Checkpoints
 import Testing
 
+/// Tests the checkpoint readers on the reference models.
 @Suite(.enabled(if: ReferenceData.isPresent))
 struct ReferenceTests {
     @Test(arguments: ["random/rand-llama", "random/rand-llama-k", "stories260K"])

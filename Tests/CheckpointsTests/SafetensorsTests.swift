@@ -2,6 +2,7 @@ import Checkpoints
 import ModelFiles
 import Testing
 
+/// Tests the reader for Hugging Face safetensors directories.
 struct SafetensorsTests {
     @Test func `what macOS keeps beside files on other disks is not wanted`() {
         for name in ["model-00001-of-00002.safetensors", "config.json", "merges.txt"] {
@@ -19,7 +20,7 @@ struct SafetensorsTests {
                 NamedRegion(name: "a.safetensors", region: Region(raw)),
             ],
             name: "plain")
-        // Heads of four rows: 0 1 2 3 were stored as two halves 0 2 and 1 3.
+        // In each head of four rows, rows 0 1 2 3 were stored as the halves 0 2 and 1 3.
         for (row, stored) in [0, 2, 1, 3, 4, 6, 5, 7].enumerated() {
             #expect(
                 try checkpoint.floats("blk.0.attn_q.weight", rows: row..<row + 1)
@@ -67,7 +68,7 @@ struct SafetensorsTests {
         let names = try made.open().tensors.map(\.name).sorted()
         let joined = try SafetensorsDirectory.open(made.files() + [stale], name: "made")
         #expect(joined.tensors.map(\.name).sorted() == names)
-        // Cut anew into fewer parts, beside one that was left over.
+        // The model was split again into fewer shards, and one stale shard remains.
         func part(_ name: String, _ tensors: some Collection<(name: String, shape: [Int])>)
             -> NamedRegion
         {
@@ -86,7 +87,8 @@ struct SafetensorsTests {
     @Test func `what stands in place of a file is called by its name`() throws {
         let pointer = "version https://git-lfs.github.com/spec/v1\noid sha256:00\nsize 9\n"
         let page = "<!DOCTYPE html>\n<html><body>Not found</body></html>"
-        for (text, words) in [(pointer, "git lfs pull"), (page, "web page"), ("", "an empty one")] {
+        for (text, words) in [(pointer, "git lfs pull"), (page, "web page"), ("", "an empty file")]
+        {
             let region = Region(Array(text.utf8))
             for index in 0..<2 {
                 var files = DirectoryBuilder().files()

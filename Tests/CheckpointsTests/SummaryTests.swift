@@ -2,6 +2,7 @@ import Checkpoints
 import ModelFiles
 import Testing
 
+/// Tests `CheckpointSummary`.
 struct SummaryTests {
     @Test func `a file tells what it is, also where it can't be run`() throws {
         var builder = GGUFBuilder()
@@ -11,7 +12,7 @@ struct SummaryTests {
         builder.add("unheard-of.expert_count", 8)
         builder.addFloats("token_embd.weight", [8, 4])
         builder.addFloats("blk.0.odd", [2])
-        // 1 << 62 numbers of a type that nobody knows.
+        // A huge tensor of an unknown type.
         builder.addTensor("blk.1.odd", [1 << 31, 1 << 31, 4], type: 99, [])
         let summary = CheckpointSummary(try builder.open())
         #expect(summary.architecture == "unheard-of")

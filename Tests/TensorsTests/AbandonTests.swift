@@ -3,7 +3,7 @@ import Synchronization
 import Tensors
 import Testing
 
-/// A pool of two that counts how often somebody could have stopped it.
+/// An executor that reports two threads and counts its opportunities to cancel.
 private final class CountingFor: ParallelFor {
     let looks = Atomic(0)
     var threadCount: Int { 2 }
@@ -18,8 +18,8 @@ private final class CountingFor: ParallelFor {
     }
 }
 
-/// An owner who comes back waits for the parts that run: 20 ms at most, of a core that does 7
-/// thousand million multiply-adds a second.
+/// When the machine's owner returns, running parts must finish within 20 ms on a core that does 7
+/// billion multiply-adds per second.
 @Suite struct `work that is given up` {
     private let most = 1 << 27
 
@@ -38,7 +38,7 @@ private final class CountingFor: ParallelFor {
         Kernels(level: .detected).multiply(
             matrix, by: FloatBuffer(count: rows * inputs), rowCount: rows, into: &y,
             scratch: &scratch, pool: pool)
-        // All parts of these shapes are of one size.
+        // With these shapes, all parts have the same size.
         let looks = pool.looks.load(ordering: .relaxed)
         #expect(rows * inputs * outputs / looks <= most, "\(looks) looks")
     }

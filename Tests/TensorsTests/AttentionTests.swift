@@ -3,7 +3,8 @@ import Primitives
 import Tensors
 import Testing
 
-/// Keys, values and queries of some positions, and what a level makes of them.
+/// An attention fixture: keys, values and queries for a sequence, which can be run on any SIMD
+/// target.
 private struct Scene {
     let queryHeads: Int
     let heads: Int
@@ -29,14 +30,14 @@ private struct Scene {
         self.headSize = headSize
         self.valueSize = valueSize ?? headSize
         self.positions = positions
-        // Even and small, so that softmax spreads over many positions.
+        // Small uniform values, so that the softmax spreads over many positions.
         query = (0..<positions * queryHeads * headSize).map { _ in random.even() }
         keys = (0..<positions * heads * headSize).map { _ in random.even() }
         values = random.numbers(positions * heads * self.valueSize)
         sinks = hasSinks ? (0..<queryHeads).map { _ in random.even() * 5 } : nil
     }
 
-    /// Feeds the positions in steps of the given sizes; returns all rows of the output.
+    /// Feeds the positions in steps of the given sizes and returns all output rows.
     func attend(
         _ kernels: Kernels, steps: [Int], pool: some ParallelFor = SerialFor(), spare: Int = 5,
         pagePositionCount: Int = 64
@@ -65,8 +66,8 @@ private struct Scene {
         return output.array()
     }
 
-    /// The textbook formula in double, over keys and values rounded to half; beside each result the
-    /// same sum of magnitudes, which is what rounding errors are measured by.
+    /// Computes the textbook formula in Float64 over keys and values rounded to Float16. Each
+    /// result comes with the corresponding sum of magnitudes, which scales the error bound.
     func reference() -> [(value: Double, magnitude: Double)] {
         let k = scalar.floats(halfBits: scalar.halfBits(keys)).map { Double($0) }
         let v = scalar.floats(halfBits: scalar.halfBits(values)).map { Double($0) }
@@ -104,6 +105,7 @@ private struct Scene {
     }
 }
 
+/// Tests the attention kernels.
 @Suite struct Attention {
     @Test(arguments: [(4, 4, 32), (8, 2, 64), (6, 2, 40), (3, 1, 7)])
     func `agrees with the textbook formula in double`(shape: (Int, Int, Int)) {
@@ -273,7 +275,7 @@ private struct Scene {
                 layer: layer, keys: buffer(rows[0]), keyLayout: RowLayout(stride: widths[0]),
                 values: buffer(rows[1]), valueLayout: RowLayout(stride: widths[1]), rowCount: 50,
                 kernels: scalar)
-            // Of position 33.
+            // The expected values at position 33.
             for (numbers, width) in zip(rows, widths) {
                 expected += scalar.halfBits(Array(numbers[33 * width..<34 * width]))
             }
@@ -324,7 +326,7 @@ private struct Scene {
         first.removeAll()
         let after = second.bytes(of: 0..<128)
         #expect(after == expected)
-        // What the first cache gave up is free for others, who see none of it.
+        // Releasing and reusing the first cache's pages does not affect the second cache.
         first.addPage()
         fill(&first, rowCount: 64)
         let (again, still) = (first.bytes(of: 0..<64), second.bytes(of: 0..<128))

@@ -35,7 +35,8 @@ import Testing
             65504, 65519.99, 65520, 1e30, .infinity, 0, 0x1p-24, 0x1p-25, 0x1.000002p-25,
             0x1.8p-24, 0x1.ffcp-15, 0x1.ffep-15, 0x1p-14, .leastNonzeroMagnitude, .nan,
         ]
-        // Every half, the middle to the next one, and the two numbers around that middle.
+        // Test every Float16, the midpoint to the next one, and the floats on both sides of that
+        // midpoint.
         for half in 0..<UInt16(0x7C00) {
             let low = Float(Float16(bitPattern: half))
             let next = half == 0x7BFF ? 65536 : Float(Float16(bitPattern: half + 1))

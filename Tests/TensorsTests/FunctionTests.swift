@@ -46,7 +46,7 @@ private func exponentials(_ kernels: Kernels, _ x: [Float]) -> [Float] {
     @Test func `every function has the same bits at every level`() {
         var random = SeededRandom(seed: 12)
         for count in [0, 1, 3, 4, 7, 8, 15, 16, 17, 33, 20_001] {
-            // Where a function has no value (0 times infinity), every NaN is as good.
+            // Where a function is undefined (0 times infinity), any NaN is acceptable.
             func same(_ run: (Kernels, inout FloatBuffer) -> Void) {
                 let expected = apply(count) { run(scalar, &$0) }
                 for level in fastLevels {

@@ -39,8 +39,8 @@ import Testing
         }
     }
 
-    /// Enough outputs for large parts and for the small ones that end a product, and enough rows
-    /// for members to have their own.
+    /// Uses enough outputs for both large and small parts, and enough rows to divide the work by
+    /// rows.
     @Test(arguments: [1, 2, 3, 64], [33, 500, 2_100])
     func `the pool's size and order change nothing`(members: Int, outputs: Int) {
         var random = SeededRandom(seed: 5)

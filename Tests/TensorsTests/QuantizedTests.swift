@@ -3,9 +3,9 @@ import Primitives
 import Tensors
 import Testing
 
-/// Blocks of a format as GGML defines them, read the slow and obvious way.
+/// A slow, straightforward decoder for GGML's quantized blocks.
 private struct Block {
-    /// Whole numbers without their offset, and for each input its scale and minimum.
+    /// The quants with their offset removed, and each element's scale and minimum.
     var quants: [Int] = []
     var scales: [Float] = []
     var minima: [Float] = []
@@ -66,7 +66,7 @@ private struct Block {
     }
 }
 
-/// A row rounded to 8 bits, as Protocol.md says.
+/// A row quantized to 8 bits as Protocol.md specifies.
 private struct RoundedRow {
     var quants: [Int] = []
     var scales: [Float] = []
@@ -85,14 +85,14 @@ private struct RoundedRow {
     }
 }
 
-/// Rows of random blocks: any whole numbers, scales of either sign.
+/// A matrix of random blocks, with arbitrary quants and scales of either sign.
 private struct Scene {
     let format: WeightFormat
     let outputs: Int
     let inputs: Int
     let bytes: [UInt8]
 
-    /// - Parameter byte: what all whole numbers are made of; nil for random ones.
+    /// - Parameter byte: the byte that fills all quants, or nil for random ones.
     init(
         _ format: WeightFormat, outputs: Int, blocks: Int, byte: UInt8? = nil,
         _ random: inout SeededRandom
@@ -110,7 +110,7 @@ private struct Scene {
             default: [0]
             }
         if format == .mxfp4 {
-            // Between 1/2048 and 1/16, and the smallest.
+            // Scales between 1/2048 and 1/16, and occasionally the smallest possible ones.
             for start in stride(from: 0, to: bytes.count, by: 17) {
                 bytes[start] = UInt8(
                     random.below(20) == 0 ? random.below(3) : 117 + random.below(8))
@@ -143,7 +143,7 @@ private struct Scene {
         }
     }
 
-    /// The product of one row, in exact-1's order.
+    /// Computes the matmul for one row in the order that exact-1 specifies.
     func product(_ x: [Float]) -> [Float] {
         let rounded = RoundedRow(x)
         let half = format == .q6K ? 16 : 32
@@ -187,7 +187,7 @@ private let quantized: [WeightFormat] = WeightFormat.allCases.filter { $0 != .fl
             let scene = Scene(format, outputs: 1 + random.below(200), blocks: blocks, &random)
             let rows = 1 + random.below(random.below(4) == 0 ? 40 : 9)
             var x = random.numbers(rows * scene.inputs)
-            // A group of zeros, one too small to tell from it, and one of huge numbers.
+            // One group of zeros, one too small to distinguish from zero, and one of huge values.
             for index in 0..<32 { x[index] = 0 }
             for index in 0..<32 where random.below(2) == 0 {
                 x[x.count - 1 - index] *= [0x1p-110, 0x1p100][rows % 2]
@@ -209,7 +209,7 @@ private let quantized: [WeightFormat] = WeightFormat.allCases.filter { $0 != .fl
         format: WeightFormat
     ) {
         var random = SeededRandom(seed: 55)
-        // Eight panels, the last one narrow: streams of two and of three leave some.
+        // Eight panels, the last one partial, so that two or three streams leave a remainder.
         let scene = Scene(format, outputs: 229, blocks: 2, &random)
         for rows in 1...7 {
             let x = random.numbers(rows * scene.inputs)
@@ -229,7 +229,7 @@ private let quantized: [WeightFormat] = WeightFormat.allCases.filter { $0 != .fl
     func `the largest whole numbers overflow no sum`(format: WeightFormat, byte: UInt8) {
         var random = SeededRandom(seed: 56)
         let scene = Scene(format, outputs: 40, blocks: 2, byte: byte, &random)
-        // Rounded to 127 and -127: all alike, and in turn.
+        // Inputs that quantize to 127 and -127, both constant and alternating.
         for pattern in [[1, 1], [-1, -1], [1, -1]] as [[Float]] {
             let row = (0..<scene.inputs).map { pattern[$0 % 2] }
             let expected = bits(scene.product(row))
@@ -282,6 +282,7 @@ private let quantized: [WeightFormat] = WeightFormat.allCases.filter { $0 != .fl
         }
     }
 
+    /// Quantized blocks and their expected dequantized values.
     @Test func `blocks of other tools have the values that other tools give them`() throws {
         struct Reference: Decodable {
             struct Vector: Decodable {
@@ -316,7 +317,7 @@ private let quantized: [WeightFormat] = WeightFormat.allCases.filter { $0 != .fl
         #expect(seen == WeightFormat.allCases.filter { $0 != .mxfp4 }.count)
     }
 
-    /// The expected numbers are those of gguf-py.
+    /// The expected values come from gguf-py.
     @Test func `blocks of MXFP4 have the values that another tool gives them`() {
         let blocks: [UInt8] = [
             120, 80, 97, 114, 131, 148, 165, 182, 199, 216, 233, 250, 11, 28, 45, 62, 79,

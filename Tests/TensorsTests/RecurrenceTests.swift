@@ -2,7 +2,7 @@ import Foundation
 import Tensors
 import Testing
 
-/// What `Scripts/exact_1.py` computed for layers that keep a state.
+/// The test vectors that `Scripts/exact_1.py` computed for recurrent layers.
 private struct StateVectors: Decodable {
     struct Convolution: Decodable {
         var taps, width, rows: Int
@@ -30,7 +30,7 @@ private func numbers(_ text: String) -> [Float] {
 @Suite struct `a layer with a state` {
     private let levels = KernelLevel.allCases.filter(\.isSupported)
 
-    /// In one step, and in steps of one row.
+    /// Runs the rows both in a single step and one at a time.
     @Test func `convolves rows to the bits of the vectors`() throws {
         let given = try StateVectors.load().convolution
         let (x, expected) = (numbers(given.x), numbers(given.y).map(\.bitPattern))
@@ -65,7 +65,7 @@ private func numbers(_ text: String) -> [Float] {
         let rates = zip(numbers(given.decays), numbers(given.rates)).flatMap { [$0, $1] }
         let heads = Kernels.DeltaHeads(keyHeads: [0], keyHeadCount: 1, headSize: size)
         for level in levels {
-            // States may begin anywhere in their buffer.
+            // The state may start at any offset in its buffer.
             for (count, offset) in [(1, 0), (1, 3), (rowCount, 0)] {
                 var old = FloatBuffer(count: offset + size * size)
                 var new = FloatBuffer(count: offset + size * size)

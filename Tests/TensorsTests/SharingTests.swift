@@ -2,7 +2,7 @@ import Primitives
 import Tensors
 import Testing
 
-/// Operations on rows that are no products: enough of them that a pool gets several parts.
+/// Tests the row operations other than matmuls, with enough rows to split them into several parts.
 @Suite struct `sharing rows out` {
     private static let (rowCount, heads, headSize) = (100, 8, 64)
     private static let width = heads * headSize
@@ -21,7 +21,7 @@ import Testing
         return FloatVector(bytes: WeightBytes(copying: bytes), byteOffset: 0, count: Self.width)
     }
 
-    /// The bits that every operation leaves, one after the other.
+    /// Returns the output bits of each operation in turn.
     private func results(_ kernels: Kernels, _ pool: some ParallelFor) -> [[UInt32]] {
         let (rowCount, width) = (Self.rowCount, Self.width)
         let rows = RowLayout(stride: width)

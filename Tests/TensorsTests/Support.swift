@@ -2,7 +2,7 @@ import Foundation
 import Primitives
 import Tensors
 
-/// Levels that this machine can run, the scalar one left out; the others are named loudly.
+/// The non-scalar SIMD targets that this CPU supports. The others are reported as skipped.
 let fastLevels: [KernelLevel] = {
     let fast = KernelLevel.allCases.filter { $0 != .scalar }
     let missing = fast.filter { !$0.isSupported }.map(\.rawValue).joined(separator: ", ")
@@ -13,17 +13,17 @@ let fastLevels: [KernelLevel] = {
 let scalar = Kernels(level: .scalar)
 
 extension SeededRandom {
-    /// Between -1 and 1, with a few numbers a hundred times as large.
+    /// Returns a value between -1 and 1, or occasionally one 100 times as large.
     mutating func number() -> Float {
         below(50) == 0 ? even() * 100 : even()
     }
 
-    /// Evenly between -1 and 1.
+    /// Returns a uniform value between -1 and 1.
     mutating func even() -> Float { Float(below(2_000_001) - 1_000_000) / 1_000_000 }
 
     mutating func numbers(_ count: Int) -> [Float] { (0..<count).map { _ in number() } }
 
-    /// A Float32 of any finite bits.
+    /// Returns a Float32 with a random finite bit pattern.
     mutating func anyFinite() -> Float {
         while true {
             let value = Float(bitPattern: UInt32(truncatingIfNeeded: next()))
@@ -68,7 +68,8 @@ func vector(_ numbers: [Float]) -> FloatVector {
     return FloatVector(bytes: WeightBytes(copying: bytes), byteOffset: 0, count: numbers.count)
 }
 
-/// Claims several members and runs the parts backwards: order must not matter.
+/// An executor that reports several threads and runs the parts in reverse order, which must not
+/// affect results.
 struct BackwardFor: ParallelFor {
     let threadCount: Int
 
@@ -77,14 +78,14 @@ struct BackwardFor: ParallelFor {
     }
 }
 
-/// Distance in units in the last place between a result and a reference in double.
+/// Returns the error of a result in ulp, relative to a Float64 reference.
 func ulps(_ value: Float, _ reference: Double) -> Double {
     let nearest = Float(reference)
     let unit = nearest.magnitude < .leastNormalMagnitude ? Float.leastNonzeroMagnitude : nearest.ulp
     return (Double(value) - reference).magnitude / Double(unit)
 }
 
-/// A file of the reference models; nil, said loudly, where they are not here.
+/// Reads a file from the reference models. Prints a notice and returns nil if it is absent.
 func reference(_ name: String) -> Data? {
     let path = ProcessInfo.processInfo.environment["BORED_REFERENCE"] ?? "../shared/models"
     let data = try? Data(contentsOf: URL(filePath: path).appending(path: name))
@@ -92,7 +93,7 @@ func reference(_ name: String) -> Data? {
     return data
 }
 
-/// A cache of one layer with all its pages.
+/// Creates a single-layer cache with all its pages allocated.
 func makeCache(
     headCount: Int, headSize: Int, valueSize: Int? = nil, capacity: Int,
     pagePositionCount: Int = 64
@@ -106,7 +107,7 @@ func makeCache(
 }
 
 extension KeyValueCache {
-    /// Writes and holds positions of the only layer.
+    /// Writes and commits positions in a single-layer cache.
     mutating func append(
         keys: borrowing FloatBuffer, keyLayout: RowLayout, values: borrowing FloatBuffer,
         valueLayout: RowLayout, rowCount: Int

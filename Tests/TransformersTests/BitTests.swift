@@ -3,21 +3,21 @@ import Tensors
 import Testing
 import Transformers
 
-/// Shapes that differ in what the kernels have to do: whole panels or rests, one head to a group or
-/// several, heads smaller and larger than a panel.
+/// Small model shapes that exercise different kernel paths: full or partial panels, one or several
+/// query heads per KV head, and heads smaller or larger than a panel.
 enum SmallShape: String, CaseIterable, Sendable {
     case wholePanels, rests, largeHeads, oddHeads
-    /// Everything that Gemma, Phi and Mixtral do otherwise.
+    /// The ways in which Gemma, Phi and Mixtral differ from Llama.
     case sandwiched, parallel, experts, someDense
-    /// Two terms, heads of queries that share cached ones, a window.
+    /// Two-term mode with grouped-query attention and a sliding window.
     case twoTerms
-    /// States in three of four layers, a gate behind attention, experts beside a shared one.
+    /// Gated DeltaNet in three of four layers, gated attention, and experts with a shared expert.
     case deltaNet
     case latent, latentTwoTerms
     case convolutions
-    /// Heads by layer, inputs of their own, keys and values of earlier layers.
+    /// Per-layer head sizes, per-layer embeddings, and KV sharing between layers.
     case borrowing
-    /// Sinks, biases everywhere, clamped gates.
+    /// Attention sinks, biases everywhere, and clamped SwiGLU.
     case sinks
 
     static let ofSecondVersion: [SmallShape] = [
@@ -156,7 +156,7 @@ enum SmallShape: String, CaseIterable, Sendable {
     func model() throws -> LocalModel { RandomModel.make(shape: try make(), seed: 11) }
 }
 
-/// Parts in reverse order, and told of as if four members shared them.
+/// An executor that reports four threads and runs the parts in reverse order.
 private struct ReversedFor: ParallelFor {
     var threadCount: Int { 4 }
     func run(partCount: Int, work: Int, isLocal: Bool, _ part: @Sendable (Int) -> Void) {
@@ -167,7 +167,7 @@ private struct ReversedFor: ParallelFor {
 private let ids = (0..<75).map { ($0 * 37 + 11) % 100 }
 
 extension LocalModel {
-    /// The hidden rows of `ids` after the last layer, computed in steps of the given sizes.
+    /// Returns the last layer's hidden states for `ids`, computed in steps of the given sizes.
     fileprivate func rows(
         stepSizes: [Int], activations: ActivationFormat = .f32, kernels: Kernels = fastestKernels,
         pool: some ParallelFor = SerialFor()
@@ -226,7 +226,7 @@ extension LocalModel {
                 forward.run(
                     Array(model.layers[first.range]), hidden: &hidden, startPosition: start,
                     rowCount: count, cache: firstState, scratch: &scratch, pool: SerialFor())
-                // As over a wire: numbers out of one buffer and into another.
+                // Copy the activations between buffers, as the network would.
                 var received = FloatBuffer(count: 40 * shape.rowSize)
                 received.write(hidden.array(0..<count * shape.rowSize))
                 forward.run(
@@ -270,7 +270,7 @@ extension LocalModel {
         var scratch = ForwardScratch(shape: shape, rowCountMaximum: ids.count)
         var hidden = FloatBuffer(count: ids.count * width)
         var random = SeededRandom(seed: 9)
-        // Three requests with the same ids, in formats and steps of their own, as one batch.
+        // Batch three requests with the same tokens but different formats and step sizes.
         let states = ActivationFormat.allCases.map { format in
             let state = RequestKVCache(shape: shape, layers: shape.layers, capacity: ids.count)
             state.activations = format
@@ -303,7 +303,7 @@ extension LocalModel {
         }
     }
 
-    /// Guessed rows that did not hold: the others are run again, or were kept.
+    /// After draft tokens are rejected, the accepted ones are either replayed or still cached.
     @Test(arguments: SmallShape.allCases) func `come again when the last rows are taken back`(
         small: SmallShape
     ) throws {

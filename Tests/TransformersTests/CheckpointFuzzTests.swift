@@ -4,12 +4,13 @@ import Primitives
 import Testing
 import Transformers
 
-/// Files with bytes changed, cut or repeated: every one is read or refused, none crashes.
+/// Fuzzes the checkpoint readers with changed, truncated or repeated bytes. Every file must be read
+/// or rejected without a crash.
 struct CheckpointFuzzTests {
     static let seeds: [UInt64] = [1, 2, 3, 4]
     static let caseCount = 3_000
 
-    /// One to four changes of the kinds that break parsers.
+    /// Applies one to four mutations of the kinds that break parsers.
     static func mutate(_ bytes: [UInt8], _ random: inout SeededRandom) -> [UInt8] {
         var bytes = bytes
         for _ in 0...random.below(4) where !bytes.isEmpty {
@@ -34,7 +35,7 @@ struct CheckpointFuzzTests {
         return bytes
     }
 
-    /// Reads everything that a checkpoint offers; true where nothing was thrown.
+    /// Reads everything in a checkpoint. Returns true if nothing threw.
     static func readAll(_ open: () throws(CheckpointError) -> Checkpoint) -> Bool {
         do throws(CheckpointError) {
             let checkpoint = try open()
@@ -59,7 +60,7 @@ struct CheckpointFuzzTests {
             }
             if isRead { readCount += 1 }
         }
-        // Changes of weights are harmless, changes of the header are not.
+        // Mutated weights are harmless, but a mutated header is not.
         #expect(readCount > 0 && readCount < Self.caseCount, "seed \(seed)")
     }
 

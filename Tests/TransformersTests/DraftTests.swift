@@ -3,7 +3,7 @@ import Tensors
 import Testing
 import Transformers
 
-/// Guesses from outside: what a test wants guessed.
+/// A drafter whose proposals come from a closure that the test supplies.
 private final class ScriptedDrafter: Drafter {
     let guess: ([Int], Int) -> [Int]
     init(_ guess: @escaping ([Int], Int) -> [Int]) { self.guess = guess }
@@ -24,7 +24,7 @@ private func makeGeneration(
 }
 
 @Suite struct `drafting ahead` {
-    /// The answer, and what was drafted and held.
+    /// Returns the response and the counts of drafted and accepted tokens.
     private func answer(
         _ model: LocalModel, _ drafter: (any Drafter)?, temperature: Float, telling: Int = .max
     ) throws -> (ids: [Int], drafted: Int, held: Int) {
@@ -49,7 +49,7 @@ private func makeGeneration(
         var random = SeededRandom(seed: 9)
         let drafters: [any Drafter] = [
             PromptLookup(),
-            // All right, all wrong, right now and then.
+            // Drafts that are always right, always wrong, and sometimes right.
             ScriptedDrafter { ids, count in Array(whole.dropFirst(ids.count).prefix(count)) },
             ScriptedDrafter { ids, count in
                 whole.dropFirst(ids.count).prefix(count).map { ($0 + 1) % 100 }
@@ -73,7 +73,7 @@ private func makeGeneration(
             let drafted = try answer(model, drafter, temperature: temperature)
             #expect(drafted.ids == plain, "drafter \(index)")
             #expect(drafted.drafted > 0 || index == 0)
-            // The truth always holds; the model itself guesses from the text first.
+            // Correct drafts are always accepted. The model drafter tries prompt lookup first.
             if index == 1 { #expect(drafted.held == drafted.drafted) }
             if index == 4 { #expect(drafted.held > 0) }
             if index == 2 { #expect(drafted.held == 0) }
@@ -105,9 +105,9 @@ private func makeGeneration(
         let prompt = Array(1...37)
         let long = try answer(prompt, 12)
         #expect(try answer(prompt, 12, PromptLookup()) == long)
-        // How far an answer may go changes none of its tokens.
+        // The token limit does not change any token of the response.
         for count in 1...12 { #expect(try answer(prompt, count) == Array(long.prefix(37 + count))) }
-        // Nor does where the prompt ends; the first 40 ids need the plain divisors only.
+        // Neither does the prompt length. The first 40 tokens need only the short RoPE factors.
         for split in 38...48 {
             #expect(try answer(Array(long.prefix(split)), 49 - split) == long, "\(split)")
         }
@@ -117,9 +117,9 @@ private func makeGeneration(
         let lookup = PromptLookup()
         #expect(lookup.draft(after: [1, 2, 3, 4, 5], count: 3).isEmpty)
         #expect(lookup.draft(after: [1, 2, 3, 4, 5, 2, 3, 4], count: 3) == [5, 2, 3])
-        // Two ids that agree do where three do not; the last place counts.
+        // A 2-gram match applies if no 3-gram matches, and the latest occurrence wins.
         #expect(lookup.draft(after: [1, 2, 3, 4, 5, 2, 3, 4, 9, 3, 4], count: 2) == [9, 3])
-        // A loop goes on.
+        // A repeating pattern is continued.
         #expect(PromptLookup().draft(after: [7, 8, 7, 8, 7], count: 5) == [8, 7, 8, 7, 8])
         #expect(PromptLookup().draft(after: [7], count: 5).isEmpty)
         #expect(PromptLookup().draft(after: [], count: 5).isEmpty)
@@ -127,7 +127,8 @@ private func makeGeneration(
 }
 
 @Suite struct `what drafts cost` {
-    /// The virtual time of an answer of `tokenCount` ids whose truth is `truth(position)`.
+    /// Returns the simulated time to generate `tokenCount` tokens, where `truth(position)` is the
+    /// correct token.
     private func time(
         tokenCount: Int, drafter: (any Drafter)?, perRow: UInt64, truth: (Int) -> Int
     ) throws -> UInt64 {

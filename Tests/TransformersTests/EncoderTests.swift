@@ -39,7 +39,7 @@ import Transformers
             let encoder = try randomEncoder(pooling: pooling)
             return [[7], [7, 30, 2]].map { encoder.embed($0) }
         }
-        // One row is its own mean.
+        // For a single token, mean pooling equals CLS pooling.
         #expect(vectors[0][0] == vectors[1][0])
         #expect(vectors[0][1] != vectors[1][1])
         for vector in vectors.joined() {

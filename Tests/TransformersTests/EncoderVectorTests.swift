@@ -5,7 +5,7 @@ import ModelFiles
 import Testing
 import Transformers
 
-/// Small encoders of each kind, and the vectors that transformers makes
+/// Compares small encoders of each kind with the embeddings that transformers computes
 /// (Tests/Vectors/encoders.py).
 struct EncoderVectorTests {
     private static let vectors: JSONValue? = {

@@ -4,8 +4,7 @@ import Tensors
 import Testing
 import Transformers
 
-/// Layers whose experts, or heads, are computed together: as large models have them, with rounded
-/// rows in one term.
+/// Layer types whose experts or heads are computed as a batch, in one-term mode like large models.
 enum JoinedLayers: CaseIterable {
     case experts, latentHeads, deltaNet
 
@@ -85,13 +84,13 @@ enum JoinedLayers: CaseIterable {
                 model.layers, hidden: &hidden, batch: batch, scratch: &scratch, pool: SerialFor())
             return Int(bored_allocation_count() - start)
         }
-        // The first takes a page and the scratch.
+        // The first step allocates a page and the scratch memory.
         #expect(step(0) > 0)
         #expect((1..<30).map { step($0) }.allSatisfy { $0 == 0 })
     }
 }
 
-/// Programs that are not optimised allocate for every closure.
+/// Whether this is an optimized build. Debug builds allocate for every closure.
 private let isOptimized: Bool = {
     #if DEBUG
         print("SKIPPED: allocations are counted in release mode alone")
@@ -101,7 +100,7 @@ private let isOptimized: Bool = {
     #endif
 }()
 
-/// Parts in reverse order, and told of as if three threads shared them.
+/// An executor that reports three threads and runs the parts in reverse order.
 private struct BackwardFor: ParallelFor {
     var threadCount: Int { 3 }
     func run(partCount: Int, work: Int, isLocal: Bool, _ part: @Sendable (Int) -> Void) {

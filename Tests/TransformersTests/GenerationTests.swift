@@ -1,7 +1,7 @@
 import Testing
 import Transformers
 
-/// Logits under which the token after `ids` is their sum modulo 10.
+/// Returns logits whose top token is the sum of `ids` modulo 10.
 private func logits(after ids: some Sequence<Int>) -> [Float] {
     var logits = [Float](repeating: 0, count: 10)
     logits[ids.reduce(0, +) % 10] = 1
@@ -22,14 +22,14 @@ extension Generation {
     }
 }
 
-/// Guesses that the last id comes again and again.
+/// A drafter that always repeats the last token.
 private final class Repeater: Drafter {
     func draft(after ids: [Int], count: Int) -> [Int] {
         Array(repeating: ids[ids.count - 1], count: count)
     }
 }
 
-/// Runs to the end and returns the steps that were asked for.
+/// Runs a generation to the end and returns the steps that it issued.
 private func run(_ generation: inout Generation) -> [Generation.Rows] {
     var steps: [Generation.Rows] = []
     while let rows = generation.nextRows() {
@@ -70,7 +70,7 @@ private func run(_ generation: inout Generation) -> [Generation.Rows] {
             sizes(300) == [32, 32, 30, 30, 24, 24, 18, 18, 18, 12, 12, 12, 12, 12, 6, 8])
         #expect(sizes(7) == [7] && sizes(9) == [6, 3])
         for count in 1...600 { #expect(sizes(count).reduce(0, +) == count) }
-        // Where nothing overlaps, nothing shrinks.
+        // Without pipelining, the prefill chunks do not shrink.
         settings.lastStepRowCount = .max
         #expect(sizes(100) == [32, 32, 32, 4])
     }
@@ -84,7 +84,7 @@ private func run(_ generation: inout Generation) -> [Generation.Rows] {
             #expect(generation.ids.count == count && generation.cachePositionCount == 5)
             let next = generation.nextRows(draftedBy: Repeater())
             var rows = try #require(next)
-            // No guess lies in a row that the caches have no room for.
+            // Draft tokens never exceed the cache's capacity.
             #expect(rows.start + rows.rowCount <= 5)
             rows.draft = []
             _ = generation.accept(rows, logits: logits(after: generation.ids))
@@ -92,7 +92,7 @@ private func run(_ generation: inout Generation) -> [Generation.Rows] {
         #expect(generation.cachePositionCount == 10)
         generation.rewind()
         #expect(generation.nextRows() == Generation.Rows(start: 0, count: 6, yieldsToken: true))
-        // An answer that ends before never asks.
+        // A response that ends within the original context never needs larger caches.
         let short = try Generation(
             promptIDs: [1], settings: GenerationSettings(maximumTokenCount: 3), vocabularySize: 10,
             contextLength: 100, originalContextLength: 5)

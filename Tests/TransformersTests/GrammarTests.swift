@@ -4,7 +4,7 @@ import Tensors
 import Testing
 import Transformers
 
-/// One id for each character that can be seen, and 99 for the end.
+/// One token per printable ASCII character, with 99 as the end-of-sequence token.
 private let characters = (0..<100).map { $0 < 95 ? [UInt8($0 + 32)] : [] }
 private let vocabulary = GrammarVocabulary(tokens: characters, endIDs: [99])
 
@@ -18,7 +18,7 @@ private func schema(_ text: String) throws -> Grammar {
     try Grammar(schema: JSONValue(parsing: Array(text.utf8)))
 }
 
-/// Proposes what it was told, or something else now and then.
+/// A drafter that proposes a known sequence, with a wrong token at chosen positions.
 private final class Foreteller: Drafter {
     let ids: [Int]
     let isWrong: (Int) -> Bool
@@ -46,7 +46,7 @@ private final class Foreteller: Drafter {
             promptIDs: prompt, settings: settings, vocabularySize: 100, contextLength: 128)
     }
 
-    /// The next token under these logits.
+    /// Samples the next token from `logits`.
     private func step(_ generation: inout Generation, _ logits: [Float]) throws -> Int? {
         let next = generation.nextRows()
         return generation.accept(try #require(next), logits: logits.span)
@@ -94,10 +94,10 @@ private final class Foreteller: Drafter {
         logits[ids("z")[0]] = 50
         logits[ids("n")[0]] = 1
         #expect(try step(&generation, logits) == ids("n")[0])
-        // The log-probabilities are the model's own.
+        // The logprobs come from the unmasked logits.
         #expect(generation.likelihoods[0].best[0].id == ids("z")[0])
         #expect(generation.likelihoods[0].chosen.value < -48)
-        // Where the model gives no chance to what is allowed, that comes all the same.
+        // An allowed token is chosen even if the model gives it zero probability.
         logits[ids("o")[0]] = -.infinity
         #expect(try step(&generation, logits) == ids("o")[0])
         #expect(generation.finishReason == .stop)

@@ -9,7 +9,7 @@ import Transformers
         return try (0..<builder.pieceCount).map { index throws in try builder.build(index) }
     }
 
-    /// The message of the error that building such a model ends with.
+    /// Returns the error message from importing `tiny`.
     private func message(_ tiny: TinyCheckpoint) throws -> String {
         let checkpoint = try tiny.open()
         do throws(ModelError) {
@@ -33,7 +33,7 @@ import Transformers
         #expect(Array(pieces[2][up.offset..<up.offset + 2]) == [0x00, 0x3E])
         let norm = try #require(layout.section(.feedForwardNorm))
         #expect(Array(pieces[2][norm.offset..<norm.offset + 4]) == [0, 0, 0x10, 0x40])
-        // The second panel of 48 rows has 16 that exist; the others are zero, column by column.
+        // The second panel holds 16 of the 48 rows, and the rest of each column is zero.
         for column in 0..<32 {
             let start = up.offset + (32 + column) * 64
             #expect(pieces[2][start + 32..<start + 64].allSatisfy { $0 == 0 })
@@ -55,7 +55,7 @@ import Transformers
             let text = try message(TinyCheckpoint(changes: ["blk.1.ffn_up.weight": number]))
             #expect(text.contains("blk.1.ffn_up.weight") && text.contains("65504"))
         }
-        // Rounds to 65,504, the largest that there is.
+        // Rounds to 65,504, the largest finite Float16.
         let text = try message(TinyCheckpoint(changes: ["blk.1.ffn_up.weight": 65_519]))
         #expect(text == "no error")
     }
@@ -78,7 +78,7 @@ import Transformers
         var readCount = 0
         for _ in 0..<400 {
             var bytes = whole
-            // The head has the metadata and the list of tensors; the rest is numbers.
+            // Mutate the start of the file, which holds the metadata and the tensor list.
             for _ in 0...random.below(3) { bytes[random.below(2_000)] = UInt8(random.below(256)) }
             if random.below(8) == 0 { bytes.removeLast(random.below(bytes.count)) }
             let file = NamedRegion(name: "mutated.gguf", region: Region(bytes))
@@ -105,7 +105,7 @@ import Transformers
     }
 }
 
-/// Memory outside of any array, as a program's constants are.
+/// Owns memory outside any array, like a program's embedded constants.
 @safe private final class Owner: Sendable {
     nonisolated(unsafe) let memory: UnsafeMutableRawBufferPointer
 

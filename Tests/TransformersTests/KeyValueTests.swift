@@ -6,7 +6,7 @@ import Transformers
 
 private let ids = (0..<150).map { ($0 * 29 + 5) % 100 }
 
-/// Rows through all layers of a model, with the buffers that this takes.
+/// Runs tokens through all layers of a model and owns the necessary buffers.
 private struct Runner: ~Copyable {
     let model: LocalModel
     let forward: Forward
@@ -24,7 +24,7 @@ private struct Runner: ~Copyable {
         run([(range, state)])[0]
     }
 
-    /// The hidden rows of each part of one batch.
+    /// Runs one batch and returns the hidden states of each part.
     mutating func run(_ parts: [(range: Range<Int>, state: RequestKVCache)]) -> [[UInt32]] {
         let all = parts.flatMap { ids[$0.range] }
         model.ends.embed(all[...], into: &hidden, kernels: fastestKernels)
@@ -46,7 +46,8 @@ private struct Runner: ~Copyable {
 @Suite struct `the memory of a request` {
     @Test func `is promised whole and taken page by page`() throws {
         let shape = try SmallShape.wholePanels.make()
-        // A page: 32 positions of 4 layers, 2 heads of 16 numbers in whole panels of values.
+        // A page holds 32 positions of 4 layers with 2 heads of size 16, and values are padded to
+        // whole panels.
         let pageByteCount = 32 * 4 * 2 * (16 + 32) * 2
         let pool = KeyValuePool(byteLimit: 5 * pageByteCount)
         let first = try pool.open(shape: shape, layers: shape.layers, capacity: 65)
@@ -70,7 +71,7 @@ private struct Runner: ~Copyable {
         #expect(pool.figures.pageByteCount == 2 * pageByteCount)
     }
 
-    /// States of recurrent layers go there as well, but otherwise.
+    /// Recurrent layers are excluded, because their state migrates by a different path.
     @Test(arguments: SmallShape.allCases.filter { ![.deltaNet, .convolutions].contains($0) })
     func `goes to another holder as bytes`(
         small: SmallShape
@@ -106,7 +107,7 @@ private struct Runner: ~Copyable {
         var runner = Runner(try small.model())
         let shape = runner.model.shape
         let requestCount = 2 + random.below(5)
-        // The same ids at the same positions: what differs is how they come.
+        // The same tokens at the same positions, batched differently.
         let alone = RequestKVCache(shape: shape, layers: shape.layers, capacity: 128)
         let expected = runner.run(0..<128, alone)
         let states = (0..<requestCount).map { _ in
@@ -147,11 +148,11 @@ private struct Runner: ~Copyable {
                 runner.model.layers, hidden: &runner.hidden, batch: batch,
                 scratch: &runner.scratch, pool: pool)
         }
-        // The first takes a page and the scratch.
+        // The first step allocates a page and the scratch memory.
         step(&runner)
         let before = bored_allocation_count()
         let probe = [UInt8](repeating: 1, count: states.count)
-        // Where nothing is counted, no count below would say anything.
+        // Verify that allocations are counted, or the check below would be meaningless.
         #expect(bored_allocation_count() > before && probe.count == 3)
         let start = bored_allocation_count()
         for _ in 0..<30 { step(&runner) }

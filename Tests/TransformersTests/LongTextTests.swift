@@ -2,8 +2,9 @@ import ModelFiles
 import Testing
 import Tokenizers
 
+/// Tests that long inputs stay within the pre-tokenizer's step limit.
 struct LongTextTests {
-    /// Patterns of models that people use, at texts that give them most to do.
+    /// Runs the pre-tokenizer patterns of popular models on their worst-case inputs.
     @Test(arguments: [" ", "a", "\n", "1", "é", "ab ", "\u{4E2D}"])
     func `long texts of one kind stay within what a pattern may take`(part: String) throws {
         let text = String(repeating: part, count: 60_000)

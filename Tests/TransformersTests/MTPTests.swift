@@ -3,13 +3,14 @@ import Tensors
 import Testing
 import Transformers
 
-/// What transformers drafts with the MTP layer of a random model (mtp.py).
+/// The tokens that transformers drafts with a random model's MTP layer (mtp.py).
 private struct MTPVectors: Decodable {
+    /// One input length and the tokens drafted for it.
     struct Case: Decodable {
-        /// Of the ids, how many are there.
+        /// The number of leading `ids` given as input.
         var count: Int
         var drafted: [Int]
-        /// The least by which one of these was better than the next best.
+        /// The smallest margin between a drafted token and its runner-up.
         var margin: Float
     }
 
@@ -53,8 +54,7 @@ private struct MTPVectors: Decodable {
         #expect(drafted.draftedCount > 0)
     }
 
-    /// Each token of this model follows from the one before it alone, and so does each that its
-    /// layer drafts.
+    /// In this model each token depends only on the previous one, and so does each MTP draft.
     @Test func `foretells the tokens that follow`() throws {
         let shape = try SmallShape.sinks.make()
         let mtpShape = try shape.mtpShape()
@@ -70,7 +70,7 @@ private struct MTPVectors: Decodable {
         own.replace(
             .mtpFinalNorm, of: layout,
             by: Array(pieces[0][ends.offset..<ends.offset + ends.byteCount]))
-        // The embedding goes through as it is, and the row of the position before is left out.
+        // Pass the embedding through unchanged and ignore the previous hidden state.
         var rows: [UInt8] = []
         for first in stride(from: 0, to: width, by: PieceLayout.panelRowCount) {
             let count = min(PieceLayout.panelRowCount, width - first)
@@ -119,7 +119,8 @@ extension [Float] {
 }
 
 extension [UInt8] {
-    /// The piece with what its layer adds to a row set to 0.
+    /// Returns the piece with its output projections zeroed, so that the layer adds nothing to the
+    /// residual stream.
     fileprivate func silenced(_ layout: PieceLayout) -> [UInt8] {
         var piece = self
         let roles: Set<PieceLayout.Role> = [

@@ -2,7 +2,7 @@ import Primitives
 import Testing
 import Transformers
 
-/// A small valid shape; tests change one thing of it.
+/// Creates a small valid shape, of which each test changes one property.
 func makeShape(
     layerCount: Int = 3, hiddenSize: Int = 64, feedForwardSize: Int = 172, headCount: Int = 8,
     keyValueHeadCount: Int = 4, headSize: Int = 8, vocabularySize: Int = 100,
@@ -22,7 +22,7 @@ func makeShape(
 }
 
 extension UncheckedShape {
-    /// Every number as no plain model has it, for heads of 8 of which 4 turn.
+    /// Sets every parameter to a non-default value, for heads of size 8 with 4 RoPE dimensions.
     mutating func makeUnusual(layerCount: Int) {
         rotation.size = 4
         rotation.localBase = 100
@@ -66,7 +66,7 @@ extension UncheckedShape {
         for count in bytes.indices {
             #expect(throws: ModelError.self) { try ModelShape(decoding: Array(bytes[..<count])) }
         }
-        // The same parts behind a first version are something else.
+        // The same bytes are invalid when labeled as version 1.
         #expect(throws: ModelError.self) { try ModelShape(decoding: [1] + bytes.dropFirst()) }
         var random = SeededRandom(seed: 5)
         for _ in 0..<5_000 {
@@ -84,7 +84,7 @@ extension UncheckedShape {
         let new = try makeShape { $0.architecture = .nomicBERT }
         #expect(old.encoded[0] == 1 && new.encoded[0] == 2 && new.codingVersion == 2)
         #expect(try ModelShape(decoding: new.encoded) == new)
-        // The same with the other version, and without any part, is no shape.
+        // Neither shape is valid when encoded in the other version, even with no feature flags.
         #expect(throws: ModelError.self) {
             try ModelShape(decoding: [1] + new.encoded.dropFirst().dropLast(4))
         }
@@ -130,9 +130,9 @@ extension UncheckedShape {
                 1, 1, 1, 0, 0, 0, 3, 64, 0xAC, 1, 8, 4, 8, 100, 0x80, 1,
                 0xAC, 0xC5, 0x27, 0x37, 0, 0x40, 0x1C, 0x46, 4,
                 0, 0, 0x80, 0x3F, 0, 0, 0, 0x40, 0, 0, 0x80, 0x40, 0, 0, 0, 0x41,
-                // No part of a head, no local base, scale 1, no long divisors, no original context.
+                // Full-head RoPE, no local base, scale 1, no long divisors, no original context.
                 0, 0, 0, 0, 0, 0, 0, 0x80, 0x3F, 0, 0,
-                // Attention's usual scale, no caps, embedding times 1, no window, no experts.
+                // Default attention scale, no soft caps, embedding scale 1, no window, no experts.
                 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0x80, 0x3F, 0, 0, 0,
             ])
     }
@@ -191,7 +191,7 @@ extension UncheckedShape {
         #expect(throws: ModelError.self) { try makeShape(rotaryDivisors: [1, 0, 1, 1]) }
     }
 
-    /// An unknown one, a first row without an encoder, two activations.
+    /// An unknown flag, CLS pooling without an encoder, and two activations.
     @Test(arguments: [0x10_0000, 0x1_0000, 0x1800] as [UInt32])
     func `refuses options that no model has`(options: UInt32) throws {
         var bytes = try makeShape().encoded
@@ -221,7 +221,7 @@ extension UncheckedShape {
             change(&other)
             #expect(throws: ModelError.self) { try makeShape { $0.feedForward.experts = other } }
         }
-        // A piece as large as no piece may be, in a layer that is not the first.
+        // An oversized piece is detected even if it is not the first layer's.
         experts.denseSize = Limits.layerWidth
         #expect(throws: ModelError.self) {
             try makeShape(hiddenSize: 1 << 16) { $0.feedForward.experts = experts }

@@ -3,7 +3,7 @@ import ModelFiles
 import Testing
 import Tokenizers
 
-/// Where files say what ends a turn.
+/// Tests how the end-of-turn token is found in a model's files.
 struct NamedEndTests {
     private static let tokenizer = """
         {"model": {"type": "BPE", "vocab": {"a": 0, "</s>": 1, "<|reply_end|>": 2}, "merges": []},
@@ -53,14 +53,14 @@ struct NamedEndTests {
     }
 }
 
-/// Pre-tokenizers of GGUF files, by their names.
+/// Tests the pre-tokenizers that GGUF files select by name.
 struct NamedPatternTests {
     private func ids(_ pre: String, _ text: String) throws -> [Int] {
         var builder = GGUFBuilder()
         builder.add("general.architecture", "llama")
         builder.add("tokenizer.ggml.model", "gpt2")
         builder.add("tokenizer.ggml.pre", pre)
-        // U+0301 is the bytes CC 81, which vocabularies write as these two characters.
+        // U+0301 is the bytes CC 81, which byte-level vocabularies spell as these two characters.
         builder.add("tokenizer.ggml.tokens", ["a", "e", "Ì", "ģ", "Ìģ", "eÌģ", "eÌģa"])
         builder.add("tokenizer.ggml.merges", ["Ì ģ", "e Ìģ", "eÌģ a"])
         return try Tokenizer(TokenizerModel(builder.open())).encode(
@@ -74,7 +74,7 @@ struct NamedPatternTests {
     }
 }
 
-/// Settings of sentence-transformers that change a text.
+/// Tests the sentence-transformers settings that preprocess the input text.
 struct SentenceRuleTests {
     private func ids(_ text: String, _ files: [(name: String, text: String)]) throws -> [Int] {
         let tokenizer = """

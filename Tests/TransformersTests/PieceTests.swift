@@ -65,7 +65,7 @@ import Transformers
     @Test(arguments: [UInt64(1), 2, 3]) func `full of noise computes nonsense and goes on`(
         seed: UInt64
     ) throws {
-        // Any bits are numbers of some kind: infinities and NaNs among them.
+        // Every bit pattern is a valid weight, including infinities and NaNs.
         var random = SeededRandom(seed: seed)
         let pieces = (0...shape.layerCount).map { index in
             var bytes = index == 0 ? ends : layer

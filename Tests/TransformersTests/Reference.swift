@@ -3,7 +3,8 @@ import Foundation
 import Tensors
 import Transformers
 
-/// Models and expected results made by other implementations, where this machine has them.
+/// Access to the optional reference models and the results that other implementations computed for
+/// them.
 enum Reference {
     static let folder: URL = {
         if let path = ProcessInfo.processInfo.environment["BORED_REFERENCE"] {
@@ -14,7 +15,7 @@ enum Reference {
         return package.deletingLastPathComponent().appending(path: "shared/models")
     }()
 
-    /// Whether the models are there; says so once where they are not.
+    /// Whether the reference models are present. Prints a notice once if they are not.
     static let isPresent: Bool = {
         let isPresent = FileManager.default.fileExists(atPath: folder.path)
         if !isPresent {
@@ -28,7 +29,7 @@ enum Reference {
             type, from: try Data(contentsOf: folder.appending(path: "reference/" + path)))
     }
 
-    /// A GGUF file, or a directory of safetensors.
+    /// Opens a GGUF file or a safetensors directory.
     static func checkpoint(_ path: String) throws -> Checkpoint {
         let url = folder.appending(path: path)
         if path.hasSuffix(".gguf") { return try GGUF.open(try region(url)) }
@@ -48,8 +49,9 @@ enum Reference {
     }
 }
 
-/// What `reference/<model>.json` says of one file.
+/// The expected results for one model file, from `reference/<model>.json`.
 struct ReferenceSection: Decodable {
+    /// One prompt and its expected outputs.
     struct Case: Decodable {
         var prompt: String
         var promptIDs: [Int]
@@ -59,7 +61,8 @@ struct ReferenceSection: Decodable {
         var top5: [[[Float]]]
         var lastLogits: [Float]
 
-        /// Steps before the best token's lead is so small that it may be lost.
+        /// The number of steps before the top token's lead becomes small enough for rounding to
+        /// change it.
         var stepCount: Int { min(safeStepCount, greedyIDs.count) }
 
         enum CodingKeys: String, CodingKey {
@@ -73,6 +76,7 @@ struct ReferenceSection: Decodable {
         }
     }
 
+    /// A text and its expected perplexity.
     struct Perplexity: Decodable {
         var text: String
         var ids: [Int]
@@ -89,6 +93,7 @@ struct ReferenceSection: Decodable {
     var perplexity: [Perplexity]?
 }
 
+/// The expected results for each variant of a model, by name.
 struct ReferenceVariants: Decodable {
     var variants: [String: ReferenceSection]
 }

@@ -5,13 +5,13 @@ import Testing
 import Tokenizers
 import Transformers
 
-/// One file with the section that it is compared with.
+/// A model file and the section of reference results that it is compared with.
 struct ReferenceFile: Sendable, CustomTestStringConvertible {
     var path: String
     var section: String
-    /// Largest allowed distance of a logit from the float32 reference.
+    /// The maximum absolute difference between a logit and the Float32 reference.
     var tolerance: Float
-    /// Largest allowed relative distance of a perplexity.
+    /// The maximum relative difference in perplexity.
     var perplexityTolerance: Double
 
     var testDescription: String { path }
@@ -26,11 +26,11 @@ struct ReferenceFile: Sendable, CustomTestStringConvertible {
     }
 }
 
-/// Where the tolerances come from. Models of this size keep rounded numbers in two terms, which
-/// leaves what Float32 itself leaves, and, of rows rounded to 8 bits twice, some ten thousandths.
-/// F32 files lose their weights' last 13 bits, which is why they are compared with the section of
-/// the F16 file (the same weights after rounding), and once more, with a wider margin, with their
-/// own.
+/// The files under test and their tolerances. Models this small use two-term mode, so the only
+/// errors are Float32 rounding and a few ten-thousandths from two-term 8-bit activations. F32
+/// weights lose their last 13 bits on import. F32 files are therefore compared with the F16 file's
+/// section, which has the same weights after rounding, and again with their own section at a wider
+/// tolerance.
 private let files =
     [
         ReferenceFile(
@@ -89,13 +89,13 @@ private let files =
             perplexityTolerance: 0.00002),
     ] + recentFiles
 
-/// Models of 2025 and 2026, by the names that their files have.
+/// Models from 2025 and 2026, by file name.
 private let recentFiles = [
     "glm4moe", "minimax2", "qwen35", "qwen35moe", "gptoss", "glmflash", "deepseek3", "gemma4",
     "gemma4-e", "gemma4-moe", "ministral3", "mistral3", "granite", "olmo2", "olmo3", "smollm3",
     "lfm2",
 ].flatMap { name in
-    // gpt-oss's folder has MXFP4, which is multiplied with rows of 8 bits, rounded twice.
+    // The gpt-oss directory uses MXFP4, whose matmuls take two-term 8-bit activations.
     ["rand-\(name)-F16.gguf", "hf"].map { file in
         ReferenceFile(
             path: "random/rand-\(name)/\(file)", section: "rand-\(name)",
@@ -135,7 +135,7 @@ private let recentFiles = [
             let promptIDs = tokenizer.encode(
                 reference.prompt, addSpecial: true, parseSpecial: true)
             #expect(promptIDs == reference.promptIDs)
-            // Bytes that are no UTF-8 are shown in more than one way.
+            // Implementations differ in how they display invalid UTF-8.
             guard reference.stepCount >= reference.greedyIDs.count,
                 !reference.fullText.contains("\u{FFFD}")
             else { continue }

@@ -3,6 +3,7 @@ import Primitives
 import Testing
 import Transformers
 
+/// The test vectors for sampling, logprobs and the functions they depend on.
 private struct SamplingVectors: Decodable {
     struct Word: Decodable { var seed: String, position: Int, word: String }
     struct Exponential: Decodable { var x: String, y: String }
@@ -99,7 +100,7 @@ private func likelihoods(_ logits: [Float], of id: Int) -> LogProbabilities {
         #expect(vectors.penalized.count == 168)
         for vector in vectors.penalized {
             var sampler = Sampler(try vector.settings())
-            // Twice, because buffers are kept between draws.
+            // Run twice, because buffers are reused between draws.
             for _ in 0..<2 {
                 let chosen = vector.chosen.indices.map { position in
                     sampler.draw(
@@ -159,7 +160,7 @@ private func likelihoods(_ logits: [Float], of id: Int) -> LogProbabilities {
         #expect(abs(counts[2] - 900) < 200)
     }
 
-    /// What Protocol.md says under "Choice", with a sort of the whole vocabulary.
+    /// A naive implementation of the sampling in Protocol.md, which sorts the whole vocabulary.
     private func plainDraw(_ logits: [Float], _ settings: SamplingSettings, position: Int) -> Int {
         let ranked = logits.indices.sorted { (-logits[$0], $0) < (-logits[$1], $1) }
         let selected = settings.topK == 0 ? ranked : Array(ranked.prefix(settings.topK))
@@ -193,7 +194,8 @@ private func likelihoods(_ logits: [Float], of id: Int) -> LogProbabilities {
     @Test(arguments: UInt64(0)..<12)
     func `draws what a sort of the whole vocabulary gives`(seed: UInt64) throws {
         var random = SeededRandom(seed: seed)
-        // Wide, narrow, all but equal, and few different logits, both zeros among them.
+        // Logits with a wide range, a narrow range, nearly equal values, and few distinct values
+        // including both zeros.
         let logits = (0..<5_000).map { _ -> Float in
             let part = Float(random.below(1 << 20)) / Float(1 << 20)
             return switch seed % 4 {

@@ -3,6 +3,7 @@ import ModelFiles
 import Testing
 import Transformers
 
+/// Tests reading a model's recommended sampling parameters.
 struct SamplingDefaultsTests {
     private static func advice(inFolder text: String) throws -> SamplingDefaults {
         var builder = DirectoryBuilder()
@@ -32,7 +33,7 @@ struct SamplingDefaultsTests {
     @Test func `files that choose at all mean transformers' own values where they have none`()
         throws
     {
-        // As Gemma 3 has it.
+        // The settings that Gemma 3 ships with.
         let some = try Self.advice(inFolder: "{\"do_sample\": true, \"top_k\": 64}")
         #expect(some == SamplingDefaults(temperature: 1, topK: 64, topP: 1))
         #expect(try Self.advice(inFolder: "{\"eos_token_id\": [2, 3]}").isEmpty)

@@ -4,7 +4,7 @@ import Tensors
 import Testing
 import Transformers
 
-/// The shape that such a checkpoint's model has; what is wrong with it as the checkpoint's error.
+/// Reads a checkpoint's shape, throwing any failure as a `CheckpointError`.
 private func shape(_ checkpoint: Checkpoint) throws(CheckpointError) -> ModelShape {
     do throws(ModelError) {
         return try ModelShape(checkpoint)
@@ -64,7 +64,7 @@ private func shape(_ checkpoint: Checkpoint) throws(CheckpointError) -> ModelSha
         #expect(shape.attention.latent?.rank == 4)
     }
 
-    /// Both ways in which transformers names the part about text.
+    /// The two prefixes that transformers uses for a multimodal model's text tensors.
     @Test(arguments: ["language_model.model.", "model.language_model."])
     func `of a model that reads images, the part about text is read`(prefix: String) throws {
         var builder = DirectoryBuilder()
@@ -88,7 +88,7 @@ private func shape(_ checkpoint: Checkpoint) throws(CheckpointError) -> ModelSha
         #expect(shape.architecture == .gemma3 && shape.head.isTied)
         #expect(shape.attention.headCount == 8 && shape.attention.keyValueHeadCount == 4)
         #expect(shape.attention.headSize == 256 && shape.norms.epsilon == 1e-6)
-        // The usual scale, 1 / 16.
+        // The default scale, 1 / 16.
         #expect(shape.attention.scale == nil && shape.attention.window == 16)
         #expect(shape.rotation.base == 1_000_000 && shape.rotation.localBase == 10_000)
         #expect(shape.rotation.divisors.first == 8)
@@ -132,7 +132,8 @@ private func shape(_ checkpoint: Checkpoint) throws(CheckpointError) -> ModelSha
         let plain = try read([])
         #expect(plain.architecture == .llama && plain.rotation.style == .neighbouringPairs)
         #expect(plain.contextLength == 256 && plain.rotation.scale > 1.1)
-        // Queries grow with each 64 positions; and the multiplier takes the usual scale back.
+        // Query scaling steps up every 64 positions, and the log multiplier cancels the default
+        // YaRN scale.
         let growing = try read([("attention.temperature_scale", 0.1)])
         #expect(growing.attention.growth == .init(weight: 0.1, period: 64))
         #expect(growing.contextLength == 256)
@@ -178,7 +179,7 @@ private func shape(_ checkpoint: Checkpoint) throws(CheckpointError) -> ModelSha
         folded.add("prism.hadamard.version", 1)
         var encoder = GGUFBuilder.llama()
         encoder.add("llama.attention.causal", type: 7, [0])
-        for (builder, word) in [(folded, "prism.hadamard"), (encoder, "later positions")] {
+        for (builder, word) in [(folded, "prism.hadamard"), (encoder, "'bidirectional'")] {
             let checkpoint = try builder.open()
             let error = failure { () throws(CheckpointError) in try shape(checkpoint) }
             #expect(error.map { "\($0)" }?.contains(word) == true)

@@ -1,14 +1,14 @@
 import Checkpoints
 import Primitives
 
-/// A GGUF file of a tiny llama, made in memory, with something wrong in it where a test asks.
+/// An in-memory GGUF file of a tiny Llama, with optional defects for tests.
 struct TinyCheckpoint {
     var architecture = "llama"
     var isTied = false
-    /// Numbers put at the start of a tensor.
+    /// Values that replace the first element of the named tensors.
     var changes: [String: Float] = [:]
     var missing: String?
-    /// Tensors with one row more.
+    /// The name of a tensor that gets one row too many.
     var taller: String?
 
     private var tensors: [(name: String, shape: [Int])] {

@@ -1,6 +1,6 @@
 import Foundation
 
-/// Files beside the tests.
+/// The location of the test vectors.
 enum Vectors {
     static let folder = URL(filePath: #filePath).deletingLastPathComponent()
         .deletingLastPathComponent().appending(path: "Vectors")

@@ -60,7 +60,7 @@ public struct Places: Hashable, Sendable {
             guard rest >= section.count else { return section.place(rest) * unit }
             rest -= section.count
         }
-        preconditionFailure("The last section has no end.")
+        preconditionFailure("The last section must be unbounded.")
     }
 
     /// Returns the mapping for every second index, starting at `first`, which is 0 or 1. The

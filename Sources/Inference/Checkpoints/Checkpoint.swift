@@ -44,7 +44,7 @@ extension TensorEntry {
         where first.byteRange.upperBound > second.byteRange.lowerBound {
             throw .tensor(
                 file: file, name: second.name,
-                expected: "bytes of its own", found: "some that belong to '\(first.name)'")
+                expected: "its own byte range", found: "an overlap with '\(first.name)'")
         }
     }
 }
@@ -82,7 +82,7 @@ public struct Checkpoint: Sendable {
             guard taken == nil else {
                 throw .tensor(
                     file: files[tensor.fileIndex].name, name: tensor.name,
-                    expected: "one tensor of this name", found: "two")
+                    expected: "one tensor with this name", found: "two")
             }
         }
         self.format = format
@@ -153,7 +153,7 @@ public struct Checkpoint: Sendable {
     func require(_ name: String) throws(CheckpointError) -> TensorEntry {
         guard let entry = tensor(name) else {
             throw .tensor(
-                file: metadata.file, name: name, expected: "a tensor of this name",
+                file: metadata.file, name: name, expected: "a tensor with this name",
                 found: "none among \(tensors.count)")
         }
         return entry

@@ -34,22 +34,22 @@ public enum CheckpointError: Error, Hashable, Sendable, CustomStringConvertible 
             "\(file): the \(what) '\(found)' is not supported; supported: "
                 + supported.joined(separator: ", ") + "."
         case .missingFile(let name, let wantedBy):
-            "The file '\(name)' is missing, which \(wantedBy) needs: put it into the same folder."
+            "The file '\(name)' is missing, but \(wantedBy) needs it. Put it in the same directory."
         case .replaced(let file, .pointer):
-            "\(file) is only a pointer of Git LFS to the file: run 'git lfs pull' in its folder."
+            "\(file) is only a Git LFS pointer. Run 'git lfs pull' in its directory."
         case .replaced(let file, .webPage):
-            "\(file) is a web page: download the file itself."
+            "\(file) is a web page. Download the raw file instead."
         case .notModel(let file, let other):
-            "\(file) is no model for text: it is \(other)."
+            "\(file) is not a language model: it is \(other)."
         case .otherFormat(let file, let format):
-            "\(file) is in \(format), which is not read: take the model's safetensors, or a GGUF "
-                + "file of it."
+            "\(file) is in \(format), which is not supported. Use the model's safetensors "
+                + "or GGUF files instead."
         case .cutShort(let file, let missingByteCount):
-            "\(file) is cut short: \(missingByteCount) bytes or more are missing at its end. "
+            "\(file) is truncated: at least \(missingByteCount) bytes are missing. "
                 + "Download or copy it again."
         case .quantized(let file, let found):
-            "\(file): the weights are quantised by \(found), which is not supported; take the "
-                + "model's original files, or a GGUF file of it."
+            "\(file): the weights are quantized with \(found), which is not supported. Use the "
+                + "original model or a GGUF version instead."
         }
     }
 }

@@ -23,7 +23,7 @@ extension FolderTensors {
             }
             let shape = zip(entry.shape, size).map { ($0 + $1 - 1) / $1 }
             guard own.shape.reduce(1, *) == shape.reduce(1, *), [.f32, .bf16].contains(own.type)
-            else { throw wrong(own, "numbers of shape \(shape)") }
+            else { throw wrong(own, "scales of shape \(shape)") }
             entries[index].type = .f32
             entries[index].scales = StoredScales(
                 fileIndex: own.fileIndex, byteRange: own.byteRange,

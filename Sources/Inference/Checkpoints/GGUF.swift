@@ -58,12 +58,12 @@ extension Checkpoint {
     /// projector or a LoRA adapter.
     public func requireTextModel() throws(CheckpointError) {
         guard format == .gguf else { return }
-        let projector = "the part that reads images or sounds (mmproj) for a model beside it"
+        let projector = "a multimodal projector (mmproj), which adds images or audio to a model"
         let others = [
             "mmproj": projector, "clip": projector,
-            "adapter": "an adapter (LoRA), which changes another model",
-            "imatrix": "an importance matrix, for quantising a model",
-            "controlvector": "a control vector, which changes another model",
+            "adapter": "an adapter (LoRA), which modifies another model",
+            "imatrix": "an importance matrix, used to quantize a model",
+            "controlvector": "a control vector, which modifies another model",
         ]
         let type = try metadata.string("general.type") ?? "model"
         if let other = others[type] ?? others[architecture] {
@@ -88,7 +88,7 @@ private struct GGUFReader {
         self.fileIndex = fileIndex
         try file.requireContent()
         guard file.region.byteCount >= 4, file.region.bytes(in: 0..<4) == GGUF.magic else {
-            throw wrong(at: 0, "the four bytes 'GGUF'", "others")
+            throw wrong(at: 0, "the magic bytes 'GGUF'", "other bytes")
         }
         offset = 4
         let version = try integer(UInt32.self)
@@ -115,7 +115,7 @@ private struct GGUFReader {
     {
         let byteCount = MemoryLayout<Value>.size
         guard remaining >= byteCount else {
-            throw wrong(at: offset, "\(byteCount) more bytes", "\(remaining) before the end")
+            throw wrong(at: offset, "\(byteCount) more bytes", "only \(remaining)")
         }
         defer { offset += byteCount }
         return file.region.integer(type, at: offset)
@@ -164,7 +164,7 @@ extension GGUFReader {
             let type = try integer(UInt32.self)
             let value = try value(ofType: type, depth: 0)
             guard metadata.add(value, for: key) else {
-                throw wrong(at: place, "each metadata key once", "'\(key)' a second time")
+                throw wrong(at: place, "unique metadata keys", "a duplicate '\(key)'")
             }
         }
         return metadata
@@ -184,7 +184,7 @@ extension GGUFReader {
         case 7: .bool(try bool())
         case 8:
             try text(of: "a metadata string").map { .string($0) }
-                ?? .unreadable("a text that is not UTF-8")
+                ?? .unreadable("a string that is not UTF-8")
         case 9: try array(depth: depth)
         case 10: wide(try integer(UInt64.self))
         case 11: .integer(try integer(Int64.self))
@@ -250,7 +250,7 @@ extension GGUFReader {
                 if text == nil { brokenIndex = brokenIndex ?? index }
                 values.append(text ?? "")
             }
-            return brokenIndex.map { .unreadable("text \($0) of \(count) that is not UTF-8") }
+            return brokenIndex.map { .unreadable("string \($0) of \(count), which is not UTF-8") }
                 ?? .strings(values)
         case 9:
             var values: [MetadataValue] = []
@@ -295,7 +295,7 @@ extension GGUFReader {
                 throw .tensor(
                     file: file.name, name: tensors[index].name,
                     expected: "its \(range.count) bytes within the file's \(file.region.byteCount)",
-                    found: "their start at \(range.lowerBound) after byte \(dataOffset)")
+                    found: "offset \(range.lowerBound) from byte \(dataOffset)")
             }
             tensors[index].byteRange = range.lowerBound + dataOffset..<end
         }
@@ -347,7 +347,7 @@ extension GGUFReader {
         }
         return TensorEntry(
             name: name, shape: shape, type: type,
-            unknownType: type == .unknown ? "GGML's number \(number)" : nil, fileIndex: fileIndex,
+            unknownType: type == .unknown ? "GGML type \(number)" : nil, fileIndex: fileIndex,
             byteRange: start..<start + byteCount)
     }
 }

@@ -116,7 +116,7 @@ struct HuggingFaceConfiguration {
     func integer(_ key: String) throws(CheckpointError) -> Int? {
         guard let value = json[key], value != .null else { return nil }
         guard let integer = value.integer, integer >= 0 else {
-            throw wrong(key, "an integer from 0 on", value)
+            throw wrong(key, "a non-negative integer", value)
         }
         return integer
     }

@@ -103,7 +103,7 @@ extension HuggingFaceConfiguration {
         var layers = (0..<count).map(absent)
         if let types = json["layer_types"]?.array {
             guard types.count == count else {
-                throw wrong("layer_types", "an array of \(count) texts", json["layer_types"])
+                throw wrong("layer_types", "an array of \(count) strings", json["layer_types"])
             }
             layers = types.map { $0.string == type }
         }

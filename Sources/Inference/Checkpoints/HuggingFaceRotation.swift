@@ -17,7 +17,7 @@ extension HuggingFaceConfiguration {
         let type = (local["rope_type"] ?? local["type"])?.string ?? "default"
         guard type == "default" else {
             throw .unsupported(
-                file: "config.json", what: "rotary scaling of sliding_attention", found: type,
+                file: "config.json", what: "RoPE scaling of sliding_attention", found: type,
                 supported: ["default"])
         }
         let base = local["rope_theta"]?.number ?? json["rope_local_base_freq"]?.number ?? 10_000
@@ -98,7 +98,7 @@ extension HuggingFaceConfiguration {
         case "longrope", "su": try readLongRope(parameters)
         default:
             throw .unsupported(
-                file: "config.json", what: "rotary scaling", found: type,
+                file: "config.json", what: "RoPE scaling", found: type,
                 supported: ["default", "linear", "llama3", "yarn", "longrope", "dynamic"])
         }
     }

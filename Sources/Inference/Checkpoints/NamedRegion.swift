@@ -35,7 +35,7 @@ public struct NamedRegion: Sendable {
         if let replacement = FileReplacement(start) { throw .replaced(file: name, by: replacement) }
         if start.isEmpty {
             throw .malformed(
-                file: name, offset: 0, expected: "a file that was fetched", found: "an empty one")
+                file: name, offset: 0, expected: "data", found: "an empty file")
         }
     }
 }

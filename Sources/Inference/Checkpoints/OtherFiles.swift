@@ -4,9 +4,9 @@ import JSON
 public enum OtherFiles {
     /// Unsupported weight formats, recognized by file name.
     private static let formats: [(start: String, end: String, format: String)] = [
-        ("pytorch_model", ".bin", "PyTorch's old format"),
-        ("consolidated", ".pth", "PyTorch's old format"), ("", ".pt", "PyTorch's old format"),
-        ("", ".pth", "PyTorch's old format"), ("", ".ckpt", "PyTorch's old format"),
+        ("pytorch_model", ".bin", "PyTorch's pickle format"),
+        ("consolidated", ".pth", "PyTorch's pickle format"), ("", ".pt", "PyTorch's pickle format"),
+        ("", ".pth", "PyTorch's pickle format"), ("", ".ckpt", "PyTorch's pickle format"),
         ("", ".onnx", "ONNX"), ("tf_model", ".h5", "TensorFlow's format"),
         ("flax_model", ".msgpack", "Flax's format"),
     ]
@@ -38,7 +38,7 @@ public enum OtherFiles {
             let base = json["base_model_name_or_path"]?.string.map { " (\($0.prefix(120)))" } ?? ""
             return .notModel(
                 file: adapter,
-                but: "an adapter (LoRA), which changes another model\(base); take a merged model")
+                but: "an adapter (LoRA), which modifies another model\(base); use a merged model")
         }
         for file in files.files {
             guard let format = format(of: file.name) else { continue }
@@ -59,10 +59,10 @@ public enum OtherFiles {
             if let ending = unfinished.first(where: { name.hasSuffix($0) }),
                 missing.map({ name.hasPrefix($0) }) ?? name.contains(".gguf")
             {
-                return "'\(name)' is a download that has not ended (\(ending)): start it again."
+                return "'\(name)' is an incomplete download (\(ending)). Download it again."
             }
             if let missing, name != missing, plain(name) == missing {
-                return "'\(name)' may be it: rename it to '\(missing)'."
+                return "'\(name)' may be the missing file; rename it to '\(missing)'."
             }
         }
         return nil

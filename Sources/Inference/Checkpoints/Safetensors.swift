@@ -197,8 +197,8 @@ public enum SafetensorsDirectory {
     ) throws(CheckpointError) {
         let tools = [
             ".scales": "MLX, GPTQ or AWQ", ".qweight": "GPTQ or AWQ", ".SCB": "bitsandbytes",
-            ".absmax": "bitsandbytes", ".weight_scale": "scales of their own",
-            ".weight_scale_inv": "scales of their own",
+            ".absmax": "bitsandbytes", ".weight_scale": "separate scale tensors",
+            ".weight_scale_inv": "separate scale tensors",
         ]
         for tensor in tensors {
             guard let dot = tensor.name.lastIndex(of: "."),
@@ -269,8 +269,8 @@ private struct SafetensorsReader {
         let total = file.region.byteCount
         guard total >= 8 else {
             throw .malformed(
-                file: file.name, offset: 0, expected: "eight bytes of header length",
-                found: "a file of \(total)")
+                file: file.name, offset: 0, expected: "an 8-byte header length",
+                found: "a file of \(total) bytes")
         }
         let length = file.region.integer(UInt64.self, at: 0)
         let most = min(total - 8, Limits.safetensorsHeaderByteCount)
@@ -314,7 +314,7 @@ private struct SafetensorsReader {
         var shape: [Int] = []
         for size in sizes {
             guard let size = size.integer, size >= 0 else {
-                throw wrong("dimensions from 0 on", size.kind)
+                throw wrong("non-negative dimensions", size.kind)
             }
             shape.append(size)
         }
@@ -326,7 +326,7 @@ private struct SafetensorsReader {
         let offsets = value["data_offsets"]?.array?.compactMap(\.integer) ?? []
         let dataByteCount = file.region.byteCount - dataOffset
         guard offsets.count == 2, offsets[0] >= 0, offsets[0] <= offsets[1] else {
-            throw wrong("two 'data_offsets', the smaller one first", "\(offsets)")
+            throw wrong("two ascending 'data_offsets'", "\(offsets)")
         }
         guard offsets[1] <= dataByteCount else {
             throw .cutShort(file: file.name, missingByteCount: offsets[1] - dataByteCount)

@@ -17,7 +17,7 @@ extension HuggingFaceConfiguration {
     mutating func readPooling() throws(CheckpointError) {
         if let name = try unknownModule(known: Self.encoderModules) {
             throw .unsupported(
-                file: SafetensorsDirectory.modulesFile, what: "part of an encoder", found: name,
+                file: SafetensorsDirectory.modulesFile, what: "encoder module", found: name,
                 supported: Self.encoderModules)
         }
         try requirePlainDense()
@@ -101,7 +101,7 @@ extension HuggingFaceConfiguration {
         }
         guard folders.isEmpty || folders.count == 2 else {
             throw .unsupported(
-                file: SafetensorsDirectory.modulesFile, what: "number of Dense parts",
+                file: SafetensorsDirectory.modulesFile, what: "number of Dense modules",
                 found: "\(folders.count)", supported: ["0", "2"])
         }
         for folder in folders {
@@ -111,8 +111,8 @@ extension HuggingFaceConfiguration {
             let found = json?["bias"]?.bool == true ? "with a bias" : activation
             guard found.hasSuffix("Identity") else {
                 throw .unsupported(
-                    file: file, what: "Dense part", found: found,
-                    supported: ["a matrix alone, without bias and activation"])
+                    file: file, what: "Dense module", found: found,
+                    supported: ["a linear layer without bias or activation"])
             }
         }
     }
@@ -166,7 +166,7 @@ extension SafetensorsDirectory {
             guard let path = module["path"]?.string, !path.isEmpty else { continue }
             guard !path.hasPrefix("/"), !path.split(separator: "/").contains("..") else {
                 throw .metadata(
-                    file: modulesFile, key: "path", expected: "a folder of the model's",
+                    file: modulesFile, key: "path", expected: "a subdirectory of the model",
                     found: "'\(path)'")
             }
             folders.append(path)

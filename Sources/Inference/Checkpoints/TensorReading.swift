@@ -136,8 +136,8 @@ private struct Rows {
             for column in start..<halves.count where halves[column] & 0x7C00 == 0x7C00 {
                 throw .tensor(
                     file: file, name: entry.name,
-                    expected: "finite numbers within Float16's range, at most 65504 either way",
-                    found: "another in row \(row), column \(column - start)")
+                    expected: "finite values within Float16's range, -65504 to 65504",
+                    found: "an invalid value in row \(row), column \(column - start)")
             }
         }
         return halves

@@ -8,7 +8,7 @@ import CKernels
     init(byteCount: Int) {
         precondition(byteCount >= 0)
         guard let memory = unsafe bored_allocate(byteCount) else {
-            fatalError("no memory for \(byteCount) bytes")
+            fatalError("out of memory allocating \(byteCount) bytes")
         }
         unsafe base = memory
         self.byteCount = byteCount

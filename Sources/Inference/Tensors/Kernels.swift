@@ -66,7 +66,7 @@ public struct Kernels: Sendable {
         productLevels = productLevel.map { ProductKind.allCases.map($0) } ?? []
         precondition(
             level.isSupported && productLevels.allSatisfy(\.isSupported),
-            "this machine can't run the kernel level")
+            "this CPU does not support the SIMD target")
         self.level = level
         self.device = device
     }

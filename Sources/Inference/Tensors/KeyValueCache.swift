@@ -406,7 +406,7 @@ public final class KeyValuePage {
 
     init(_ layout: KeyValueLayout) {
         guard let memory = unsafe bored_reserve(max(1, layout.runByteCount)) else {
-            fatalError("no room for \(layout.runByteCount) bytes of keys and values")
+            fatalError("cannot reserve \(layout.runByteCount) bytes for the KV cache")
         }
         self.layout = layout
         unsafe self.memory = memory

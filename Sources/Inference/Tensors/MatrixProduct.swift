@@ -135,7 +135,7 @@ extension Kernels {
         unsafe product.groups = UnsafePointer(groups)
         let sums = unsafe scratch.sums(rowCount: rowCount, outputCount: outputCount)
         nonisolated(unsafe) let remainders = unsafe scratch.remainders()
-        guard let start = unsafe given.x else { preconditionFailure("a product has rows") }
+        guard let start = unsafe given.x else { preconditionFailure("the matmul has no input") }
         nonisolated(unsafe) let x = unsafe start
         let xStride = unsafe given.x_stride
         let perPart = 16
@@ -375,7 +375,7 @@ extension Kernels {
         precondition(
             Self.byteCount(rowCount: isTwoTerm ? 2 * rowCount : rowCount, inputCount: inputCount)
                 <= memory.byteCount && (!isTwoTerm || rowCount * inputCount <= remainder.count),
-            "the scratch was made for fewer rows or inputs")
+            "the scratch is too small for the input")
         return unsafe memory.base.assumingMemoryBound(to: bored_input_group.self)
     }
 
@@ -383,7 +383,7 @@ extension Kernels {
     mutating func groups(count: Int) -> UnsafeMutablePointer<bored_input_group> {
         precondition(
             count * MemoryLayout<bored_input_group>.stride <= memory.byteCount,
-            "the scratch was made for fewer rows or inputs")
+            "the scratch is too small for the input")
         return unsafe memory.base.assumingMemoryBound(to: bored_input_group.self)
     }
 
@@ -398,7 +398,7 @@ extension Kernels {
 
     /// Returns memory for the results of both terms. Traps if the scratch is too small.
     mutating func sums(rowCount: Int, outputCount: Int) -> UnsafeMutablePointer<Float> {
-        precondition(2 * rowCount * outputCount <= sums.count, "made for fewer rows or outputs")
+        precondition(2 * rowCount * outputCount <= sums.count, "the scratch is too small")
         return unsafe sums.base
     }
 }

@@ -15,7 +15,7 @@ import CKernels
     ) throws(Failure) {
         precondition(byteCount >= 0)
         guard let memory = unsafe bored_allocate(byteCount) else {
-            fatalError("no memory for \(byteCount) bytes of weights")
+            fatalError("out of memory allocating \(byteCount) bytes for weights")
         }
         unsafe base = UnsafeRawPointer(memory)
         self.byteCount = byteCount

@@ -48,7 +48,7 @@ struct GPTOSS: ModelFamily {
         for var entry in tensors.entries where !entry.name.hasSuffix("_exps.scales") {
             if entry.name.hasSuffix("_exps.blocks") {
                 guard let own = scales[entry.name], entry.isMXFP4(scales: own) else {
-                    throw tensors.wrong(entry, "16 bytes for each of its scales")
+                    throw tensors.wrong(entry, "one scale per 16-byte block")
                 }
                 entry.scales = StoredScales(fileIndex: own.fileIndex, byteRange: own.byteRange)
                 entry.shape = [entry.shape[0], entry.shape[1], entry.shape[2] * 32]

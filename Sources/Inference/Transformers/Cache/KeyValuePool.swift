@@ -12,7 +12,7 @@ public struct KeyValueRefusal: Error, Hashable, Sendable, CustomStringConvertibl
     }
 
     public var description: String {
-        "the KV cache needs \(neededByteCount >> 20) MiB, and \(freeByteCount >> 20) MiB are free"
+        "the KV cache needs \(neededByteCount >> 20) MiB, but \(freeByteCount >> 20) MiB are free"
     }
 }
 

@@ -76,7 +76,7 @@ final class RecurrentState {
 
     /// Rolls back to the first `count` positions. Traps unless `canTruncate` allows it.
     func truncate(to count: Int) {
-        precondition(canTruncate(to: count), "the caller asks first")
+        precondition(canTruncate(to: count), "the caller must check canTruncate first")
         guard count != positionCount else { return }
         defer { positionCount = count }
         if count == 0 {

@@ -44,7 +44,7 @@ public final class RequestKVCache {
 
     /// Calls `body` with the recurrent state. Traps if there are no recurrent layers.
     func withStates(_ body: (RecurrentState) -> Void) {
-        guard let states else { preconditionFailure("made with the shape") }
+        guard let states else { preconditionFailure("the cache has no recurrent layers") }
         body(states)
     }
 
@@ -120,7 +120,7 @@ public final class RequestKVCache {
     public func reserve(rowCount: Int) {
         precondition(rowCount >= 0 && positionCount + rowCount <= capacity)
         let isPromised = promise(positionCount: positionCount + rowCount)
-        precondition(isPromised, "the caller asks for the memory first")
+        precondition(isPromised, "the caller must reserve the memory first")
         let pageSize = keyValues.layout.pagePositionCount
         if rowCount > 0 {
             for index in positionCount / pageSize..<max(positionCount / pageSize, pageCount) {
@@ -162,7 +162,7 @@ public final class RequestKVCache {
 
     /// Commits `rowCount` positions after every layer has processed them.
     func advance(by rowCount: Int) {
-        precondition(lateRowCount == 0, "the layers would go on from other states")
+        precondition(lateRowCount == 0, "the recurrent state lags the KV cache")
         keyValues.advance(by: rowCount)
         states?.advance(by: rowCount, isNoted: rowCount <= RecurrentState.noteRowCount)
     }

@@ -145,7 +145,7 @@ public struct Generation: Sendable {
         let count = budget.draftCount(maximum: min(settings.draftCountMaximum, room))
         if count > 0 {
             rows.draft = drafter.draft(after: ids, count: count)
-            precondition(rows.draft.count <= count, "a drafter keeps to its count")
+            precondition(rows.draft.count <= count, "the drafter returned too many tokens")
             if let allowedCount = matcher?.allowedCount(of: rows.draft) {
                 rows.draft.removeLast(rows.draft.count - allowedCount)
             }

@@ -59,7 +59,7 @@ public struct GenerationSettings: Hashable, Sendable {
 
     func validate() throws(GenerationError) {
         guard maximumTokenCount >= 1 else { throw .invalidSetting("maximum token count") }
-        guard prefillRowCount >= 1 else { throw .invalidSetting("prefill row count") }
+        guard prefillRowCount >= 1 else { throw .invalidSetting("prefill chunk size") }
         guard (0...Limits.likelihoodCount).contains(likelihoodCount ?? 0) else {
             throw .invalidSetting("number of log-probabilities")
         }
@@ -182,12 +182,12 @@ public enum GenerationError: Error, Hashable, Sendable, CustomStringConvertible 
 
     public var description: String {
         switch self {
-        case .invalidSetting(let name): "The \(name) is outside of its range."
-        case .emptyPrompt: "The prompt has no tokens: there is nothing to continue."
+        case .invalidSetting(let name): "The \(name) is out of range."
+        case .emptyPrompt: "The prompt has no tokens, so there is nothing to complete."
         case .promptTooLong(let tokenCount, let contextLength):
-            "The prompt has \(tokenCount) tokens, and the model's context of \(contextLength) has "
-                + "no room for an answer: shorten it."
-        case .unknownToken(let id): "The prompt has the id \(id), which the vocabulary does not."
+            "The prompt has \(tokenCount) tokens, which leaves no room for a response in the "
+                + "model's context of \(contextLength); shorten it."
+        case .unknownToken(let id): "The prompt's token ID \(id) is not in the vocabulary."
         }
     }
 }

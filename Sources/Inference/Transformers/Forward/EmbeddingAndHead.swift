@@ -23,7 +23,7 @@ public struct EmbeddingAndHead: Sendable {
     /// Creates views into piece 0. Throws unless the piece's size and header match `shape`.
     public init(_ bytes: WeightBytes, shape: ModelShape) throws(ModelError) {
         guard !shape.isEncoder else {
-            throw .unsupported("it is an encoder and writes no text: see bored embed")
+            throw .unsupported("it is an encoder and cannot generate text; use bored embed")
         }
         let view = try PieceView(bytes, index: 0, shape: shape)
         self.shape = shape

@@ -20,7 +20,7 @@ public struct Encoder: Sendable {
     public init(shape: ModelShape, pieces: [WeightBytes], kernels: Kernels) throws(ModelError) {
         guard shape.pooling != nil else {
             throw .unsupported(
-                "it writes text (\(shape.architecture)), and vectors are an encoder's, such as "
+                "it generates text (\(shape.architecture)), but embeddings need an encoder such as "
                     + "MiniLM")
         }
         // An MTP layer may follow.

@@ -34,7 +34,7 @@ struct NormConstants: Sendable {
     func ones(_ count: Int) -> NormWeights? { ones[count] }
 
     func deltaHeads(_ net: ModelShape.Recurrence.DeltaNet) -> Kernels.DeltaHeads {
-        guard let heads else { preconditionFailure("made with the shape") }
+        guard let heads else { preconditionFailure("the model has no Gated DeltaNet layers") }
         return heads
     }
 

@@ -26,7 +26,7 @@ public struct LayerWeights: Sendable {
     /// `shape`.
     public init(_ bytes: WeightBytes, layer: Int, shape: ModelShape) throws(ModelError) {
         guard (0..<shape.layerCount).contains(layer) else {
-            throw .invalidShape("\(shape.layerCount) layers, of which \(layer) is none")
+            throw .invalidShape("no layer \(layer) in a model of \(shape.layerCount) layers")
         }
         self.init(try PieceView(bytes, index: 1 + layer, shape: shape), layer: layer, shape: shape)
     }

@@ -143,7 +143,7 @@ extension ModelShape {
             if lender == layer { return offset }
             offset += 2 * attention.heads(ofLayer: lender).cachedSize
         }
-        preconditionFailure("only lending layers have a place")
+        preconditionFailure("the layer does not share its keys and values")
     }
 
     /// Returns the layer whose keys and values `layer` reuses, or nil if it computes its own.
@@ -179,15 +179,15 @@ extension ModelShape {
         try validateRotation()
         try validateFeedForward()
         try requireSoftCap(head.softCap, "final soft cap")
-        try require(!isParallel || !norms.hasPostNorms, "parallel post norms")
-        try require(norms.hasPostNorms || !norms.hasOnlyPostNorms, "no norms at all")
+        try require(!isParallel || !norms.hasPostNorms, "post-norms in parallel layers")
+        try require(norms.hasPostNorms || !norms.hasOnlyPostNorms, "layers without norms")
         if let epsilon = norms.postEpsilon {
             try require(epsilon > 0 && epsilon < 1 && norms.hasPostNorms, "post norm epsilon")
         }
         try require((1e-3...1e3).contains(residualScale), "residual scale")
         try require((1e-6...1e6).contains(head.scale), "logit scale")
-        try require(layerInputSize, in: 0...Limits.hiddenSize, "layers' own inputs")
-        try require(rowSize, in: 1...Limits.hiddenSize, "numbers of a position")
+        try require(layerInputSize, in: 0...Limits.hiddenSize, "per-layer embedding size")
+        try require(rowSize, in: 1...Limits.hiddenSize, "activation size per token")
         try validateRecurrence()
         try validateEncoder()
         try validatePieces()
@@ -195,68 +195,70 @@ extension ModelShape {
 
     private func validateEncoder() throws(ModelError) {
         guard isEncoder else {
-            return try require(encoder == EncoderParts(), "parts of an encoder")
+            return try require(encoder == EncoderParts(), "encoder options in a causal model")
         }
         try require(
             !isParallel && !head.isTied && !head.hasBias
-                && SecondVersionParts(self).isSubset(of: .encoderParts), "options of an encoder")
-        try require((attention.window ?? 1) % 2 == 1, "an encoder's window without a middle")
-        try require(encoder.denseSize, in: 0...Limits.layerWidth, "size behind the pooling")
+                && SecondVersionParts(self).isSubset(of: .encoderParts), "encoder options")
+        try require((attention.window ?? 1) % 2 == 1, "even window size in an encoder")
+        try require(encoder.denseSize, in: 0...Limits.layerWidth, "dense size after pooling")
         guard !encoder.normsFirst else {
-            return try require(encoder.isRotated, "positions of an encoder")
+            return try require(encoder.isRotated, "pre-norm encoder without RoPE")
         }
         try require(
             norms.isLayerNorm && !norms.hasPostNorms && !encoder.hasPlainEmbedding
-                && !encoder.skipsFirstNorm && encoder.denseSize == 0, "norms of an encoder")
+                && !encoder.skipsFirstNorm && encoder.denseSize == 0, "encoder norms")
     }
 
     private func validateAttention() throws(ModelError) {
         try require(attention.headCount, in: 1...Limits.headCount, "head count")
         try require(
-            attention.keyValueHeadCount, in: 1...attention.headCount, "key and value head count")
+            attention.keyValueHeadCount, in: 1...attention.headCount, "KV head count")
         try require(attention.headSize, in: 2...Limits.headSize, "head size")
         try require(
             attention.headCount % attention.keyValueHeadCount == 0,
-            "heads not divisible by key heads")
+            "head count not divisible by KV head count")
         try require(attention.headSize % 2 == 0, "odd head size")
         // At most 4,096 x 1,024, so the product cannot overflow.
-        try require(attention.querySize, in: 1...Limits.layerWidth, "width of all heads")
+        try require(attention.querySize, in: 1...Limits.layerWidth, "total query size")
         if let scale = attention.scale {
             try require(scale > 0 && scale <= 1e3, "attention scale")
         }
         try requireSoftCap(attention.softCap, "attention soft cap")
         if let window = attention.window {
-            try require(window, in: 1...Limits.contextLength, "window")
+            try require(window, in: 1...Limits.contextLength, "sliding window")
         }
         try require(
             attention.windowedLayers.count == (attention.window == nil ? 0 : layerCount),
-            "windowed layers")
+            "sliding-window layers")
         try require(
             attention.unrotatedLayers.isEmpty || attention.unrotatedLayers.count == layerCount,
-            "unrotated layers")
-        try require(!attention.normsRows || !attention.normsHeads, "two norms of queries")
+            "layers without RoPE")
+        try require(!attention.normsRows || !attention.normsHeads, "conflicting QK norms")
         if let heads = attention.windowedHeads {
-            try require(heads.count, in: 1...attention.headCount, "windowed head count")
-            try require(heads.size, in: 2...Limits.headSize, "windowed head size")
+            try require(heads.count, in: 1...attention.headCount, "sliding-window KV head count")
+            try require(heads.size, in: 2...Limits.headSize, "sliding-window head size")
             try require(
                 attention.window != nil && attention.headCount % heads.count == 0
                     && heads.size % 2 == 0 && attention.latent == nil
-                    && attention.headCount * heads.size <= Limits.layerWidth, "windowed heads")
+                    && attention.headCount * heads.size <= Limits.layerWidth, "sliding-window heads"
+            )
         }
         if let growth = attention.growth {
-            try require((1e-3...10).contains(growth.weight), "growth of queries")
-            try require(growth.period, in: 1...Limits.contextLength, "period of growth")
+            try require((1e-3...10).contains(growth.weight), "query scaling weight")
+            try require(growth.period, in: 1...Limits.contextLength, "query scaling period")
         }
         if let latent = attention.latent { try validate(latent) }
         if attention.borrowingLayerCount != 0 {
             try require(
-                attention.borrowingLayerCount, in: 1...max(1, layerCount - 1), "borrowing layers")
+                attention.borrowingLayerCount, in: 1...max(1, layerCount - 1),
+                "shared KV layer count")
             let lenders = lendingLayers.map { attention.hasWindow(layer: $0) }
             try require(
                 recurrence == nil && attention.latent == nil
                     && (0..<layerCount).allSatisfy {
                         lenders.contains(attention.hasWindow(layer: $0))
-                    }, "layers that lend keys")
+                    }, "shared KV layers")
         }
     }
 
@@ -273,47 +275,48 @@ extension ModelShape {
             headCount: attention.headCount, keyValueHeadCount: 1, headSize: attention.headSize)
         var own = attention
         (own.scale, own.latent, own.growth) = (nil, nil, nil)
-        try require(own == plain && !norms.isLayerNorm, "options of latent attention")
+        try require(own == plain && !norms.isLayerNorm, "latent attention options")
     }
 
     private func validateRecurrence() throws(ModelError) {
         guard let recurrence else { return }
-        try require(recurrence.rowCount, in: 2...Limits.convolutionRowCount, "convolution")
+        try require(
+            recurrence.rowCount, in: 2...Limits.convolutionRowCount, "convolution kernel size")
         try require(
             recurrence.layers.count == layerCount && recurrence.layers.contains(true),
             "recurrent layers")
-        try require(!norms.isLayerNorm && !isParallel, "norms of recurrent layers")
+        try require(!norms.isLayerNorm && !isParallel, "recurrent layer norms")
         guard let net = recurrence.deltaNet else {
-            return try require(hiddenSize % 16 == 0, "width of convolutions")
+            return try require(hiddenSize % 16 == 0, "convolution width")
         }
-        try require(net.keyHeadCount, in: 1...Limits.headCount, "delta net's key heads")
-        try require(net.valueHeadCount, in: 1...Limits.headCount, "delta net's value heads")
-        try require(net.headSize, in: 16...Limits.headSize, "delta net's head size")
+        try require(net.keyHeadCount, in: 1...Limits.headCount, "DeltaNet key head count")
+        try require(net.valueHeadCount, in: 1...Limits.headCount, "DeltaNet value head count")
+        try require(net.headSize, in: 16...Limits.headSize, "DeltaNet head size")
         try require(
             net.headSize % 16 == 0 && net.valueHeadCount % net.keyHeadCount == 0
-                && net.mixedSize <= Limits.layerWidth, "delta net")
+                && net.mixedSize <= Limits.layerWidth, "DeltaNet heads")
     }
 
     private func validateRotation() throws(ModelError) {
-        try require(rotation.base.isFinite && rotation.base >= 1, "rotary base")
+        try require(rotation.base.isFinite && rotation.base >= 1, "RoPE base")
         if let size = rotation.size {
             try require(
-                size % 2 == 0 && (1...attention.headSize).contains(size), "rotated size")
+                size % 2 == 0 && (1...attention.headSize).contains(size), "RoPE dimension count")
         }
         if let base = rotation.localBase {
-            try require(base.isFinite && base >= 1, "local rotary base")
+            try require(base.isFinite && base >= 1, "sliding-window RoPE base")
         }
-        try require((0.01...100).contains(rotation.scale), "rotary scale")
+        try require((0.01...100).contains(rotation.scale), "RoPE scale")
         try require(
             rotation.divisors.isEmpty || rotation.divisors.count == rotatedSize / 2,
-            "divisor count")
+            "RoPE factor count")
         try require(
             rotation.longDivisors.isEmpty
-                || rotation.longDivisors.count == rotation.divisors.count, "long divisor count")
+                || rotation.longDivisors.count == rotation.divisors.count, "long RoPE factor count")
         // A pair whose divisor is beyond all reason stands still (Gemma 4).
         let still: Float = 1e30
         for divisor in rotation.divisors + rotation.longDivisors {
-            try require((1e-3...1e6).contains(divisor) || divisor == still, "rotary divisor")
+            try require((1e-3...1e6).contains(divisor) || divisor == still, "RoPE factor")
         }
         try require(
             rotation.longDivisors.isEmpty
@@ -329,7 +332,7 @@ extension ModelShape {
         try require(
             experts.count == 0
                 ? experts.usedCount == 0 : (1...experts.count).contains(experts.usedCount),
-            "used expert count")
+            "active expert count")
         try require(experts.count == 0 || feedForward.isGated, "experts without gates")
         try require(
             feedForward.sizes.isEmpty
@@ -354,17 +357,17 @@ extension ModelShape {
         guard experts.count > 0 else {
             var plain = Experts()
             plain.areNormalised = experts.areNormalised
-            return try require(experts == plain, "options of experts")
+            return try require(experts == plain, "expert options in a dense model")
         }
-        try require((1e-3...1e3).contains(experts.scale), "scale of experts")
-        try require(experts.groupCount, in: 1...experts.count, "groups of experts")
-        try require(experts.usedGroupCount, in: 1...experts.groupCount, "used groups")
+        try require((1e-3...1e3).contains(experts.scale), "expert weight scale")
+        try require(experts.groupCount, in: 1...experts.count, "expert groups")
+        try require(experts.usedGroupCount, in: 1...experts.groupCount, "active expert groups")
         let groupSize = experts.count / experts.groupCount
         try require(
             experts.count % experts.groupCount == 0
                 && (experts.groupCount == 1 || groupSize >= 2)
-                && experts.usedGroupCount * groupSize >= experts.usedCount, "groups of experts")
-        try require(experts.sharedSize, in: 0...Limits.layerWidth, "shared expert's size")
+                && experts.usedGroupCount * groupSize >= experts.usedCount, "expert groups")
+        try require(experts.sharedSize, in: 0...Limits.layerWidth, "shared expert size")
         try require(
             experts.sharedSize > 0 || !experts.isSharedGated && !experts.haveOwnNorms,
             "shared expert")
@@ -417,7 +420,7 @@ extension ModelShape {
     {
         guard allowed.contains(value) else {
             throw .invalidShape(
-                "\(what) \(value), not \(allowed.lowerBound) to \(allowed.upperBound)")
+                "\(what) is \(value), but must be \(allowed.lowerBound) to \(allowed.upperBound)")
         }
     }
 }

@@ -23,7 +23,7 @@ public struct PieceBuilder: Sendable {
     public init(_ checkpoint: Checkpoint, tokenizerBytes: [UInt8]) throws(ModelError) {
         guard tokenizerBytes.count <= Limits.tokenizerByteCount else {
             throw .unsupported(
-                "its tokenizer has \(tokenizerBytes.count) bytes, and at most "
+                "its tokenizer has \(tokenizerBytes.count) bytes, but at most "
                     + "\(Limits.tokenizerByteCount) are supported")
         }
         shape = try ModelShape(checkpoint)
@@ -188,7 +188,7 @@ extension TensorSources {
             } else if formats[section.role] != format {
                 throw .tensor(
                     file: checkpoint.files[tensor.fileIndex].name, name: tensor.name,
-                    expected: "the type \(formats[section.role].name) of the other experts",
+                    expected: "type \(formats[section.role].name) like the other experts",
                     found: tensor.type.rawValue)
             }
         }
@@ -238,8 +238,8 @@ extension TensorSources {
             else { continue }
             throw .tensor(
                 file: checkpoint.files[tensor.fileIndex].name, name: name,
-                expected: "only tensors that the forward pass of \(shape.architecture.name) reads",
-                found: "one more")
+                expected: "only tensors that the \(shape.architecture.name) architecture uses",
+                found: "an extra tensor")
         }
     }
 }

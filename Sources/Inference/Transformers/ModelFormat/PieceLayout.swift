@@ -233,7 +233,7 @@ public struct WeightFormats: Hashable, Sendable {
 
     private static func index(of role: PieceLayout.Role) -> Int {
         guard let index = roles.firstIndex(of: role) else {
-            preconditionFailure("\(role.rawValue) is no matrix")
+            preconditionFailure("\(role.rawValue) is not a matrix")
         }
         return index
     }

@@ -39,7 +39,7 @@ public enum RandomModel {
             WeightBytes(copying: piece($0, shape: shape, seed: seed, formats: formats))
         }
         guard let model = try? LocalModel(shape: shape, pieces: pieces) else {
-            preconditionFailure("pieces are made of this very shape")
+            preconditionFailure("the pieces were generated from this shape")
         }
         return model
     }

@@ -111,7 +111,7 @@ struct ShapeReader {
     /// Throws if the weights need a transform that is not implemented.
     private func requirePlainWeights() throws(CheckpointError) {
         if checkpoint.metadata.keys.contains(where: { $0.hasPrefix("prism.hadamard.") }) {
-            throw metadata.unsupported("transform of the weights", "prism.hadamard", ["none"])
+            throw metadata.unsupported("weight transform", "prism.hadamard", ["none"])
         }
     }
 
@@ -129,7 +129,7 @@ struct ShapeReader {
             throw .tensor(
                 file: metadata.file, name: "lm_head.weight",
                 expected: "the output matrix of an untied model",
-                found: "no tensor of this name")
+                found: "no such tensor")
         }
     }
 
@@ -138,7 +138,7 @@ struct ShapeReader {
         guard let embedding = checkpoint.tensor("token_embd.weight") else {
             throw .tensor(
                 file: metadata.file, name: "token_embd.weight", expected: "the embedding matrix",
-                found: "no tensor of this name")
+                found: "no such tensor")
         }
         guard embedding.shape.count == 2, embedding.columnCount == shape.hiddenSize else {
             throw .tensor(
@@ -157,15 +157,15 @@ struct ShapeReader {
         }
         guard let kind = try metadata.integer("pooling_type") ?? (traits.isEncoder ? 1 : nil) else {
             throw metadata.unsupported(
-                "attention", "to later positions",
-                ["to earlier ones; where pooling_type names a vector, also to later ones"])
+                "attention type", "bidirectional",
+                ["causal", "bidirectional with a pooling_type"])
         }
         switch kind {
         case 1: shape.pooling = .mean
         case 2: shape.pooling = .firstRow
         default:
             throw metadata.wrong(
-                "pooling_type", "1 (the mean) or 2 (the first position)",
+                "pooling_type", "1 (mean) or 2 (CLS)",
                 try metadata.string("pooling_name") ?? "\(kind)")
         }
     }
@@ -235,7 +235,7 @@ extension ShapeReader {
         let valueSize = try metadata.size("attention.value_length", absent: headSize)
         guard valueSize == headSize else {
             throw metadata.wrong(
-                "attention.value_length", "the size \(headSize) of the keys", "\(valueSize)")
+                "attention.value_length", "the key length \(headSize)", "\(valueSize)")
         }
         shape.attention = ModelShape.Attention(
             headCount: headCount, keyValueHeadCount: keyHeadCount, headSize: headSize)
@@ -265,7 +265,7 @@ extension ShapeReader {
     private mutating func readLatentAttention(_ headCount: Int) throws(CheckpointError) {
         guard metadata.has("attention.key_length_mla") else {
             throw metadata.unsupported(
-                "latent attention", "with 'attn_kv_b' in one piece, as files of early 2025 have it",
+                "latent attention layout", "unsplit attn_kv_b, as in files from early 2025",
                 ["attn_k_b and attn_v_b"])
         }
         shape.attention = ModelShape.Attention(
@@ -301,7 +301,7 @@ extension ShapeReader {
             }
         }
         guard full.count <= 1, narrow.count <= 1, let count = full.first ?? narrow.first else {
-            throw metadata.wrong(key, "one number for each kind of layer", "\(byLayer)")
+            throw metadata.wrong(key, "one value per layer type", "\(byLayer)")
         }
         return (count, narrow.first)
     }
@@ -384,7 +384,9 @@ extension ShapeReader {
         guard
             try metadata.size("ssm.inner_size") == heads
                 * (shape.recurrence?.deltaNet?.headSize ?? 0)
-        else { throw metadata.wrong("ssm.inner_size", "heads of one size", "another number") }
+        else {
+            throw metadata.wrong("ssm.inner_size", "head count times head size", "another value")
+        }
     }
 
     /// Returns nil for the default scale, so that equivalent models have equal shapes.
@@ -483,7 +485,7 @@ extension ShapeReader {
             guard factor != 0 else { break }
             shape.rotation.divisors = Array(repeating: Float(factor), count: size / 2)
         case "yarn": scale *= try readYarn(base: base, size: size)
-        default: throw metadata.unsupported("rotary scaling", type, ["none", "linear", "yarn"])
+        default: throw metadata.unsupported("RoPE scaling", type, ["none", "linear", "yarn"])
         }
         shape.rotation.scale = Float(scale)
         guard has("rope_freqs.weight") else { return }
@@ -534,7 +536,8 @@ extension ShapeReader {
         let divisors = try checkpoint.floats(name)
         guard divisors.allSatisfy({ $0 > 0 && $0.isFinite }) else {
             throw .tensor(
-                file: metadata.file, name: name, expected: "positive numbers", found: "another")
+                file: metadata.file, name: name, expected: "positive numbers", found: "other values"
+            )
         }
         return divisors
     }
