@@ -1,4 +1,4 @@
-"""Asks the server as programs with the package `anthropic` do."""
+"""Tests the API server with the `anthropic` package."""
 
 from anthropic import Anthropic, BadRequestError, NotFoundError
 from anthropic.types import MessageParam, ToolParam

@@ -1,4 +1,4 @@
-"""Asks the server as programs with the package `ollama` do."""
+"""Tests the API server with the `ollama` package."""
 
 import json
 from urllib.request import Request, urlopen

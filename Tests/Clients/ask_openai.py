@@ -1,4 +1,4 @@
-"""Asks the server as programs with the package `openai` do."""
+"""Tests the API server with the `openai` package."""
 
 from openai import BadRequestError, NotFoundError, OpenAI
 from openai.types.chat import ChatCompletionMessageParam, ChatCompletionToolParam

@@ -15,7 +15,7 @@ from typing import Any
 
 JSON = dict[str, Any]
 
-# As the protocol wants them: the key's number, and the text that it writes.
+# Each key's code and the text that it types, as the protocol expects them.
 KEYS = {
     "Enter": (13, "\r"), "Escape": (27, ""), "Tab": (9, ""), "ArrowUp": (38, ""),
     "ArrowDown": (40, ""),
@@ -91,7 +91,7 @@ class Tab:
         self.wait("document.readyState === 'complete'")
 
     def show(self, width: int, height: int, scheme: str) -> None:
-        """Sets the window's size and the colour scheme."""
+        """Sets the window's size and the color scheme."""
         self.call(
             "Emulation.setDeviceMetricsOverride",
             width=width,
@@ -111,14 +111,14 @@ class Tab:
                 file.write(base64.b64decode(data))
 
     def choose_files(self, selector: str, paths: list[str]) -> None:
-        """Does what a person does in the dialog that a field for files opens."""
+        """Selects files in a file input."""
         root = self.call("DOM.getDocument")["root"]["nodeId"]
         node = self.call("DOM.querySelector", nodeId=root, selector=selector)["nodeId"]
         self.call("DOM.setFileInputFiles", nodeId=node, files=paths)
 
 
 class Browser:
-    """Chromium with a profile of its own, and what its pages complained about."""
+    """Chromium with its own profile, and the errors that its pages logged."""
 
     def __init__(self) -> None:
         self.folder = tempfile.mkdtemp()
@@ -133,10 +133,10 @@ class Browser:
             "--no-first-run",
         ]
         flags += ["--disable-background-networking", "--disable-component-update"]
-        # Without a screen there is no mouse either: wide windows have one all the same.
+        # Headless mode reports no mouse, so emulate one for wide windows.
         mouse = "primaryHoverType=2,availableHoverTypes=2,primaryPointerType=4"
         flags += [f"--blink-settings={mouse},availablePointerTypes=4"]
-        # Names of the reserved ending lead to this machine, but aren't its own.
+        # Names under .test resolve to loopback, but don't count as localhost.
         flags += ["--host-resolver-rules=MAP *.test 127.0.0.1"]
         flags += ["--remote-debugging-pipe", f"--user-data-dir={self.folder}", "about:blank"]
         # Chromium reads commands from descriptor 3, and answers to 4.
@@ -191,7 +191,7 @@ class Browser:
         return value
 
     def downloaded(self, ending: str) -> str:
-        """The text of the file that a page has given to the person."""
+        """The text of a downloaded file."""
         end = time.monotonic() + 10
         while time.monotonic() < end:
             names = os.listdir(self.downloads) if os.path.isdir(self.downloads) else []

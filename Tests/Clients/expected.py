@@ -1,4 +1,4 @@
-"""What the scripts of this folder are told, and how they run their tests."""
+"""The shared inputs and test runner of the client scripts in this directory."""
 
 import json
 import sys
@@ -10,7 +10,7 @@ from unittest import FunctionTestCase, TestSuite, TextTestRunner
 
 @dataclass(frozen=True)
 class Expected:
-    """A question, and the texts that the command line answers it with."""
+    """A prompt, and the responses that the command line gives for it."""
 
     url: str
     model: str
@@ -27,11 +27,11 @@ class Expected:
 
     @property
     def options(self) -> dict[str, int]:
-        """Beside what a package knows: the seed, which some dialects don't have."""
+        """Extra request fields: the seed, which some APIs lack."""
         return {"seed": self.seed}
 
 
-# The schema of a small object, and a question for one.
+# The schema of a small object, and a prompt that asks for one.
 SCHEMA: dict[str, object] = {
     "type": "object",
     "properties": {
@@ -44,7 +44,7 @@ SCHEMA: dict[str, object] = {
 
 
 def check_object(text: str) -> None:
-    """The text is JSON that the schema allows."""
+    """Asserts that the text is JSON that matches the schema."""
     value = json.loads(text)
     assert set(value) == {"city", "degrees"}, value
     assert isinstance(value["city"], str) and len(value["city"]) <= 12, value
@@ -52,7 +52,7 @@ def check_object(text: str) -> None:
 
 
 def run(tests: list[Callable[[Expected], None]]) -> None:
-    """Runs the tests with what the first argument says, as JSON; exits with 1 if one fails."""
+    """Runs the tests with the JSON in the first argument. Exits with 1 if any fails."""
     expected = Expected(**json.loads(sys.argv[1]))
 
     def case(test: Callable[[Expected], None]) -> FunctionTestCase:

@@ -1,7 +1,4 @@
-"""A small server on loopback that gives the page and canned answers.
-
-It is the gateway, as far as the page knows it.
-"""
+"""A mock API server on loopback that serves the web UI and canned responses."""
 
 import http.server
 import json
@@ -14,7 +11,7 @@ from typing import Any, ClassVar
 
 JSON = dict[str, Any]
 
-# As page.c has them: what isn't in the page's folder comes from the system's packages.
+# As in page.c, these libraries come from system packages.
 LIBRARIES = {
     "markdown-it.js": "/usr/share/javascript/markdown-it/markdown-it.js",
     "highlight.js": "/usr/share/javascript/highlight.js/highlight.min.js",
@@ -72,7 +69,7 @@ $$
 
 
 def mesh(is_whole: bool) -> JSON:
-    """Three models: one safe unless it isn't whole, one thin, one with missing layers."""
+    """Three models: one replicated (if `is_whole`), one at risk, one with missing layers."""
     models = []
     nodes: list[JSON] = [
         {"id": f"{number:08x}" * 8, "presence": "idle", "holdings": []} for number in range(4)
@@ -108,7 +105,7 @@ def mesh(is_whole: bool) -> JSON:
 
 
 def answer(question: str, seed: int) -> str:
-    """The same question with the same seed has the same answer."""
+    """A response that depends only on the prompt and the seed."""
     if "rain" in question:
         return RAIN
     if "marks" in question:
@@ -121,7 +118,7 @@ def answer(question: str, seed: int) -> str:
 
 
 class Handler(http.server.BaseHTTPRequestHandler):
-    """Wants a key where one is set. Reads up to `context` words."""
+    """Requires the API key if one is set. The context is `context` words long."""
 
     protocol_version = "HTTP/1.1"
     folder = ""
@@ -129,7 +126,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
     context: ClassVar[int] = 40960
     is_whole: ClassVar[bool] = True
     is_cut: ClassVar[bool] = False
-    """Ends answers in their middle, as a server that is stopped does."""
+    """Whether to cut responses off midway, as a stopped server does."""
     pause: ClassVar[float] = 0.002
     bodies: ClassVar[list[str]] = []
     paths: ClassVar[set[str]] = set()
@@ -151,7 +148,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         )
 
     def part(self, name: str) -> None:
-        """A file of the page."""
+        """Serves a file of the web UI."""
         path = LIBRARIES.get(name) or os.path.join(self.folder, os.path.basename(name))
         if not os.path.exists(path):
             self.refuse(404, f"There is no {name}.")
@@ -223,7 +220,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
 class Server(http.server.ThreadingHTTPServer):
     """Serves until the process ends.
 
-    After `stop`, a new one at the same port is a server that was restarted.
+    After `stop`, a new instance on the same port simulates a restart.
     """
 
     daemon_threads = True
@@ -233,7 +230,7 @@ class Server(http.server.ThreadingHTTPServer):
         threading.Thread(target=self.serve_forever, daemon=True).start()
 
     def handle_error(self, request: Any, client_address: Any) -> None:
-        """A browser that leaves in the middle of an answer is no error."""
+        """Ignores browsers that disconnect during a response."""
 
     @property
     def address(self) -> str:

@@ -1,9 +1,9 @@
-"""Uses the gateway's page in headless Chromium, as a person would, and prints what happened.
+"""Drives the web UI in headless Chromium, as a user would, and prints the results.
 
     use_page.py PAGE [PICTURES]
 
-PAGE is the folder with the page's files. With a second folder, pictures of the page go there. A
-name that isn't the machine's own stands for another computer: the page has no https there.
+PAGE is the directory with the web UI's files, and PICTURES is a directory for screenshots. A host
+name other than localhost simulates a remote server, where the page is not a secure context.
 """
 
 import json
@@ -26,7 +26,7 @@ def say(subject: str, value: object) -> None:
 
 
 def each_of(selector: str, value: str) -> str:
-    """What this expression gives for each node."""
+    """JavaScript that evaluates `value` for each matching node."""
     return f"[...document.querySelectorAll('{selector}')].map(each => {value}).join(' | ')"
 
 
@@ -42,7 +42,7 @@ def count(selector: str) -> str:
 
 
 def tab_to(tab: Tab, selector: str, *held: str) -> None:
-    """Presses Tab until the focus is there, as somebody without a mouse does."""
+    """Presses Tab until `selector` has the focus, as a keyboard user would."""
     for _ in range(120):
         if tab.value(f"document.activeElement.matches('{selector}')"):
             return
@@ -55,13 +55,13 @@ def back_to(tab: Tab, selector: str) -> None:
 
 
 def send(tab: Tab) -> None:
-    """On a phone Enter begins a new line."""
+    """Sends the message. On a phone, plain Enter inserts a newline."""
     is_phone = tab.value("matchMedia('(hover: none) and (pointer: coarse)').matches")
     tab.press(*(["Control"] if is_phone else []), "Enter")
 
 
 def ask(tab: Tab, question: str) -> None:
-    """Asks, and waits for the whole answer."""
+    """Sends a message and waits for the whole response."""
     number = tab.value(count(".answer"))
     tab.type(question)
     send(tab)
@@ -74,11 +74,11 @@ def begin(tab: Tab, address: str) -> None:
     tab.value("document.getElementById('prompt').focus()")
 
 
-# What happens
+# Scenarios
 
 
 def ten_turns(tab: Tab, look: str, pictures: str | None) -> None:
-    """An edit, a second version, a reload during an answer, and a search, by keys alone."""
+    """An edit, a second version, a reload mid-response and a search, all by keyboard."""
     tab.press("Control", "Shift", "o")
     for number in range(8):
         ask(tab, f"{look} question {number}" if number else "How does rain begin?")
@@ -104,7 +104,7 @@ def ten_turns(tab: Tab, look: str, pictures: str | None) -> None:
     tab.type(f"count to 80 in {look}")
     send(tab)
     tab.wait("document.querySelector('.answer.last .text').textContent.includes('12 13')")
-    # The page keeps what is there every half second.
+    # The page saves every half second.
     time.sleep(0.7)
     tab.call("Page.reload")
     tab.wait("!!document.querySelector('.answer.last .badge')")
@@ -177,7 +177,7 @@ def key_and_marks(tab: Tab, address: str, pictures: str | None) -> None:
     say("same seed", seeds[0] == seeds[1])
 
 
-# Texts whose beginnings mean something else than the whole.
+# Markdown whose prefixes parse differently from the whole text.
 GROWING = [
     "a\n\n[x]: https://example.org\n\nsee [x]",
     "see [x]\n\nthen\n\n[x]: https://example.org 'T'\n",
@@ -191,7 +191,7 @@ GROWING = [
     RAIN + MARKS,
 ]
 
-# Writes a text in steps, and at once, and compares.
+# Compares incremental rendering with rendering the whole text at once.
 GROW = """(async text => {
   const { Writing } = await import("/page/markdown.js"), whole = document.createElement("div");
   new Writing(whole).write(text, true);
@@ -210,7 +210,7 @@ def grows(tab: Tab) -> None:
 
 
 def copies(tab: Tab) -> None:
-    """Without https the browser has no clipboard for pages."""
+    """Copying must work without HTTPS, where the Clipboard API is unavailable."""
     say("secure", tab.value("isSecureContext"))
     for name, label in {"answer": "Copy response", "code": "Copy code"}.items():
         tab.value("document.getElementById('prompt').focus()")
@@ -290,7 +290,7 @@ def too_long(tab: Tab, pictures: str | None) -> None:
 
 
 def waiting(tab: Tab, server: Server, pictures: str | None) -> Server:
-    """Layers are missing for a while; then the server goes away in the middle of an answer."""
+    """Layers are missing for a while; then the server stops during a response."""
     tab.press("Control", "Shift", "o")
     Handler.is_whole = False
     tab.type("Is somebody there?")
@@ -375,7 +375,7 @@ def chats_as_files(browser: Browser, tab: Tab) -> None:
 
 
 def refused(browser: Browser, server: Server) -> None:
-    """Browsers that keep nothing, and one that is full."""
+    """Browser storage is blocked, and then full."""
     tab = browser.tab()
     deny = "{ get() { throw new DOMException('denied', 'SecurityError'); } }"
     names = "['localStorage', 'sessionStorage', 'indexedDB']"
@@ -386,12 +386,12 @@ def refused(browser: Browser, server: Server) -> None:
     ask(tab, "Hello?")
     say("answers all the same", tab.value(texts(".answer .text"))[:16])
     tab.call("Page.removeScriptToEvaluateOnNewDocument", identifier=rule)
-    # Of an origin that has written lately, the browser remembers how much room there was.
+    # Use a new origin, because the browser caches the quota of recently used ones.
     origin = server.address.rstrip("/").replace("127.0.0.1", "localhost")
     tab.call("Storage.overrideQuotaForOrigin", origin=origin, quotaSize=100_000)
     begin(tab, origin + "/")
     ask(tab, "words " * 400_000)
-    # The chat is written a moment after its answer is shown.
+    # The chat is saved shortly after its response is shown.
     tab.wait(texts(".note > span"))
     say("full", tab.value(texts(".note > span")))
     tab.call("Storage.overrideQuotaForOrigin", origin=origin)
@@ -399,7 +399,7 @@ def refused(browser: Browser, server: Server) -> None:
 
 
 def long_answer(tab: Tab) -> None:
-    """5,000 words while somebody reads further up."""
+    """Streams 5,000 words while the user has scrolled up."""
     tab.press("Control", "Shift", "o")
     Handler.pause = 0.0005
     tab.type("count to 5000")

@@ -3,7 +3,7 @@ import Testing
 
 private let origin = "https://chat.example"
 
-/// What a client sends.
+/// A request to check against the access rules.
 struct AccessCase: Sendable {
     var headers: [String: String]
     var rules = AccessRules()
@@ -17,7 +17,7 @@ struct AccessCase: Sendable {
         }
     }
 
-    /// What becomes of it: `ok`, `preflight` or a status.
+    /// The verdict in short form: `ok`, `preflight` or a status.
     fileprivate var shortVerdict: String {
         switch verdict {
         case .allowed: "ok"
@@ -27,6 +27,7 @@ struct AccessCase: Sendable {
     }
 }
 
+/// Tests the host, origin and API key checks.
 @Suite struct AccessTests {
     @Test(arguments: [
         ("localhost:7777", "ok"), ("LOCALHOST.", "ok"), ("127.0.0.1:7777", "ok"),

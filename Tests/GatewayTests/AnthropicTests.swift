@@ -3,6 +3,7 @@ import JSON
 import Testing
 import Transformers
 
+/// Tests the Anthropic-compatible API.
 @Suite struct AnthropicTests {
     private func call(_ body: String, at path: String = "/v1/messages") -> TestCall {
         TestCall(path, body)
@@ -190,7 +191,7 @@ extension AnswerRequest {
         }
     }
 
-    /// The messages of the chat, where all their members are texts.
+    /// The chat's messages, for chats in which every field is a string.
     var messages: [[String: String]] {
         get throws {
             try chat.messages.map { message in

@@ -2,6 +2,7 @@ import Gateway
 import JSON
 import Testing
 
+/// Tests OpenAI's text completions.
 @Suite struct CompletionTests {
     private func call(_ fields: String) -> TestCall { TestCall("/v1/completions", "{\(fields)}") }
 
@@ -39,8 +40,8 @@ import Testing
         #expect(body.at("object")?.string == "text_completion")
     }
 
-    /// Evaluation harnesses sum up the log-probabilities of a prompt's last tokens, and look
-    /// whether each was the likeliest.
+    /// Evaluation harnesses sum the logprobs of a prompt's last tokens, and check whether each
+    /// token was the most likely one.
     @Test func anEchoHasTheLikelihoodOfEachTokenOfThePrompt() throws {
         let call = call(#""prompt":[5,6],"echo":true,"logprobs":1,"max_tokens":1"#)
         #expect(try call.request().wantsPromptLikelihoods)

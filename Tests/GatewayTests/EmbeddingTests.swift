@@ -2,6 +2,7 @@ import Gateway
 import JSON
 import Testing
 
+/// Tests OpenAI's embeddings endpoint.
 @Suite struct EmbeddingTests {
     private func call(_ fields: String) -> TestCall { TestCall("/v1/embeddings", "{\(fields)}") }
 
@@ -14,7 +15,7 @@ import Testing
         return try JSONValue(parsing: Array(text.utf8))
     }
 
-    /// The texts are those of Python's `base64.b64encode(struct.pack("<2f", 1, -0.5))`.
+    /// The expected base64 comes from Python's `base64.b64encode(struct.pack("<2f", 1, -0.5))`.
     @Test func vectorsComeAsNumbersOrBase64() throws {
         let numbers = try body(#""input":["a","b"]"#)
         #expect(numbers.at("data.0.embedding")?.array?.map(\.number) == [1, -0.5])

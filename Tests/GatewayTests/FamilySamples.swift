@@ -1,6 +1,7 @@
 import Testing
 
-/// What marks the chat templates of the families since 2025, as far as calls and thoughts go.
+/// Chat template excerpts that identify the tool call and reasoning formats of model families since
+/// 2025.
 extension TestTemplate {
     static let qwen35 =
         coder + "{{ '<think>' }}{{ content.split('</think>') }}"

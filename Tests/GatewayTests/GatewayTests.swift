@@ -2,7 +2,7 @@ import Gateway
 import JSON
 import Testing
 
-/// What clients send and get, without a connection or a model.
+/// Runs an API request through the gateway, without a connection or a model.
 struct TestCall {
     var call: GatewayCall
 
@@ -12,7 +12,7 @@ struct TestCall {
             identifier: "x1", secondsSince1970: 1_700_000_000)
     }
 
-    /// What the client asks for.
+    /// The parsed generation request.
     func request() throws -> AnswerRequest {
         guard case .answer(let request, _) = try Gateway.action(for: call) else {
             throw TestFailure(text: "no answer is asked for")
@@ -20,7 +20,7 @@ struct TestCall {
         return request
     }
 
-    /// The body of an answer with these events.
+    /// The response body that these events produce.
     func body(_ events: [AnswerEvent]) throws -> String {
         guard case .answer(_, var writer) = try Gateway.action(for: call) else {
             throw TestFailure(text: "no answer is asked for")
@@ -41,7 +41,7 @@ struct TestCall {
         return try lines.map { try JSONValue(parsing: Array($0.utf8)) }
     }
 
-    /// Why the client gets no answer.
+    /// The error that the request is rejected with.
     func error() throws -> GatewayError {
         do {
             _ = try Gateway.action(for: call)
@@ -52,10 +52,11 @@ struct TestCall {
     }
 }
 
+/// An error that fails a test with a message.
 struct TestFailure: Error { var text: String }
 
 extension JSONValue {
-    /// `choices.0.message` and the like.
+    /// The value at a dotted path such as `choices.0.message`.
     func at(_ path: String) -> JSONValue? {
         var value: JSONValue? = self
         for step in path.split(separator: ".") {
@@ -97,7 +98,7 @@ extension AnswerEvent {
                 decodeMicroseconds: 1_000))
     }
 
-    /// One answer of these texts.
+    /// The events of one response that consists of `texts`.
     static func answer(_ texts: String..., template: String? = nil) -> [AnswerEvent] {
         [.began(template: template)] + texts.map { .text(answer: 0, $0, []) } + [.ended()]
     }

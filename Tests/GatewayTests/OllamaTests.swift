@@ -3,6 +3,7 @@ import JSON
 import Testing
 import Transformers
 
+/// Tests the Ollama-compatible API.
 @Suite struct OllamaTests {
     @Test func `a chat streams lines of JSON unless told not to`() throws {
         let body = #"{"model":"small:latest","messages":[{"role":"user","content":"x"}]"#
@@ -219,7 +220,7 @@ extension TestCall {
         }
     }
 
-    /// The answer where these models are there.
+    /// The response when `models` are available.
     func reply(for models: [ModelTraits]) throws -> JSONValue {
         guard case .models(_, let reply) = try Gateway.action(for: call) else {
             throw TestFailure(text: "no models are asked for")

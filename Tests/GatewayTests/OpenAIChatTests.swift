@@ -3,6 +3,7 @@ import JSON
 import Testing
 import Transformers
 
+/// Tests OpenAI's chat completions.
 @Suite struct OpenAIChatTests {
     private func chat(_ others: String = "", messages: String? = nil) -> TestCall {
         let messages = messages ?? #"[{"role":"user","content":"Hello"}]"#
@@ -100,7 +101,7 @@ import Transformers
         #expect(try chat(#","seed":\#(largest)"#).error().message.contains("as strings"))
     }
 
-    /// llama.cpp's and Ollama's clients send it where people want another answer each time.
+    /// Clients of llama.cpp and Ollama send -1 to get a different response each time.
     @Test func `a seed of -1 is none`() throws {
         var call = chat(#","seed":-1"#)
         let first = try call.request().sampling.seed

@@ -2,6 +2,7 @@ import Gateway
 import JSON
 import Testing
 
+/// Tests OpenAI's model endpoints and error format.
 @Suite struct OpenAIModelsTests {
     private func reply(_ path: String) throws -> JSONValue {
         let call = TestCall(path, method: "GET").call

@@ -2,8 +2,7 @@ import Gateway
 import JSON
 import Testing
 
-/// Clients of vLLM, SGLang and llama.cpp's server have words of their own for what an answer has to
-/// look like.
+/// Tests the structured output fields of vLLM, SGLang and llama.cpp's server.
 @Suite struct `the form of an answer in words of other servers` {
     private func call(_ path: String, _ others: String) -> TestCall {
         let input =

@@ -5,10 +5,10 @@ import Testing
 private let sources =
     "/\(#filePath.split(separator: "/").dropLast().joined(separator: "/"))/../../Sources"
 
-/// What `Tests/Clients/use_page.py` prints, by subject.
+/// Runs `Tests/Clients/use_page.py` and returns its output by subject.
 private func usePage() throws -> [String: String] {
     let client = "\(sources)/../Tests/Clients/use_page.py"
-    // The command is this file's own text.
+    // The command contains no outside input.
     let command = "python3 '\(client)' '\(sources)/Frontends/WebUI/page' 2>&1"
     guard let program = unsafe popen(command, "r") else { return [:] }
     defer { unsafe pclose(program) }
@@ -22,9 +22,10 @@ private func usePage() throws -> [String: String] {
     return lines
 }
 
-// A shell's answer to a constant question.
+// The shell command is a constant.
 private let hasBrowser = unsafe system("command -v chromium python3 > /dev/null") == 0
 
+/// Tests the web UI's files, and its behavior in a headless browser.
 @Suite struct PageTests {
     @Test func `each part that the page names is there, and a browser keeps it`() throws {
         let page = try #require(Gateway.page(at: "/", accept: "text/html"))
@@ -84,7 +85,7 @@ private let hasBrowser = unsafe system("command -v chromium python3 > /dev/null"
 }
 
 extension PageTests {
-    /// What the page shows once, in any look.
+    /// The expected results that don't depend on the theme or window size.
     private static let everywhere = [
         "mesh": "Available, even if any one computer leaves. | "
             + "Available. Layers 9–11 are on only one computer. | "

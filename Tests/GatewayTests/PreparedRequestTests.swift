@@ -3,8 +3,9 @@ import Grammars
 import JSON
 import Testing
 
+/// Tests how tools and response formats become messages and grammars.
 @Suite struct PreparedRequestTests {
-    /// Every byte is a token, and one more ends the answer.
+    /// One token per byte, plus an end-of-sequence token.
     private static let vocabulary = GrammarVocabulary(
         tokens: (0...255).map { [$0] } + [[]], endIDs: [256])
 
@@ -20,7 +21,7 @@ import Testing
         try prepared(#","tools":\#(ToolReaderTests.tools)\#(others)"#, template: template)
     }
 
-    /// The roles and texts that the chat template gets.
+    /// The messages that the chat template receives.
     private func messages(_ request: PreparedRequest) throws -> [JSONValue] {
         guard case .chat(let chat) = request.prompts.first else {
             throw TestFailure(text: "no chat")
@@ -52,7 +53,7 @@ import Testing
         }
     }
 
-    /// What a client gets of an answer that a grammar let through.
+    /// Checks what a client receives for output that the grammar accepts.
     @Test(arguments: ToolReaderTests.families.indices)
     func everyFamilysCallsCanBeForced(_ index: Int) throws {
         let sample = ToolReaderTests.families[index]
@@ -62,7 +63,7 @@ import Testing
         ).grammar
         #expect(try !allows(grammar, "Hello"))
         #expect(try !allows(grammar, calls.replacing("find", with: "fond")))
-        // Muse tells whom each message is for, and Gemma is held to JSON.
+        // Muse addresses each message to a recipient, and Gemma is constrained to JSON.
         guard sample.template != TestTemplate.muse, sample.template != TestTemplate.gemma else {
             return
         }
@@ -107,7 +108,7 @@ import Testing
         #expect(try !allows(single.grammar, call + call))
     }
 
-    /// Their answers have control tokens, which no grammar allows.
+    /// These models' output contains control tokens, which no grammar allows.
     @Test func modelsWithChannelsAreHeldOnlyWhereACallIsForced() throws {
         let template = TestTemplate.plain + "<|channel|>"
         #expect(try withTools("", template: template).grammar == nil)

@@ -1,6 +1,7 @@
 import Gateway
 import Testing
 
+/// Tests that stop strings apply to a response but not to its reasoning.
 @Suite struct `stop strings of a chat` {
     @Test(arguments: [
         (

@@ -3,6 +3,7 @@ import JSON
 import Testing
 import Transformers
 
+/// Tests OpenAI's Responses API.
 @Suite struct ResponsesTests {
     private func call(_ body: String) -> TestCall { TestCall("/v1/responses", body) }
 

@@ -32,6 +32,7 @@ private func routingError(_ method: String, _ path: String) -> GatewayError.Kind
     return error?.kind
 }
 
+/// Tests routing, and keeps the HTTP reference in step with the route table.
 @Suite struct RouteTests {
     @Test func `the reference lists exactly the routes of the table`() throws {
         let documented: [String] = try documentedRoutes().sorted()

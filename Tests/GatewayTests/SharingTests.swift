@@ -4,6 +4,7 @@ import Primitives
 import Testing
 import Transformers
 
+/// Tests fair scheduling between clients.
 @Suite struct FairQueueTests {
     @Test func `a short job doesn't wait for the long ones of somebody else`() {
         var queue = FairQueue<String>()
@@ -34,8 +35,9 @@ import Transformers
     }
 }
 
+/// Tests how overlong chats are shortened or rejected.
 @Suite struct LongChatTests {
-    /// A chat of these speakers; calls are `c`, and their results `t`.
+    /// A chat with one message per letter of `speakers`. `c` is a tool call, and `t` is its result.
     private func chat(_ speakers: String) -> Chat {
         let roles: [Character: String] = [
             "s": "system", "u": "user", "a": "assistant", "c": "assistant", "t": "tool",
@@ -57,9 +59,9 @@ import Transformers
     @Test(arguments: [
         ("sua", ["s0 u1 a2"]), ("u", ["u0"]),
         ("suauau", ["s0 u1 a2 u3 a4 u5", "s0 u3 a4 u5", "s0 u5"]),
-        // What the system says later stays, too.
+        // Later system messages are kept too.
         ("ususu", ["u0 s1 u2 s3 u4", "s1 u2 s3 u4", "s1 s3 u4"]),
-        // Results go with their calls, and the last ones stay.
+        // Results are dropped with their calls, and the last ones are kept.
         ("uctauctct", ["u0 c1 t2 a3 u4 c5 t6 c7 t8", "u4 c5 t6 c7 t8", "u4 c7 t8"]),
         ("auu", ["a0 u1 u2", "u1 u2", "u2"]),
     ])
@@ -77,7 +79,7 @@ import Transformers
         request.byteCount = body.utf8.count
         let error = #expect(throws: GatewayError.self) { try request.prepared(for: .test()) }
         #expect(error?.code == "context_length_exceeded")
-        // Ollama's clients get it shortened.
+        // For Ollama's clients, the chat is shortened instead.
         request.cutsLongChats = true
         #expect(throws: Never.self) { try request.prepared(for: .test()) }
     }
@@ -94,6 +96,7 @@ import Transformers
     }
 }
 
+/// Tests continuing a final assistant message.
 @Suite struct ContinuedAnswerTests {
     private let messages =
         #""messages":[{"role":"user","content":"x"},{"role":"assistant","content":"Once"}]"#
@@ -140,6 +143,7 @@ import Transformers
     }
 }
 
+/// Tests how a client's sampling settings combine with a model's defaults.
 @Suite struct SamplingOverridesTests {
     @Test func `what the makers advise holds where the client says nothing`() throws {
         var model = ModelTraits.test()
@@ -152,7 +156,7 @@ import Transformers
         let silent = try TestCall("/v1/chat/completions", #"{\#(messages)}"#).request()
         #expect(silent.sampling(for: model).temperature == 0.25)
         #expect(silent.sampling(for: .test()) == silent.sampling)
-        // A value that nobody can follow counts for nothing.
+        // An out-of-range recommendation is ignored.
         model.advisedSampling.topP = 7
         #expect(silent.sampling(for: model) == silent.sampling)
     }

@@ -2,8 +2,9 @@ import Gateway
 import JSON
 import Testing
 
+/// Tests how reasoning is separated from the response in each API.
 @Suite struct ThoughtTests {
-    /// An answer as a family writes it, with the end of its prompt.
+    /// A model family's output, with the end of its prompt.
     struct Sample: Sendable {
         var template: String
         var promptEnd = ""
@@ -14,7 +15,7 @@ import Testing
     }
 
     static let samples = [
-        // The prompt begins the thoughts.
+        // The prompt opens the reasoning block.
         Sample(
             template: TestTemplate.qwen35, promptEnd: "<|im_start|>assistant\n<think>\n",
             answer: "I add: 1 < 2.\n</think>\n\n3 </think>", thoughts: "I add: 1 < 2.",
@@ -22,7 +23,7 @@ import Testing
         Sample(
             template: TestTemplate.glm, answer: "\n<think>Why?</think>\nSo.", thoughts: "Why?",
             text: "So."),
-        // It has ended them already.
+        // The prompt has already closed the reasoning block.
         Sample(
             template: TestTemplate.qwen35, promptEnd: "<think>\n\n</think>\n\n",
             answer: "No <think> here.", thoughts: "", text: "No <think> here."),
@@ -53,7 +54,7 @@ import Testing
             template: TestTemplate.muse,
             answer: " to=self<|message|>Hm.<|eom|><|start|>assistant to=user<|message|>Yes.",
             thoughts: "Hm.", text: "Yes."),
-        // Its template knows no thoughts: all is text.
+        // The template has no reasoning, so all output is text.
         Sample(
             template: TestTemplate.hermes, answer: "<think>a</think>b", thoughts: "",
             text: "<think>a</think>b"),
@@ -99,7 +100,7 @@ import Testing
         #expect(deltas.compactMap { $0["content"]?.string } == ["", "3"])
     }
 
-    /// Thoughts that `max_tokens` cuts are no answer.
+    /// Reasoning that `max_tokens` cuts off does not become response text.
     @Test func anAnswerThatIsCutWhileItThinksIsEmpty() throws {
         let body = try call("/v1/chat/completions").json([
             .began(template: TestTemplate.qwen35, promptEnd: "<think>\n"),
@@ -124,7 +125,7 @@ import Testing
         let message = try call("/v1/messages", asked).json(events)
         #expect(message.at("content.0.thinking")?.string == "Why?")
         #expect(message.at("content.1.text")?.string == "So.")
-        // Programs that didn't ask read the first block as the answer.
+        // Clients that did not request reasoning treat the first block as the response.
         #expect(try call("/v1/messages").json(events).at("content.0.text")?.string == "So.")
 
         let ollama = try call("/api/chat", #","stream":false"#).json(events)

@@ -2,7 +2,7 @@ import Gateway
 import JSON
 import Testing
 
-/// What marks the chat templates of each family, as far as calls go.
+/// Chat template excerpts that identify each model family's tool call format.
 enum TestTemplate {
     static let hermes =
         "{{ '<|im_start|>' + message.role }}{% for tool in tools %}{% endfor %}<tool_call>\n"
@@ -20,8 +20,9 @@ enum TestTemplate {
     static let plain = "{{ '<|' + message.role + '|>' + message.content }}"
 }
 
+/// Tests parsing tool calls in each model family's format.
 @Suite struct ToolReaderTests {
-    /// How an answer of a family is written, and what the client gets of it.
+    /// A model family's output, and the text and calls that a client should receive.
     struct Sample: Sendable {
         var template: String
         var answer: String
@@ -72,7 +73,7 @@ enum TestTemplate {
             calls: [["find_all", "{}"]]),
     ]
 
-    /// The marks are control tokens, which a text may lack.
+    /// The delimiters are control tokens, which may be missing from the decoded text.
     private static let mistral = [
         Sample(
             template: TestTemplate.mistral,
@@ -122,7 +123,7 @@ enum TestTemplate {
             answer: "<function=find_all>\n</function>\n</tool_call>", calls: [["find_all", "{}"]]),
     ]
 
-    /// LFM2's marks are control tokens, which a text may lack.
+    /// LFM2's delimiters are control tokens, which may be missing from the decoded text.
     private static let python = [
         Sample(
             template: TestTemplate.liquid,
@@ -151,7 +152,7 @@ enum TestTemplate {
             calls: [["find", #"{"text": "a", "exact": true}"#], ["find_all", "{}"]]),
     ]
 
-    /// What only looks like a call.
+    /// Output that only resembles a tool call.
     private static let texts = [
         (TestTemplate.hermes, " a < b <tool and <tool_call> stay. "),
         (TestTemplate.hermes, #"<tool_call>\n{"name": "unknown", "arguments": {}}\n</tool_call>"#),
@@ -184,7 +185,7 @@ enum TestTemplate {
         #expect(Set(calls.map { $0.at("id")?.string }).count == calls.count)
     }
 
-    /// Cuts the answer at every place, and into single characters.
+    /// Splits the output at every position, and into single characters.
     @Test(arguments: samples.indices) func aStreamHasTheSameCallsHoweverTheTextIsCut(
         _ index: Int
     ) throws {

@@ -2,7 +2,7 @@ import Gateway
 import JSON
 import Testing
 
-/// What the chat template gets of calls and their results.
+/// Tests how tool calls and results are passed to the chat template.
 @Suite struct `results of tools` {
     private func messages(
         _ path: String, _ messages: String, template: String?
@@ -42,7 +42,7 @@ import Testing
         #expect(messages.suffix(2).map { $0["content"]?.string } == ["two", "one"])
     }
 
-    /// Ollama's clients need send neither ids nor names.
+    /// Ollama's clients may omit both IDs and names.
     @Test(arguments: ["", #""tool_name":"g","#]) func `without an id belong to the calls in turn`(
         name: String
     ) throws {

@@ -4,11 +4,12 @@ import Mailboxes
 import Primitives
 import Testing
 
+/// Tests responses: streaming, disconnects and slow clients.
 @Suite struct AnswerTests {
-    /// In which phase a client leaves.
+    /// The phase in which a client disconnects.
     enum Phase: CaseIterable { case waiting, streaming, between }
 
-    /// A request of this client, with its answer begun as far as the phase says.
+    /// Sends a request and advances its response to `phase`.
     private func begin(_ phase: Phase, _ client: Client, _ site: Site) throws -> HTTPRequest {
         try client.send("POST / HTTP/1.1\r\nContent-Length: 2\r\n\r\nhi")
         let request = try site.request()
@@ -29,7 +30,7 @@ import Testing
         }
         site.server.end(request.id)
         #expect(try client.read(until: "\r\n\r\n") == "0\r\n\r\n")
-        // The connection goes on.
+        // The connection stays usable.
         try client.send("GET /next HTTP/1.1\r\n\r\n")
         #expect(try site.request().path == "/next")
     }
@@ -54,7 +55,7 @@ import Testing
         let request = try begin(phase, client, site)
         client.leave(isReset: isReset)
         try site.seeLeaving(request.id)
-        // Calls for it do nothing.
+        // Calls for the closed request have no effect.
         site.server.send([1], to: request.id)
         site.server.end(request.id)
         site.reply("too late", to: request)
@@ -67,7 +68,7 @@ import Testing
         let client = try Client(site)
         let request = try begin(phase, client, site)
         client.closeHalf()
-        // Long enough to be looked after several times.
+        // Long enough for several liveness checks.
         for _ in 0..<50 { site.turn() }
         if phase == .waiting {
             site.reply("answer", to: request)
@@ -77,7 +78,7 @@ import Testing
         } else {
             site.server.send(Array("rest".utf8), to: request.id)
             site.server.end(request.id)
-            // A size may begin with zeros.
+            // A chunk size may have leading zeros.
             #expect(try client.read() == "04\r\nrest\r\n0\r\n\r\n")
         }
     }
@@ -143,7 +144,7 @@ import Testing
         let site = try Site(settings)
         let silent = try (0..<4).map { _ in try Client(site) }
         for _ in 0..<5 { site.turn() }
-        // The first one isn't silent: it has asked before the others came.
+        // The first client is not idle: it sent a request before the others connected.
         try silent[0].send("GET /0 HTTP/1.1\r\n\r\n")
         let first = try site.request()
         for _ in 0..<10 {
@@ -169,6 +170,7 @@ import Testing
     }
 }
 
+/// Tests binding addresses and accepting connections.
 @Suite struct ListeningTests {
     @Test func `IPv4 and IPv6 share a port, and a taken one is named`() throws {
         let first = try HTTPServer(listen: [PeerAddress(127, 0, 0, 1, port: 0)])
@@ -192,7 +194,7 @@ import Testing
 
     @Test func `an address of another machine is named`() {
         do throws(HTTPError) {
-            // Reserved for documents (RFC 5737).
+            // Reserved for documentation (RFC 5737).
             _ = try HTTPServer(listen: [PeerAddress(192, 0, 2, 1, port: 0)])
             Issue.record("listens at another machine's address")
         } catch {

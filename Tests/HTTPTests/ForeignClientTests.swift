@@ -2,10 +2,10 @@ import Glibc
 import HTTP
 import Testing
 
-/// Runs a program beside the server, and returns what it printed. Each request gets its method and
-/// the length of its body.
+/// Runs a program against the server and returns its output. Each response contains the request's
+/// method and body length.
 private func run(_ command: String, with site: Site, requestCount: Int) throws -> String {
-    // The command is this file's own text.
+    // The command contains no outside input.
     guard let program = unsafe popen(command, "r") else { throw Site.Missing(what: command) }
     defer { unsafe pclose(program) }
     for _ in 0..<requestCount {
@@ -17,7 +17,7 @@ private func run(_ command: String, with site: Site, requestCount: Int) throws -
     var text: [UInt8] = []
     return try site.wait(for: "the end of \(command)") {
         var bytes = [UInt8](repeating: 0, count: 4_096)
-        // The array's own size is passed.
+        // The length passed is the array's.
         let count = unsafe read(output, &bytes, bytes.count)
         text += bytes[..<max(0, count)]
         return count == 0 ? String(decoding: text, as: UTF8.self) : nil
@@ -29,6 +29,7 @@ private func exists(_ program: String) -> Bool {
     unsafe system("command -v \(program) > /dev/null") == 0
 }
 
+/// Tests the server with third-party HTTP clients.
 @Suite struct ForeignClientTests {
     @Test(.enabled(if: exists("curl"), "needs curl"))
     func `curl waits for leave to send a long body`() throws {

@@ -2,6 +2,7 @@ import HTTP
 import Primitives
 import Testing
 
+/// Tests request parsing, size limits and timeouts.
 @Suite struct RequestTests {
     @Test func `a request comes with its parts`() throws {
         let site = try Site()
@@ -51,7 +52,7 @@ import Testing
     @Test func `requests over one connection are answered in their order`() throws {
         let site = try Site()
         let client = try Client(site)
-        // The second one comes before the first has its answer.
+        // Pipelining: the second request arrives before the first is answered.
         try client.send("GET /1 HTTP/1.1\r\n\r\nGET /2 HTTP/1.1\r\n\r\n")
         let first = try site.request()
         site.turn()
@@ -87,7 +88,7 @@ import Testing
         for length in ["Content-Length: 5000000", "Transfer-Encoding: chunked"] {
             let client = try Client(site)
             try client.send("POST / HTTP/1.1\r\n\(length)\r\n\r\n")
-            // The client sends all of it before it looks for an answer.
+            // The client sends the whole body before it reads the response.
             if length.hasSuffix("chunked") { try client.send("4C4B40\r\n") }
             try client.send([UInt8](repeating: 97, count: 5_000_000))
             let answer = try client.read()
@@ -122,7 +123,7 @@ import Testing
             try client.send(text)
             #expect(try client.read() == "")
         }
-        // Between two requests a client has more time.
+        // The timeout between requests is longer.
         let client = try Client(site)
         try client.send("GET / HTTP/1.1\r\n\r\n")
         site.reply("one", to: try site.request())
@@ -147,7 +148,7 @@ import Testing
     func `headers that others may read in another way end the connection`(header: String) throws {
         let site = try Site()
         let client = try Client(site)
-        // The second request must not be found, neither in the body nor behind it.
+        // The smuggled request must not be parsed, either in the body or after it.
         try client.send(
             "POST /1 HTTP/1.1\r\n\(header)\r\n\r\nhelloGET /2 HTTP/1.1\r\n\r\n")
         let answer = try client.read()
@@ -191,7 +192,7 @@ import Testing
         #expect(answer.hasPrefix("HTTP/1.1 401 Unauthorized\r\nRealm: x\r\n"))
         #expect(answer.hasSuffix("\r\n\r\nNo key."))
 
-        // Behind another request it has to wait.
+        // A pipelined request has to wait for the previous one.
         let other = try Client(site)
         try other.send("GET /1 HTTP/1.1\r\nKey: 1\r\n\r\nGET /2 HTTP/1.1\r\n\r\n")
         let first = try site.request()
@@ -210,12 +211,12 @@ import Testing
         for (index, client) in clients.enumerated() {
             try client.send("POST / HTTP/1.1\r\nContent-Length: 900000\r\n\r\n")
             try client.send(part + Array(part.prefix(index * 1_000)))
-            // All of it is read before the next one begins.
+            // Let the server read everything before the next client starts.
             for _ in 0..<20 where index < 2 { site.turn() }
         }
-        // The last one is too much, and whoever has sent most by then goes.
+        // The last body exceeds the total limit, so the largest one so far is rejected.
         #expect(try clients[1].read().hasPrefix("HTTP/1.1 503 Service Unavailable\r\n"))
-        // Its bytes count until the server has seen the end of its connection.
+        // A client's bytes count until the server sees its connection close.
         clients[2].closeHalf()
         try clients[2].read()
         try clients[0].send([UInt8](repeating: 97, count: 500_000))

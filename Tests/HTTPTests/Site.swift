@@ -3,11 +3,11 @@ import HTTP
 import Primitives
 import Testing
 
-/// A server on loopback and its clients, all on the test's own thread: whoever waits for something
-/// turns the server meanwhile.
+/// A server on loopback that runs on the test's own thread. Waiting for anything also runs the
+/// server's loop.
 final class Site {
     var server: HTTPServer
-    /// What happened and was not asked for yet.
+    /// The events that the test has not consumed yet.
     private var events: [HTTPEvent] = []
 
     init(
@@ -20,13 +20,13 @@ final class Site {
 
     var port: UInt16 { server.addresses[0].port }
 
-    /// Lets the server work for a moment.
+    /// Runs the server briefly.
     func turn() {
         let now = monotonicNow()
         events += server.turn(until: now + .milliseconds(5), now: now)
     }
 
-    /// Turns until there is a value; throws after ten seconds.
+    /// Runs the server until `value` is not nil. Throws after ten seconds.
     func wait<Value>(for what: String, _ value: () throws -> Value?) throws -> Value {
         let end = monotonicNow() + .seconds(10)
         while monotonicNow() < end {
@@ -36,6 +36,7 @@ final class Site {
         throw Missing(what: what)
     }
 
+    /// The error for something that a test waited for but never got.
     struct Missing: Error { var what: String }
 
     private func next<Value>(_ what: String, _ pick: (HTTPEvent) -> Value?) throws -> Value {
@@ -54,7 +55,7 @@ final class Site {
         try next("a request") { if case .request(let request) = $0 { request } else { nil } }
     }
 
-    /// Waits until this request's client has left.
+    /// Waits until the request's client has disconnected.
     func seeLeaving(_ id: ClientRequestID) throws {
         try next("leaving") { if case .left(id) = $0 { () } else { nil } }
     }
@@ -63,7 +64,7 @@ final class Site {
         try next("draining") { if case .drained(id) = $0 { () } else { nil } }
     }
 
-    /// Answers with this text.
+    /// Responds with `text`.
     func reply(_ text: String, to request: HTTPRequest, status: Int = 200) {
         server.reply(to: request.id, status: status, headers: [], body: Array(text.utf8))
     }
@@ -72,24 +73,24 @@ final class Site {
 /// The monotonic clock.
 func monotonicNow() -> Instant {
     var time = timespec()
-    // The structure is this function's own.
+    // The pointer is to a local structure.
     _ = unsafe clock_gettime(CLOCK_MONOTONIC, &time)
     return Instant(nanoseconds: UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec))
 }
 
-/// A client that sends bytes as they are written here.
+/// A client that sends raw bytes.
 final class Client {
     private let site: Site
     private var descriptor: CInt
     private(set) var received: [UInt8] = []
     private(set) var hasEnded = false
 
-    /// `bufferByteCount` is what the system keeps of the answers: less for a slow reader.
+    /// `bufferByteCount` sets the socket's receive buffer. A small one simulates a slow reader.
     init(_ site: Site, bufferByteCount: CInt? = nil) throws {
         self.site = site
         descriptor = socket(AF_INET, CInt(SOCK_STREAM.rawValue), 0)
         if var size = bufferByteCount {
-            // The size's own size is passed.
+            // The length passed is the value's.
             _ = unsafe setsockopt(
                 descriptor, SOL_SOCKET, SO_RCVBUF, &size, socklen_t(MemoryLayout<CInt>.size))
         }
@@ -97,7 +98,7 @@ final class Client {
         name.sin_family = sa_family_t(AF_INET)
         name.sin_port = site.port.bigEndian
         name.sin_addr.s_addr = UInt32(0x7F00_0001).bigEndian
-        // The structure is this function's own, and its size is passed.
+        // The structure is local, and its size is passed with it.
         let status = unsafe withUnsafePointer(to: &name) { pointer in
             unsafe pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { pointer in
                 unsafe connect(descriptor, pointer, socklen_t(MemoryLayout<sockaddr_in>.size))
@@ -106,32 +107,33 @@ final class Client {
         guard status == 0 else { throw Refused(code: errno) }
     }
 
+    /// The error for a failed connection attempt.
     struct Refused: Error { var code: CInt }
 
     deinit { leave() }
 
-    /// Closes the connection; with `isReset` without a farewell.
+    /// Closes the connection, with a TCP reset if `isReset`.
     func leave(isReset: Bool = false) {
         guard descriptor >= 0 else { return }
         var now = linger(l_onoff: isReset ? 1 : 0, l_linger: 0)
-        // The structure's own size is passed.
+        // The length passed is the structure's.
         _ = unsafe setsockopt(
             descriptor, SOL_SOCKET, SO_LINGER, &now, socklen_t(MemoryLayout<linger>.size))
         close(descriptor)
         descriptor = -1
     }
 
-    /// Says that nothing more will be sent.
+    /// Half-closes the connection.
     func closeHalf() { shutdown(descriptor, CInt(SHUT_WR)) }
 
     func send(_ text: String) throws { try send(Array(text.utf8)) }
 
-    /// Sends everything, unless the server closes the connection before.
+    /// Sends all bytes, unless the server closes the connection first.
     func send(_ bytes: [UInt8]) throws {
         var rest = bytes[...]
         while !rest.isEmpty {
             let count = try site.wait(for: "room for bytes") {
-                // The buffer's own size is passed.
+                // The length passed is the buffer's.
                 let count = unsafe rest.withUnsafeBytes {
                     unsafe Glibc.send(
                         descriptor, $0.baseAddress, $0.count, CInt(MSG_NOSIGNAL | MSG_DONTWAIT))
@@ -143,17 +145,17 @@ final class Client {
         }
     }
 
-    /// Takes what has come.
+    /// Reads the bytes that have arrived.
     func take(_ byteCount: Int = 1 << 20) {
         var bytes = [UInt8](repeating: 0, count: byteCount)
-        // The array's own size is passed.
+        // The length passed is the array's.
         let count = unsafe recv(descriptor, &bytes, bytes.count, CInt(MSG_DONTWAIT))
         if count > 0 { received += bytes[..<count] }
         if count == 0 || (count < 0 && errno != EAGAIN) { hasEnded = true }
     }
 
-    /// Everything until `end` has come, which is then forgotten; without one, until the server
-    /// closes the connection.
+    /// Reads and consumes the input through `end`, or until the server closes the connection if
+    /// `end` is nil.
     @discardableResult
     func read(until end: String? = nil) throws -> String {
         try site.wait(for: end ?? "the end of the connection") {

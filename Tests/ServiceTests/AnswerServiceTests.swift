@@ -12,7 +12,7 @@ import Tokenizers
 import Transformers
 import Wire
 
-/// A service that computes everything itself, with the embedded model.
+/// Tests a service that runs the built-in model without a mesh.
 @Suite struct AnswerServiceTests {
     @Test func manyAnswersAtOnceAreThoseOfOneAlone() throws {
         let fixture = try ServiceFixture()
@@ -56,7 +56,7 @@ import Wire
         let many = try fixture.ask("Tell me a story.", seed: 1, tokenCount: 60, answerCount: 128)
         many.waitForText()
         _ = try fixture.ask("Hi", seed: 1, tokenCount: 3).wait()
-        // Behind all of them it would have waited for most.
+        // At the back of the queue, the request would have waited for most of the others.
         #expect(many.endedCount < Limits.entryRequestCount)
         fixture.service.cancel(many.id)
     }
@@ -71,7 +71,7 @@ import Wire
     @Test func whoIsCancelledHearsNoEnd() throws {
         let fixture = try ServiceFixture()
         defer { fixture.finish() }
-        // Others are computed at the same time, so that it takes a while.
+        // Concurrent requests keep this one running long enough.
         let asked = try (0..<16).map { try fixture.askEndlessly("Count.", seed: $0) }
         let long = asked[0]
         long.waitForText()
@@ -81,7 +81,7 @@ import Wire
     }
 }
 
-/// A data folder with the embedded model, and a service on it.
+/// A service with a data directory that contains the built-in model.
 final class ServiceFixture {
     let directory: String
     let store: ModelStore
@@ -125,7 +125,7 @@ final class ServiceFixture {
         return ask(request)
     }
 
-    /// For an answer as long as the context allows.
+    /// Requests a response that runs until the context is full.
     func askEndlessly(_ text: String, seed: UInt64) throws -> Asked {
         let model = try TokenizerModel(try EmbeddedModel.checkpoint())
         let biases = model.eosIDs.map { SamplingSettings.Bias(id: $0, value: -100) }
@@ -140,7 +140,7 @@ final class ServiceFixture {
         return asked
     }
 
-    /// What one process computes without a node.
+    /// The reference output, computed in one process without a node.
     func expectedText(_ text: String, seed: UInt64, tokenCount: Int) throws -> String {
         let stored = try #require(store.models(matching: EmbeddedModel.name).first)
         let model = try TextModel(stored.manifest, store: store)
@@ -155,8 +155,9 @@ final class ServiceFixture {
     }
 }
 
-/// Gathers the events of a request.
+/// Collects the events of a request.
 final class Asked: Sendable {
+    /// The events of a request, accumulated.
     struct Told {
         var texts: [Int: String] = [:]
         var endedCount = 0
@@ -202,7 +203,7 @@ final class Asked: Sendable {
         return told.withLock { $0.failure }
     }
 
-    /// Generous: it ends a test that would hang, and measures nothing.
+    /// The timeout is generous, because it only guards against hangs.
     private func wait(_ isDone: (Told) -> Bool) {
         let limit = SystemClock.now() + .seconds(60)
         while SystemClock.now() < limit, !told.withLock({ isDone($0) }) {

@@ -3,7 +3,7 @@ import Primitives
 import Service
 import Testing
 
-/// Sentences about a model that is too large for the nodes that serve it.
+/// Tests the messages for a model that is too large for the nodes that serve it.
 @Suite struct FailureTextTests {
     private func large(nodes: Int, lent: UInt64) -> RequestEnd {
         .modelTooLarge(

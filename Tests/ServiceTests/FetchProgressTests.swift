@@ -4,6 +4,7 @@ import Service
 import Testing
 import Wire
 
+/// Tests a download's progress lines and inactivity timeout.
 struct FetchProgressTests {
     private let piece = PieceEntry(
         byteCount: UInt64(10 * Limits.chunkByteCount), root: Digest.of([], for: .chunk))

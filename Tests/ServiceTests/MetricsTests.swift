@@ -7,6 +7,7 @@ import Runtime
 import Service
 import Testing
 
+/// Tests the Prometheus metrics.
 struct MetricsTests {
     private func at(_ milliseconds: Int) -> Instant { .origin + .milliseconds(milliseconds) }
 
@@ -41,7 +42,7 @@ struct MetricsTests {
         metrics.note(.text(answer: 0, "a", []), of: request(1), at: at(90))
         metrics.note(.text(answer: 0, "b", []), of: request(1), at: at(120))
         metrics.note(.repaired(answer: 0), of: request(1), at: at(125))
-        // Two tokens came in one piece.
+        // Two tokens arrived in one chunk.
         metrics.note(ended(.length, tokens: 3), of: request(1), at: at(400))
         metrics.closed(request(1), at: at(500))
         metrics.closed(request(1), at: at(600))
@@ -67,7 +68,7 @@ struct MetricsTests {
         metrics.note(began(0), of: request(1), at: at(1))
         metrics.note(began(1), of: request(1), at: at(1))
         metrics.note(ended(answer: 1, .stop, tokens: 1), of: request(1), at: at(2))
-        // Events of answers that were never asked for, or after the end, change nothing.
+        // Events for unknown or finished responses are ignored.
         metrics.note(began(9), of: request(1), at: at(2))
         metrics.note(began(1), of: request(1), at: at(2))
         metrics.closed(request(1), at: at(3))
@@ -93,7 +94,7 @@ struct MetricsTests {
         #expect(running.contains(#"bored_num_requests_running{model_name="a\"\\\n100"} 1"#))
     }
 
-    /// Every string in a document, however deep.
+    /// Every string in a JSON document, at any depth.
     private func strings(in value: JSONValue) -> [String] {
         if let text = value.string { return [text] }
         return (value.array ?? value.object?.values ?? []).flatMap { strings(in: $0) }
@@ -110,7 +111,7 @@ struct MetricsTests {
         let known = Set(
             text.text.split(separator: "\n").filter { $0.hasPrefix("# TYPE ") }
                 .map { String($0.split(separator: " ")[2]) })
-        // The path without links: some builds see the sources through one.
+        // Resolve symbolic links, because some builds see the sources through one.
         let sources = unsafe realpath(#filePath, nil)
         defer { unsafe free(sources) }
         let own = try unsafe String(cString: #require(sources))

@@ -6,7 +6,7 @@ import Service
 import Testing
 import Wire
 
-/// The search for a model, in virtual time.
+/// Tests the search for a model, in virtual time.
 struct ModelSearchTests {
     private let signed = SignedManifest(
         ModelManifest(
