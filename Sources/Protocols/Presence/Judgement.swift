@@ -21,7 +21,7 @@ public struct Judgement: Hashable, Sendable {
 
     public var reason: Presence
     public var outcome: Outcome
-    /// The policy's requirement as a clause, such as `the vehicle is parked`.
+    /// The policy's requirement as a clause, such as `other programs take at most 25 %`.
     public var demand: String
     /// A sentence that says what would have to change; empty if nothing does.
     public var remedy: String
@@ -33,16 +33,16 @@ extension Presence {
         switch self {
         case .idle: "idle"
         case .paused: "paused"
-        case .leaving: "about to end"
-        case .userActive: "at rest, since somebody uses this computer"
-        case .foreignLoad: "at rest, since other programs keep this computer busy"
-        case .batteryLow: "at rest, since the battery is low"
-        case .notCharging: "at rest, since this computer runs on its battery"
-        case .tooWarm: "at rest, since this computer is too warm"
-        case .meteredLine: "at rest, since the connection is metered"
-        case .dataBudgetSpent: "at rest, since today's traffic is used up"
-        case .outsideHours: "at rest at this time of day"
-        case .vehicleMoving: "at rest, since the vehicle moves"
+        case .leaving: "shutting down"
+        case .userActive: "suspended because someone is using this computer"
+        case .foreignLoad: "suspended because other programs are using the CPU"
+        case .batteryLow: "suspended because the battery is low"
+        case .notCharging: "suspended because this computer is on battery power"
+        case .tooWarm: "suspended because this computer is too warm"
+        case .meteredLine: "suspended because the connection is metered"
+        case .dataBudgetSpent: "suspended because today's data limit has been reached"
+        case .outsideHours: "suspended because it is outside the allowed hours"
+        case .vehicleMoving: "suspended because the vehicle is moving"
         }
     }
 }
