@@ -3,6 +3,7 @@ import Identity
 import Primitives
 import Testing
 
+/// Encoding and parsing of invite codes.
 struct InvitationTests {
     private let invitation = Invitation(
         swarm: "Familie Müller",
@@ -15,8 +16,9 @@ struct InvitationTests {
         #expect(throws: InvitationError.self) { try Invitation(in: text) }
     }
 
-    /// By Python, from the description of the format: `base64.b32encode` of the version, the count
-    /// and the fields, with the start of `hashlib.blake2b(..., person=b"bored token")` behind them.
+    /// Generated in Python from the format's description: `base64.b32encode` of the version, the
+    /// length and the fields, followed by the start of `hashlib.blake2b(..., person=b"bored
+    /// token")`.
     @Test func `an invitation is written as another implementation writes it`() throws {
         let home = Invitation(
             swarm: "public", addresses: [PeerAddress(192, 168, 1, 20, port: 7_777)])
@@ -58,7 +60,7 @@ struct InvitationTests {
         }
     }
 
-    /// Made by the same Python, with a field of the kind 9 between the two known ones.
+    /// Generated the same way, with a field of unknown kind 9 between the two known ones.
     @Test func `fields of later programs are passed by, and other formats are named`() throws {
         let later = try Invitation(in: "boredaemacalybefwgzlsoruwm2ldmf2gkaqgbiaaaaiaahthxpks")
         #expect(later == Invitation(swarm: "x", addresses: [PeerAddress(10, 0, 0, 1, port: 1)]))

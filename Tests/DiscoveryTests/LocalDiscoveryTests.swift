@@ -3,6 +3,7 @@ import Identity
 import Primitives
 import Testing
 
+/// Nodes that discover each other over simulated mDNS.
 struct LocalDiscoveryTests {
     private let swarm = LocalSwarm(SwarmKey(name: "home"))
 
@@ -19,7 +20,7 @@ struct LocalDiscoveryTests {
         PeerAddress(192, 168, 1, number, port: port)
     }
 
-    /// Lets nodes talk on one network until `end`; calls `body` with each datagram.
+    /// Runs the nodes on one network until `end`, and calls `body` with each datagram.
     private func talk(
         _ nodes: inout [LocalDiscovery], from start: Instant = .origin, until end: Instant,
         _ body: (Instant, LocalDiscovery.Datagram) -> Void = { _, _ in }
@@ -30,7 +31,7 @@ struct LocalDiscoveryTests {
                 for datagram in nodes[speaker].fire(at: now) {
                     body(now, datagram)
                     let source = place(UInt8(speaker + 1), port: LocalSwarm.port)
-                    // Everybody hears it, the speaker too.
+                    // A multicast reaches every node, including its sender.
                     for index in nodes.indices where datagram.target == nil {
                         nodes[index].receive(datagram.bytes, from: source, on: 0, at: now)
                     }
@@ -46,7 +47,7 @@ struct LocalDiscoveryTests {
         talk(&nodes, until: .origin + .milliseconds(300))
         #expect(nodes[0].takeFound() == [place(2, port: 9)])
         #expect(nodes[1].takeFound() == [place(1, port: 7_777)])
-        // They go on talking, and it is no news.
+        // Further messages reveal no new nodes.
         talk(&nodes, from: .origin + .milliseconds(300), until: .origin + .seconds(9))
         #expect(nodes[0].takeFound().isEmpty)
         #expect(nodes[2].takeFound().isEmpty)
@@ -65,7 +66,7 @@ struct LocalDiscoveryTests {
             count += 1
             byteCount += datagram.bytes.count
         }
-        // Some 13 questions until an hour lies between two, then 23 more, each with its answer.
+        // About 13 queries until the interval reaches an hour, then 23 more, each with a response.
         #expect((40...80).contains(count) && byteCount < 24 * 1_000)
     }
 
@@ -140,7 +141,7 @@ struct LocalDiscoveryTests {
         #expect(said.contains { $0.questions == LocalSwarm.question.questions })
     }
 
-    /// Everything that a node announces.
+    /// The records that a node announces.
     private func records(of node: LocalDiscovery) throws -> [DNSMessage.Record] {
         var node = node
         let sent = try node.fire(at: .origin + .seconds(1)).map {
@@ -149,8 +150,8 @@ struct LocalDiscoveryTests {
         return sent.filter(\.isAnswer).flatMap(\.answers)
     }
 
-    /// Runs a node for two seconds beside a reflector that returns each cached record on its own,
-    /// and only when asked for it. Returns the node's questions.
+    /// Runs a node for two seconds next to a reflector that returns each cached record separately,
+    /// and only on request. Returns the node's questions.
     private func query(_ node: inout LocalDiscovery, cache: [DNSMessage.Record]) throws
         -> [DNSMessage.Question]
     {

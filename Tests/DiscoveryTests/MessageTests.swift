@@ -3,6 +3,7 @@ import Identity
 import Primitives
 import Testing
 
+/// Encoding and decoding of mDNS messages.
 struct MessageTests {
     private let swarm = LocalSwarm(SwarmKey(name: "public"))
     private let other = PeerAddress(192, 168, 77, 1, port: 5_353)
@@ -48,9 +49,9 @@ struct MessageTests {
         { swarm.nodes(in: message, from: source, own: own).map(\.address) }
         let named = PeerAddress(192, 168, 1, 20, port: 7_777)
         #expect(addresses(swarm, from: PeerAddress(192, 168, 1, 20, port: 5_353)) == [named])
-        // A machine may speak for another one.
+        // One machine may announce another.
         #expect(addresses(swarm, from: other) == [named])
-        // Another one's IPv6 address without its interface leads nowhere.
+        // A link-local IPv6 source is useless without its interface.
         let linkLocal = PeerAddress(high: 0xFE80 << 48, low: 1, port: 5_353)
         #expect(addresses(swarm, from: linkLocal) == [named])
         #expect(addresses(LocalSwarm(SwarmKey(name: "home")), from: other).isEmpty)

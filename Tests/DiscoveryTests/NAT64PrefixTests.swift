@@ -2,6 +2,7 @@ import Discovery
 import Primitives
 import Testing
 
+/// NAT64 prefix discovery and address translation.
 struct NAT64PrefixTests {
     private func address(_ text: String) throws -> PeerAddress {
         try #require(PeerAddress(text + ":7777"))

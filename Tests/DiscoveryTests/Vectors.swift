@@ -2,7 +2,7 @@ import Foundation
 import JSON
 import Testing
 
-/// `Tests/Vectors/dns-sd.json`: messages of avahi-daemon and of dnspython.
+/// Messages from avahi-daemon and dnspython, stored in `Tests/Vectors/dns-sd.json`.
 enum Vectors {
     static func message(_ writer: String, _ name: String) throws -> [UInt8] {
         let path = #filePath.replacing("DiscoveryTests/Vectors.swift", with: "Vectors/dns-sd.json")

@@ -4,18 +4,20 @@ import Primitives
 import TestNetwork
 import Wire
 
+/// The seed, loss rate and gossip settings of a simulated network.
 struct NetSettings {
     var seed: UInt64 = 1
     var lossPerMillion = 0
     var gossip = GossipSettings()
 }
 
+/// A gossip core in a simulated network.
 final class GossipNode: NetworkNode<NodeID> {
     var core: GossipCore
     let record: NodeRecord
     let keys: NodeKeys
     var events: [GossipEvent] = []
-    /// Peers with which it has a session.
+    /// The peers with which this node has a session.
     fileprivate var peers: Set<NodeID> = []
 
     init(core: consuming GossipCore, record: NodeRecord, keys: NodeKeys) {
@@ -27,7 +29,7 @@ final class GossipNode: NetworkNode<NodeID> {
     override var nextDeadline: Instant { core.nextDeadline }
 }
 
-/// Gossip cores; a session comes about with the first message, and breaks in silence.
+/// A simulated network of gossip cores. Sessions open with the first message, and fail silently.
 final class GossipNetwork: VirtualNetwork<NodeID, GossipNode> {
     private let settings: NetSettings
 
@@ -52,7 +54,7 @@ final class GossipNetwork: VirtualNetwork<NodeID, GossipNode> {
         return index
     }
 
-    /// Runs a change on one core and sends what it leaves.
+    /// Calls into one core, then sends its outgoing messages.
     func on(_ index: Int, _ change: (inout GossipCore, Instant, inout MessageQueue) -> Void) {
         on(nodes[index], change)
     }
@@ -113,14 +115,14 @@ final class GossipNetwork: VirtualNetwork<NodeID, GossipNode> {
         nodes[index].peers = []
     }
 
-    /// A message that no link carries: it arrives now.
+    /// Delivers a message immediately, bypassing the network.
     func inject(_ bytes: [UInt8], from: NodeID, to index: Int) {
         on(index) { core, now, outgoing in
             core.receive(bytes, from: from, at: now, into: &outgoing)
         }
     }
 
-    // MARK: what the tests look at
+    // MARK: inspection
 
     func id(_ index: Int) -> NodeID { nodes[index].address }
     func index(_ id: NodeID) -> Int { nodes.lastIndex { $0.address == id } ?? -1 }
@@ -129,14 +131,14 @@ final class GossipNetwork: VirtualNetwork<NodeID, GossipNode> {
 
     func knows(_ index: Int, _ other: Int) -> Bool { nodes[index].core.known[id(other)] != nil }
 
-    /// Whether all of these know each other.
+    /// Whether all of these members know each other.
     func isComplete(_ members: [Int]) -> Bool {
         members.allSatisfy { one in
             members.allSatisfy { one == $0 || knows(one, $0) }
         }
     }
 
-    /// How many of these a walk over active views reaches from the first.
+    /// The number of these members that are reachable from the first through active views.
     func reachableCount(_ members: [Int]) -> Int {
         guard let first = members.first else { return 0 }
         var seen: Set<Int> = [first]

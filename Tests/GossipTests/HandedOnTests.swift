@@ -5,8 +5,8 @@ import TestNetwork
 import Testing
 import Wire
 
-/// Forgeries that a liar gives an honest node to hand on: the next node must not take the honest
-/// one for the forger.
+/// A dishonest node tries to make an honest one forward forgeries. The next node must not mistake
+/// the honest one for the forger.
 @Suite struct `what honest nodes hand on` {
     private let liar = NodeKeys.seeded(901, suite: .simulated)
     private let other = NodeKeys.seeded(902, suite: .simulated)
@@ -20,7 +20,7 @@ import Wire
         return try NodeRecord(decoding: bytes)
     }
 
-    /// A signed state with the record that stands before it, which need not be true.
+    /// A signed state with an attached record, which may be forged.
     private func state(_ keys: NodeKeys, _ sequence: UInt64, with record: NodeRecord) throws
         -> SignedState
     {
@@ -34,7 +34,7 @@ import Wire
         return try SignedState(from: &reader)
     }
 
-    /// Four nodes that are linked, and the liar linked with the first.
+    /// Four linked nodes, with the dishonest node linked to the first.
     private func network() throws -> GossipNetwork {
         let network = swarm(4, NetSettings(seed: 71))
         network.run(for: .seconds(4))
@@ -101,14 +101,14 @@ import Wire
 
     @Test func `of a known newcomer the state that is known goes on`() throws {
         let network = try network()
-        // All places are taken, so that the walk goes on.
+        // Fill all link slots, so that the walk continues.
         for number in 0..<5 {
             let keys = NodeKeys.seeded(910 + UInt64(number), suite: .simulated)
             let truth = try state(keys, 1, with: record(keys, sequence: 1))
             network.inject(GossipMessage.neighbor(.high, truth).encoded(), from: keys.id, to: 0)
         }
         #expect(network.nodes[0].core.activePeers.count == 8)
-        // Only the first node knows `other`; the liar sends it an older, forged state of that one.
+        // Only the first node knows `other`. The dishonest node sends it an older, forged state.
         let truth = try state(other, 7, with: record(other, sequence: 1))
         let item = StateItem(hopCount: 2, age: 0, signed: truth)
         network.inject(
@@ -138,7 +138,7 @@ import Wire
         }
         let probe = GossipMessage.probe(
             number: 1, isNeighbor: true, sequence: 0, links: [], far: [])
-        // The node reaches out to one after another, and asks whoever answers for a link.
+        // The node contacts the peers one by one, and asks each that answers for a link.
         for _ in 0..<120 {
             network.run(for: .seconds(1))
             for keys in strangers {
@@ -167,7 +167,7 @@ import Wire
         #expect(network.nodes[0].core.known[other.id]?.hopCount == 2)
     }
 
-    /// The owners of the states that the first node sends to a peer that it refuses a link.
+    /// The owners of the states that the first node sends to a peer whose link request it refuses.
     private func told(_ network: GossipNetwork, to keys: NodeKeys) throws -> [NodeID] {
         let own = try state(keys, 1, with: record(keys, sequence: 1))
         var owners: [NodeID] = []

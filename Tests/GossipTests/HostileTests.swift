@@ -30,7 +30,7 @@ import Wire
         return GossipMessage.states(answerCount: nil, items).encoded()
     }
 
-    /// The message with its last byte, which belongs to a signature, changed.
+    /// Corrupts a message's last byte, which is part of a signature.
     private func spoilt(_ bytes: [UInt8]) -> [UInt8] {
         var bytes = bytes
         bytes[bytes.count - 1] ^= 1
@@ -195,7 +195,7 @@ import Wire
         network.kill(3)
         let target = network.id(3)
         let sequence = UInt32(truncatingIfNeeded: network.nodes[3].core.ownState.sequence)
-        // A liar on a link says each second that it has just heard the dead node.
+        // A dishonest link claims every second to have just heard from the dead node.
         for _ in 0..<170 {
             let line = DigestItem(prefix: target.raw.first >> 16, sequence: sequence, age: 0)
             let probe = GossipMessage.probe(

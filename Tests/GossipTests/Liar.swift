@@ -3,9 +3,10 @@ import Identity
 import Primitives
 import Wire
 
-/// One liar behind several identities ("faces"): its messages are signed and well-formed, but
+/// A fuzzer with several identities ("faces"). Its messages are signed and well-formed, but
 /// contradict each other and the truth.
 struct Liar {
+    /// One of the fuzzer's identities.
     struct Face {
         let keys: NodeKeys
         var record: NodeRecord
@@ -17,7 +18,7 @@ struct Liar {
     private(set) var faces: [Face] = []
     var random: SeededRandom
     private var nextKey: UInt64 = 5_000
-    /// What honest nodes said: records, signed states, numbers of probes.
+    /// The records, signed states and probe numbers received from honest nodes.
     private(set) var records: [NodeRecord] = []
     private var states: [SignedState] = []
     private var numbers: [UInt32] = []
@@ -42,9 +43,9 @@ struct Liar {
 
     func index(_ id: NodeID) -> Int? { faces.firstIndex { $0.keys.id == id } }
 
-    // MARK: what it hears
+    // MARK: receiving
 
-    /// Notes a message to one of the faces; its answer is not what was asked for.
+    /// Records a message to one of the faces, and may return an inappropriate reply.
     mutating func hear(_ sent: OutgoingMessage, from honest: NodeRecord) -> (
         face: Int, bytes: [UInt8]
     )? {
@@ -58,7 +59,7 @@ struct Liar {
             guard !isOne(in: 4) else { return nil }
             return (face, GossipMessage.probeReply(number: number, .alive).encoded())
         case .neighbor, .join:
-            // Instead of an answer it behaves as though it had given one long ago.
+            // Instead of answering, it acts as if it had done so long ago.
             if isOne(in: 3) {
                 let reply = GossipMessage.neighborReply(isAccepted: isOne(in: 2), own(face))
                 return (face, reply.encoded())
@@ -74,9 +75,9 @@ struct Liar {
         }
     }
 
-    // MARK: what it says
+    // MARK: sending
 
-    /// The state of a face, newer than before, or as extreme as it can be.
+    /// A face's state, with the next sequence number or the largest possible one.
     private mutating func own(_ face: Int) -> SignedState {
         let keys = faces[face].keys
         faces[face].sequence = isOne(in: 200) ? .max : faces[face].sequence &+ 1
@@ -104,7 +105,7 @@ struct Liar {
         return record
     }
 
-    /// Somebody's state: its own, or what it once heard.
+    /// Either a face's own state or one that it received earlier.
     private mutating func anyState() -> SignedState {
         if isOne(in: 3), let old = states.randomElement(using: &random) { return old }
         return own(random.below(faces.count))
@@ -180,7 +181,7 @@ struct Liar {
         }
     }
 
-    /// A message, and which face it comes from. One in some hundred is forged as well.
+    /// The next message and the face that sends it. One in a few hundred is also forged.
     mutating func say() -> (face: Int, bytes: [UInt8]) {
         let face = random.below(faces.count)
         var bytes = isOne(in: 5) ? probe() : message(face).encoded()

@@ -9,8 +9,9 @@ import Wire
 private let moveCount =
     ProcessInfo.processInfo.environment["BORED_LIAR_MOVES"].flatMap { Int($0) } ?? 2_500
 
-/// Four honest nodes that a liar talks to, whose messages arrive at once.
+/// Four honest nodes and a dishonest one, with instant message delivery.
 private final class Crowd {
+    /// An honest node.
     final class Member {
         var core: GossipCore
         let keys: NodeKeys
@@ -29,7 +30,7 @@ private final class Crowd {
     private var now = Instant.origin + .seconds(100)
     private var outgoing = MessageQueue()
     private var waiting: [(sent: OutgoingMessage, from: NodeID)] = []
-    /// What must never happen.
+    /// The invariant violations observed so far.
     private(set) var faults: Set<String> = []
 
     init(seed: UInt64) {
@@ -85,7 +86,7 @@ private final class Crowd {
 
     private func give(_ bytes: [UInt8], from sender: NodeID, to member: Member) {
         member.core.receive(bytes, from: sender, at: now, into: &outgoing)
-        // One message of a stranger may cause so many, to all recipients together.
+        // Bound the messages that one untrusted message may trigger, across all recipients.
         if outgoing.count > 140 { faults.insert("\(outgoing.count) messages for one message") }
         take(from: member)
     }
@@ -129,7 +130,7 @@ private final class Crowd {
         }
     }
 
-    /// The liar stops sending.
+    /// Lets the swarm recover after the dishonest node stops sending.
     func rest() {
         for _ in 0..<Liar.faceCount * 20 { liar.changeFace() }
         for _ in 0..<2_400 {
@@ -146,7 +147,7 @@ private final class Crowd {
         let counters = crowd.members[0].core.counters
         crowd.rest()
         #expect(crowd.faults.isEmpty)
-        // The liar's messages were well-formed enough to matter.
+        // The fuzzer's messages were well-formed enough to matter.
         #expect(counters.statesAdopted > 20 && counters.probesSent > 20, "\(counters)")
         for member in crowd.members {
             let others = crowd.members.map(\.record.id).filter { $0 != member.record.id }.sorted()

@@ -6,7 +6,7 @@ import TestNetwork
 import Testing
 import Wire
 
-/// `count` nodes that start together, all but the first through the first.
+/// `count` nodes that start together, with the first as the bootstrap peer of the others.
 func swarm(_ count: Int, _ settings: NetSettings = NetSettings()) -> GossipNetwork {
     let network = GossipNetwork(settings)
     for _ in 0..<count { network.add() }

@@ -5,7 +5,7 @@ import TestFigures
 import TestNetwork
 import Testing
 
-/// Nodes that don't take silence for death: they say little while nothing changes.
+/// Patient nodes assume that quiet neighbors are alive, and send little while nothing changes.
 @Suite struct PatientTests {
     private func swarm(_ count: Int, oldCount: Int = 0, seed: UInt64) -> GossipNetwork {
         let network = GossipNetwork(NetSettings(seed: seed))

@@ -183,7 +183,7 @@ import Wire
     @Test(arguments: [12, 64])
     func `bytes at rest stay below the written budget`(count: Int) {
         let network = swarm(count, NetSettings(seed: 53))
-        // Each node signs again after 20 s, and in gaps that double up to five minutes.
+        // Each node re-signs its state after 20 s, and then at intervals that double up to 5 min.
         network.run(for: .seconds(320))
         let before = (network.sentByteCount, network.sentCount)
         network.run(for: .minutes(5))

@@ -7,8 +7,9 @@ import TestNetwork
 import Testing
 import Wire
 
-/// One of each message, the same in every run.
+/// A deterministic example of each message kind.
 enum Vectors {
+    /// A named example message.
     struct Vector {
         let name: String
         let message: GossipMessage

@@ -5,7 +5,7 @@ import TestNetwork
 import Testing
 import Wire
 
-/// One core and the peers that a test plays by hand.
+/// A test harness with one core, whose peers the test plays by hand.
 struct Bench: ~Copyable {
     var core: KademliaCore
     var outgoing = MessageQueue()
@@ -96,7 +96,7 @@ func putAd(_ request: UInt32, _ topic: NodeID, _ ad: [UInt8]) -> [UInt8] {
             var bytes = (0..<random.below(90)).map { _ in UInt8(truncatingIfNeeded: random.next()) }
             if !bytes.isEmpty { bytes[0] = 0x10 + UInt8(random.below(7)) }
             bench.receive(bytes, from: peer.id)
-            // Apart, so that no rate limit hides the decoder.
+            // Space the messages out, so that the rate limit does not shield the decoder.
             bench.now = bench.now + .milliseconds(50)
             _ = bench.messages()
         }
@@ -129,7 +129,7 @@ func putAd(_ request: UInt32, _ topic: NodeID, _ ad: [UInt8]) -> [UInt8] {
         #expect(bench.counters.recordsTransient == 1)
         #expect(bench.counters.recordsUnreachable == 1)
         #expect(bench.counters.recordsMisplaced == 1)
-        // Only the good one is asked next, and nobody new is in the table.
+        // Only the valid record is queried next, and no new node is in the table.
         #expect(bench.messages().map(\.recipient) == [fitting[3].record.id])
         #expect(bench.core.tableCount == 1)
     }
@@ -139,7 +139,7 @@ func putAd(_ request: UInt32, _ topic: NodeID, _ ad: [UInt8]) -> [UInt8] {
         let (peer, other) = (Bench.peer(1).record, Bench.peer(2).record)
         bench.establish(peer)
         let own = NodeRecord(keys: bench.keys, sequence: 9, addresses: [.numbered(5)])
-        // Asking for our own id makes the peer's distance to us one of the asked ones.
+        // Looking up our own ID makes our distance from the peer one of those requested.
         let (number, _) = bench.ask(own.id)
         bench.establish(other)
         bench.receive(nodes(number, []), from: other.id)
@@ -266,7 +266,7 @@ func putAd(_ request: UInt32, _ topic: NodeID, _ ad: [UInt8]) -> [UInt8] {
         for number in 1...130 {
             let holder = Bench.peer(UInt64(number))
             bench.establish(holder.record)
-            // The last but one holds layer 9, everybody else layer 8.
+            // The next-to-last node holds layer 9, and all others hold layer 8.
             let layers = number == 129 ? LayerRange(9, 10) : LayerRange(8, 9)
             let holding = Holding(model: model, layers: layers, layerCount: 16, hasEnds: true)
             let ad = Ad(
@@ -291,7 +291,7 @@ func putAd(_ request: UInt32, _ topic: NodeID, _ ad: [UInt8]) -> [UInt8] {
         let record = NodeRecord(keys: bench.keys, sequence: 1, addresses: [.numbered(0)])
         let own = ad(8, of: bench.keys, record, seconds: 600)
         bench.core.publish(own, topics: [topic], at: bench.now, into: &bench.outgoing)
-        // Of equals the one with the smallest id goes first: that would be the node itself.
+        // On a tie the smallest ID is evicted first, which would be the node itself.
         let holders = Array(
             (1...).lazy.map { Bench.peer(UInt64($0)) }.filter { $0.record.id > record.id }
                 .prefix(128))
@@ -302,7 +302,7 @@ func putAd(_ request: UInt32, _ topic: NodeID, _ ad: [UInt8]) -> [UInt8] {
             #expect(verdict(&bench) == 0)
         }
         #expect(bench.core.adCount == 128)
-        // After a minute only the node's own ad is left.
+        // After a minute, only the node's own provider record is left.
         bench.now = bench.now + .seconds(61)
         var question = ByteWriter()
         question.write(MessageKind.findAds.rawValue)

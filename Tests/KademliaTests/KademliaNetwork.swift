@@ -4,14 +4,15 @@ import Primitives
 import TestNetwork
 import Wire
 
+/// A Kademlia core in a simulated network.
 final class KademliaNode: NetworkNode<NodeID> {
     var core: KademliaCore
     let record: NodeRecord
     let keys: NodeKeys
     var events: [KademliaEvent] = []
-    /// Peers with which it has a session.
+    /// The peers with which this node has a session.
     fileprivate var peers: Set<NodeID> = []
-    /// Messages for peers to which it is connecting.
+    /// The messages queued for peers to which this node is connecting.
     fileprivate var waiting: [NodeID: [[UInt8]]] = [:]
 
     init(core: consuming KademliaCore, record: NodeRecord, keys: NodeKeys) {
@@ -23,9 +24,9 @@ final class KademliaNode: NetworkNode<NodeID> {
     override var nextDeadline: Instant { core.nextDeadline }
 }
 
-/// A few hundred Kademlia cores; sessions come up when a message needs one.
+/// A simulated network of up to a few hundred Kademlia cores. Sessions open on demand.
 final class KademliaNetwork: VirtualNetwork<NodeID, KademliaNode> {
-    /// Of everything that was sent.
+    /// A trace of everything that was sent.
     private var trace: [UInt8] = []
     var digest: Digest { Digest.of(trace, for: .simulated) }
 
@@ -38,7 +39,7 @@ final class KademliaNetwork: VirtualNetwork<NodeID, KademliaNode> {
         }
     }
 
-    /// One more node, which knows nobody.
+    /// Adds a node that knows no peers.
     func add(_ keys: NodeKeys, settings: KademliaSettings = KademliaSettings()) {
         nodes.append(make(keys, settings: settings, at: .numbered(nodes.count)))
     }
@@ -54,7 +55,7 @@ final class KademliaNetwork: VirtualNetwork<NodeID, KademliaNode> {
         return KademliaNode(core: core, record: record, keys: keys)
     }
 
-    /// Runs a change on one core and sends what it leaves.
+    /// Calls into one core, then sends its outgoing messages.
     @discardableResult
     func act<Result>(
         _ index: Int, _ body: (inout KademliaCore, Instant, inout MessageQueue) -> Result
@@ -94,7 +95,7 @@ final class KademliaNetwork: VirtualNetwork<NodeID, KademliaNode> {
     }
 
     private func connect(_ node: KademliaNode, to id: NodeID) {
-        // Neither a dead node answers nor one that has moved to another address.
+        // A node that is dead or has moved to another address does not answer.
         let address = node.core.record(of: id)?.addresses.first
         let peer = self.node(at: id).flatMap { peer in
             peer.isUp && peer.record.addresses.first == address ? peer : nil
@@ -124,7 +125,7 @@ final class KademliaNetwork: VirtualNetwork<NodeID, KademliaNode> {
         }
     }
 
-    /// Everybody knows node 0, as in a swarm that starts together.
+    /// Connects every node to node 0, as in a swarm that starts together.
     func bootstrap(settling: Interval) {
         for index in nodes.indices.dropFirst() { establish(index, 0) }
         run(for: settling)
@@ -137,7 +138,7 @@ final class KademliaNetwork: VirtualNetwork<NodeID, KademliaNode> {
         }
     }
 
-    /// The node starts again at another address, knowing nobody.
+    /// Restarts a node at another address, with an empty routing table.
     func restart(_ index: Int, sequence: UInt64, at address: PeerAddress) {
         kill(index)
         nodes[index] = make(nodes[index].keys, sequence: sequence, at: address)

@@ -2,9 +2,10 @@ import Identity
 import Primitives
 import Wire
 
-/// One liar behind many identities ("faces"): well-formed answers that lead nowhere, in circles or
-/// back to the asker, and ads that last for ever or not at all.
+/// A fuzzer with many identities ("faces"). Its well-formed replies lead nowhere, in circles or
+/// back to the requester, and its provider records last forever or not at all.
 struct Liar {
+    /// A request that the victim sent to one of the faces.
     struct Question {
         let kind: MessageKind
         let number: UInt32
@@ -16,7 +17,7 @@ struct Liar {
     private var sequences: [UInt64]
     private let honest: [NodeRecord]
     var random: SeededRandom
-    /// What the victim asked, and may be asked again.
+    /// The victim's requests, which the fuzzer may answer more than once.
     private var questions: [Question] = []
     private var ads: [[UInt8]] = []
     let topics: [NodeID]
@@ -36,7 +37,8 @@ struct Liar {
         [.max, .max - 1, .max / 2, 1 << 32, 0][random.below(5)]
     }
 
-    /// The first few have sessions with the victim; of the others it hears.
+    /// A face's record. The first few faces have sessions with the victim, which only hears of the
+    /// rest.
     mutating func record(_ face: Int) -> NodeRecord {
         if isOne(in: 5) { sequences[face] = isOne(in: 50) ? extreme() : sequences[face] &+ 1 }
         let own = PeerAddress(198, 51, UInt8(face), UInt8(1 + face), port: 7)
@@ -54,7 +56,7 @@ struct Liar {
         isOne(in: 8) ? honest[random.below(honest.count)] : record(random.below(keys.count))
     }
 
-    /// Notes a message of the victim.
+    /// Records a message from the victim.
     mutating func hear(_ sent: OutgoingMessage) {
         guard let face = keys.firstIndex(where: { $0.id == sent.recipient }),
             let kind = sent.bytes.first.flatMap({ MessageKind(rawValue: $0) })
@@ -101,7 +103,7 @@ struct Liar {
         isOne(in: 5) ? NodeID(Bytes32(random: &random)) : topics[random.below(topics.count)]
     }
 
-    /// A message, and which face it comes from.
+    /// The next message and the face that sends it.
     mutating func say() -> (face: Int, bytes: [UInt8]) {
         var writer = ByteWriter()
         if !isOne(in: 3), !questions.isEmpty {

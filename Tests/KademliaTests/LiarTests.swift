@@ -9,8 +9,9 @@ import Wire
 private let moveCount =
     ProcessInfo.processInfo.environment["BORED_LIAR_MOVES"].flatMap { Int($0) } ?? 4_000
 
-/// Three honest nodes, whose messages arrive at once, and a liar that knows the first.
+/// Three honest nodes with instant message delivery, and a dishonest one that knows the first.
 private final class Crowd {
+    /// An honest node.
     final class Member {
         var core: KademliaCore
         let keys: NodeKeys
@@ -31,7 +32,7 @@ private final class Crowd {
     private var outgoing = MessageQueue()
     private var waiting: [(sent: OutgoingMessage, from: Member)] = []
     private var adSequence: UInt64 = 1
-    /// What must never happen.
+    /// The invariant violations observed so far.
     private(set) var faults: Set<String> = []
 
     init(seed: UInt64) {
@@ -211,7 +212,7 @@ private final class Crowd {
         let crowd = Crowd(seed: UInt64(seed))
         for _ in 0..<moveCount { crowd.turn() }
         let counters = crowd.members[0].core.counters
-        // The liar's messages were well-formed enough to matter.
+        // The fuzzer's messages were well-formed enough to matter.
         #expect(counters.requestsAnswered > 100 && counters.adsStored > 20, "\(counters)")
         #expect(counters.messagesMalformed == 0)
         let (findsAd, findsNode) = crowd.works()

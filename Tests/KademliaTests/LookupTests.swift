@@ -5,7 +5,7 @@ import TestNetwork
 import Testing
 import Wire
 
-/// The living member nearest to a target.
+/// The live node closest to a target.
 func nearest(_ target: NodeID, in world: KademliaNetwork, except own: Int) -> NodeID {
     var best: NodeID?
     for index in 0..<world.nodes.count where index != own && world.nodes[index].isUp {
@@ -42,7 +42,7 @@ func nearest(_ target: NodeID, in world: KademliaNetwork, except own: Int) -> No
             hops += counters.hopCount
             lookups += counters.lookupsFinished
         }
-        // Nobody is farther than a few steps: log2(N / 16), and the tables are wide.
+        // Every node is within a few hops: log2(N / 16), and the buckets are large.
         #expect(hops < 3 * lookups)
     }
 }

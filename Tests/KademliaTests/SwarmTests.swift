@@ -59,7 +59,7 @@ import Wire
         #expect(world.nodes.allSatisfy { $0.core.adCount == 0 })
     }
 
-    /// Keys whose ids lie nearer to the topic than `distance`, of as many tries as it takes.
+    /// Brute-forces keys whose IDs are within `distance` of the topic.
     private func keysBeside(_ topic: NodeID, within distance: UInt64, count: Int) -> [NodeKeys] {
         var found: [NodeKeys] = []
         var seed: UInt64 = 5_000_000
@@ -71,8 +71,8 @@ import Wire
         return found
     }
 
-    /// How many of 15 answers name a holder while sixteen nodes that keep nothing lie nearer to the
-    /// topic than any honest one.
+    /// How many of 15 lookups find a holder while sixteen Sybil nodes that store nothing are closer
+    /// to the topic than any honest node.
     private func foundUnderSiege(keepsRegions: Bool) -> Int {
         let honestCount = 120
         var settings = KademliaSettings()
@@ -85,7 +85,7 @@ import Wire
         world.run(for: .seconds(20))
         let besiegers = Set(world.nodes[honestCount...].map(\.address))
         world.filter = { packet in
-            // A besieger answers that it knows neither ads nor nodes.
+            // A Sybil node replies that it knows neither provider records nor nodes.
             if besiegers.contains(packet.from), packet.bytes[0] == 0x15 {
                 packet.bytes = Array(packet.bytes[0..<5]) + [0, 0]
             }

@@ -26,7 +26,7 @@ import Wire
         #expect(asked.count { $0 == "0" } == 4)
         network.settle()
         #expect(network.isComplete(sample, at: 3))
-        // With fewer chunks than one source takes, the nearest gives them all.
+        // If one source can take all the requests, the nearest one serves every chunk.
         let small = Sample(chunkCount: 3, seed: 40)
         for index in 0..<3 { network.offer(small, by: index) }
         network.order = []
@@ -80,7 +80,7 @@ import Wire
         #expect(network.isComplete(sample, at: 2))
         #expect(network.nodes[0].core.counters.chunksServed == 2)
         #expect(network.nodes[0].core.counters.requestsRefused > 0)
-        // Alone with a spent budget nothing is lost: the asker waits and comes again.
+        // If the only source has spent its budget, the requester waits and retries.
         let other = Sample(chunkCount: 2, seed: 90)
         network.offer(other, by: 0)
         network.fetch(other, by: 2, from: [0], known: true)
@@ -101,7 +101,7 @@ import Wire
         #expect(network.order.count == 2)
         network.settle()
         #expect(network.isComplete(sample, at: 2))
-        // Three ask at once for what this node's disk has not read yet: the third is refused.
+        // Three peers request chunks while the disk reads are pending. The third is refused.
         var core = PieceCore(suite: .simulated, seed: 1)
         core.isYielding = true
         core.offer(root: sample.entry.root, chunkCount: sample.entry.chunkCount)

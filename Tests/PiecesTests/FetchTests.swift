@@ -25,7 +25,7 @@ import Wire
         let network = PieceNetwork(2)
         network.offer(sample, by: 0)
         network.fetch(sample, by: 1, from: [0], known: true)
-        // Four letters under way: after delivering them the source has four reads on record.
+        // Four requests are in flight. Once they are delivered, the source has made four reads.
         network.settle(limit: 4)
         #expect(network.order.count == 4)
         #expect(network.nodes[0].core.counters.requestsRefused == 0)
@@ -83,7 +83,7 @@ import Wire
         #expect(network.isComplete(sample, at: 2))
         #expect(network.nodes[2].core.counters.wrongAnswers == 1)
         #expect(network.nodes[2].stored.values == sample.chunks)
-        // For ten minutes nothing is asked of it; afterwards it may try again.
+        // The source is banned for ten minutes, and is then tried again.
         let other = Sample(chunkCount: 1, seed: 77)
         network.offer(other, by: 0)
         network.nodes[0].tamper = nil
@@ -240,7 +240,7 @@ import Wire
         let heard = (0..<400).map { sample.manifest(name: "heard \($0)", keys: keys) }
         let own = sample.manifest(name: "own", keys: keys)
         for manifest in heard { core.keepHeard(manifest) }
-        // What somebody asks for after all is no longer only heard of.
+        // A manifest that is explicitly offered no longer counts as merely overheard.
         core.offer(heard[300])
         core.offer(own)
         for manifest in heard[..<200] { core.keepHeard(manifest) }
@@ -339,7 +339,8 @@ import Wire
             if case .readChunk(let token, root, _) = event { tokens.append(token) }
         }
         #expect(tokens.count == 4)
-        // Withdrawn in between: the shell says nil, the asker hears "absent".
+        // The piece is withdrawn during the read: the shell returns nil, and the peer gets
+        // `absent`.
         core.withdraw(root: root)
         core.chunkRead(tokens[0], bytes: nil, at: .origin, into: &outgoing)
         core.chunkRead(tokens[0], bytes: nil, at: .origin, into: &outgoing)

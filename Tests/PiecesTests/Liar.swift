@@ -3,9 +3,10 @@ import Pieces
 import Primitives
 import Wire
 
-/// Sources and askers that are one liar: they know which pieces exist and what was asked of them,
-/// and answer with something else.
+/// A fuzzer that plays several sources and requesters. It knows which pieces exist and what it was
+/// asked for, and replies with something else.
 struct Liar {
+    /// A request that the victim sent to one of the fuzzer's identities.
     struct Question {
         let kind: MessageKind
         let number: UInt32
@@ -25,7 +26,7 @@ struct Liar {
         self.sample = sample
         random = SeededRandom(seed: seed)
         let keys = NodeKeys.seeded(77, suite: .simulated)
-        // The same piece under other lengths, and pieces that nobody can have.
+        // The same piece with wrong lengths, and pieces that cannot exist.
         let other = Sample(chunkCount: 1, seed: 9).entry
         let lengths: [UInt64] = [1, sample.entry.byteCount + 1, 1 << 39, 1 << 20]
         manifests = lengths.map { length in
@@ -41,12 +42,12 @@ struct Liar {
         NodeID(Bytes32(first: UInt64(face), second: lives[face], third: 0, fourth: 0))
     }
 
-    /// A banned face is of no use any more.
+    /// Replaces an identity, which is useless once it is banned.
     mutating func changeFace(_ face: Int) { lives[face] += 1 }
 
     private mutating func isOne(in count: Int) -> Bool { random.below(count) == 0 }
 
-    /// Notes a letter of the victim.
+    /// Records a message from the victim.
     mutating func hear(_ letter: OutgoingMessage) {
         guard let face = (0..<Self.faceCount).first(where: { id($0) == letter.recipient }),
             let kind = letter.bytes.first.flatMap({ MessageKind(rawValue: $0) }),
@@ -69,7 +70,7 @@ struct Liar {
         return writer
     }
 
-    /// A message, and which face it comes from.
+    /// The next message and the identity that sends it.
     mutating func say() -> (from: NodeID, bytes: [UInt8]) {
         if !isOne(in: 3), !questions.isEmpty {
             let place = random.below(questions.count)
@@ -110,7 +111,7 @@ struct Liar {
         }
     }
 
-    /// Something of the right form; true things now and then, or nobody would ask again.
+    /// A well-formed reply. It is sometimes correct, or the victim would stop asking.
     private mutating func answer(_ question: Question) -> [UInt8] {
         let kinds: [MessageKind] = [.manifest, .chunkList, .chunk]
         let kind: MessageKind =

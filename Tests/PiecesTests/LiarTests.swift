@@ -9,7 +9,7 @@ import Wire
 private let moveCount =
     ProcessInfo.processInfo.environment["BORED_LIAR_MOVES"].flatMap { Int($0) } ?? 2_000
 
-/// A node that gives pieces to liars and takes them from liars, with one honest source.
+/// A node that exchanges pieces with dishonest peers and has one honest source.
 private struct Victim: ~Copyable {
     private static let sample = Sample(chunkCount: 3)
     private let honest = NodeID(Bytes32(first: 9, second: 0, third: 0, fourth: 0))
@@ -18,10 +18,10 @@ private struct Victim: ~Copyable {
     private var liar: Liar
     private var now = Instant.origin + .seconds(100)
     private var outgoing = MessageQueue()
-    /// What its shell has still to read.
+    /// The shell's pending reads.
     private var reads: [PieceEvent] = []
     private(set) var completeCount = 0
-    /// What must never happen.
+    /// The invariant violations observed so far.
     private(set) var faults: Set<String> = []
 
     init(seed: UInt64) {
@@ -139,7 +139,7 @@ private struct Victim: ~Copyable {
         if core.nextDeadline <= now { faults.insert("a timer that is never done") }
     }
 
-    /// Whether a piece still comes from the honest source, whom liars stand before.
+    /// Whether a piece still arrives from the honest source when dishonest ones rank ahead of it.
     mutating func works() -> Bool {
         core.setBudget(byteCount: nil, at: now, into: &outgoing)
         core.isYielding = false
@@ -164,7 +164,7 @@ private struct Victim: ~Copyable {
         let faults = victim.faults
         #expect(works)
         #expect(faults.isEmpty)
-        // It was no quarrel about form.
+        // The messages were well-formed enough to matter.
         #expect(counters.messagesMalformed == 0)
         #expect(counters.chunksServed > 20 && counters.chunksFetched > 3, "\(counters)")
         #expect(counters.wrongAnswers > 1 && counters.refusalsMet > 1, "\(counters)")

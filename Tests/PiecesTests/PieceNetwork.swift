@@ -31,12 +31,13 @@ struct Sample {
     }
 }
 
+/// A piece core and its simulated disk.
 final class PieceNode: NetworkNode<NodeID> {
     var core: PieceCore
     var disk: [Sample] = []
     var stored = OrderedTable<Int, [UInt8]>()
     var events: [PieceEvent] = []
-    /// Changes what this node sends.
+    /// Modifies this node's outgoing messages.
     var tamper: (([UInt8]) -> [UInt8])?
 
     init(_ number: UInt64) {
@@ -49,9 +50,9 @@ final class PieceNode: NetworkNode<NodeID> {
     override var nextDeadline: Instant { core.nextDeadline }
 }
 
-/// Shard cores that exchange messages without delay; a shell with a disk behind each.
+/// Piece cores that exchange messages without delay, each with a simulated shell and disk.
 final class PieceNetwork: VirtualNetwork<NodeID, PieceNode> {
-    /// Which node read which chunk, one after the other.
+    /// A log of which node read which chunk.
     var order: [String] = []
     private var receivedCount = 0
     /// Whether sessions report that bulk data of their peers keeps arriving.
@@ -122,7 +123,7 @@ final class PieceNetwork: VirtualNetwork<NodeID, PieceNode> {
         run(for: .zero) { receivedCount >= limit }
     }
 
-    /// The shell: reads what is on the disk, writes what came.
+    /// The simulated shell, which reads from and writes to the node's disk.
     private func answer(_ event: PieceEvent, _ node: PieceNode) {
         switch event {
         case .readChunk(let token, let root, let chunk):

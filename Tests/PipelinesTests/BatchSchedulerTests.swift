@@ -5,14 +5,15 @@ import TestNetwork
 import Testing
 
 @Suite struct `requests that decode at once` {
-    /// One stage's batches in microseconds: memory sets the pace up to some rows, multipliers
-    /// beyond.
+    /// A stage's batch time in microseconds: memory-bound up to `rowCount` tokens, then
+    /// compute-bound.
     private func free(upTo rowCount: Int) -> (Int) -> Int {
         { 30_000 * max(rowCount, $0) / rowCount }
     }
     private let costly: (Int) -> Int = { 20_000 + 10_000 * $0 }
 
-    /// Half a minute of a chain; everybody's way over the network is as given, in turn.
+    /// Simulates a chain for half a minute. The requests take their network delays from `ways` in
+    /// turn.
     private func chain(
         _ habit: VirtualChain.Habit, stages: Int, requests: Int, ways: [Int] = [2_000],
         jitter: Int = 100, seed: UInt64 = 1, _ cost: @escaping (Int) -> Int
@@ -24,7 +25,7 @@ import Testing
         return chain
     }
 
-    /// Tokens beside those of the better habit without a scheduler.
+    /// The scheduler's throughput relative to the better of the two fixed batching policies.
     private func gain(
         stages: Int, requests: Int, ways: [Int] = [2_000], _ cost: @escaping (Int) -> Int
     ) -> Double {
@@ -81,7 +82,7 @@ import Testing
         chain.stopped = [1]
         let before = chain.tokenCounts[0]
         chain.run(for: .seconds(5))
-        // 32 ms a token, but for one pause and one time of being held.
+        // 32 ms per token, except for one pause and one scheduler delay.
         #expect(chain.tokenCounts[0] - before > 150)
         #expect(chain.longestWait <= PipelineSettings.holdTime)
     }
@@ -95,7 +96,7 @@ import Testing
                 scheduler.took(.milliseconds(30), rowCount: rowCount, of: group)
             }
         }
-        /// Two that come in turn: which visit is the first that is held back, and for how long.
+        /// Alternates two requests, and returns the first visit that is delayed and for how long.
         func firstHold(_ numbers: [UInt64], from start: Instant) -> (visit: Int, time: Interval)? {
             var now = start
             for visit in 0..<40 {
@@ -115,7 +116,7 @@ import Testing
         }
         let first = firstHold([1, 2], from: .origin + .seconds(1))
         #expect(first != nil)
-        // In vain: those two would be held longer the next time.
+        // The delay did not help, so the scheduler would back off for these two requests.
         _ = scheduler.plan(group, place, at: .origin + .seconds(10))
         for number in [1, 2] as [UInt64] {
             scheduler.remove(RequestID(entry: NodeID(Bytes32.zero), number: number))

@@ -5,7 +5,7 @@ import TestNetwork
 import Testing
 import Wire
 
-/// Requests over chains of which nothing is lost, and who may do what to them.
+/// Requests over chains without failures, and which peers may send which messages.
 @Suite struct ChainTests {
     private func line(_ stageCount: Int) -> PipelineNetwork {
         let layers = (0..<stageCount).map { LayerRange(2 * $0, 2 * $0 + 2) }
@@ -38,7 +38,7 @@ import Wire
         network.run(.seconds(1)) { $0.isDone }
         #expect(network.isRight)
         #expect(network.members.map(\.handedMaximum) == [0, 2, 1])
-        // The first runs six steps without a pause, the second ends one later.
+        // The first stage runs six steps back to back, and the second finishes one step later.
         let promptTime = network.resultTimes[5].since(.init(nanoseconds: 1_000_000_000))
         #expect(promptTime < .milliseconds(74))
     }

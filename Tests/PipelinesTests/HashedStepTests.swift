@@ -5,9 +5,9 @@ import TestNetwork
 import Testing
 import Wire
 
-/// Of rows that stages have kept from an earlier request only the hashes are sent.
+/// Prefix caching: tokens that stages have cached from an earlier request are sent as hashes.
 @Suite struct HashedStepTests {
-    /// Three stages that have answered a prompt of 70 rows, and two spare nodes for each.
+    /// Three stages that have run a 70-token prompt, and two spare nodes for each.
     private func network(keptByteLimit: Int = Limits.keptByteCount) -> PipelineNetwork {
         let stages = (0..<3).map { LayerRange(2 * $0, 2 * $0 + 2) }
         let network = PipelineNetwork(
@@ -49,7 +49,7 @@ import Wire
         network.run(.seconds(5)) { $0.isDone }
         #expect(network.isRight && network.rewindCount == 0)
         #expect(network.members.map(\.keptStepCount)[1...3] == [2, 2, 2])
-        // The entry had named all five steps before it was asked; the stages name what they kept.
+        // The entry hashed all five steps before the miss; the stages hash only their cache hits.
         #expect((0..<3).map { counters(network, $0).rowsHashed } == [113, 64, 64])
         #expect((0..<4).map { counters(network, $0).hashesUnknown } == [1, 0, 0, 0])
     }
@@ -70,7 +70,7 @@ import Wire
         network.ask(chain(network), prompt: [32, 32, 6], decodeCount: 5)
         network.run(.seconds(5)) { $0.isDone }
         #expect(network.isRight && network.rewindCount == 0)
-        // What the stages behind it had is not found by names that nobody tells them.
+        // The later stages are sent no hashes, so they cannot use their caches.
         for member in 1...3 {
             #expect(network.members[member].keptStepCount == (member < stage ? 3 : 0))
             let unknown = counters(network, member - 1).hashesUnknown
@@ -139,7 +139,7 @@ import Wire
     }
 
     @Test func `hashes in place of rows and not kept to be sent again are run anew`() {
-        // Room for 40 rows.
+        // The replay buffer holds 40 tokens.
         let network = network(keptByteLimit: 40 * PipelineNetwork.rowByteCount)
         network.members[1].kept = [:]
         network.members[1].boasts = true

@@ -4,8 +4,9 @@ import Primitives
 import Testing
 import Wire
 
-/// A stage is replaced while its last result is still on the way.
+/// A stage is replaced while its last result is still in flight.
 struct LateResultTests {
+    /// A node's pipeline core and its outgoing messages.
     private final class Member {
         let record: NodeRecord
         var core: PipelineCore
@@ -71,7 +72,7 @@ struct LateResultTests {
         exchange(but: last)
         entry.core.client.replace(
             id, layers: LayerRange(0, 1), with: [spare.layer(0)], at: now, into: &entry.outgoing)
-        // The replacement is asked how far it is, before the last stage has confirmed it.
+        // The replacement gets a status query before the last stage has confirmed the relink.
         now = now + .milliseconds(600)
         entry.core.fire(at: now, into: &entry.outgoing)
         exchange(but: last)

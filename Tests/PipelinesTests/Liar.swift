@@ -3,8 +3,8 @@ import Pipelines
 import Primitives
 import Wire
 
-/// A few nodes that are one liar, and know how each message has to look: whatever passes the
-/// checks of form, in any order, about requests that exist.
+/// A fuzzer that plays several colluding nodes. It sends well-formed messages about existing
+/// requests, in arbitrary order.
 struct Liar {
     static let hiddenSize = 2
     static let layerCount = 6
@@ -12,7 +12,7 @@ struct Liar {
     let nodes: [(keys: NodeKeys, record: NodeRecord)]
     let model = Digest(Bytes32(first: 1, second: 2, third: 3, fourth: 4))
     var random: SeededRandom
-    /// What a stage that it offered would take next, if it is there.
+    /// The next input that a stage offered by the fuzzer expects, if the victim accepted it.
     private struct Part {
         let request: [UInt8]
         let previous: Int
@@ -24,10 +24,10 @@ struct Liar {
     private var parts: [Part] = []
     /// The last offers that the victim made.
     private var offers: [(bytes: [UInt8], number: UInt64, seat: Int, to: Int)] = []
-    /// The steps that it sent to first stages, and which seat has the last layers.
+    /// The steps that the victim sent to first stages, and each request's last seat.
     private var steps: [(number: UInt64, fields: [Int])] = []
     private var lastSeats: [UInt64: (seat: Int, node: Int)] = [:]
-    /// Answers to its relinks.
+    /// Pending replies to the victim's messages.
     private var replies: [(to: Int, bytes: [UInt8])] = []
 
     init(seed: UInt64) {
@@ -62,7 +62,7 @@ struct Liar {
         writer.bytes + nodes[index].keys.sign(writer.bytes).bytes
     }
 
-    // MARK: what the victim says as an entry
+    // MARK: the victim's messages as an entry
 
     mutating func note(_ letter: OutgoingMessage) {
         guard let to = nodes.firstIndex(where: { $0.keys.id == letter.recipient }) else { return }
@@ -71,7 +71,7 @@ struct Liar {
         case 0x43: try? noteStep(letter.bytes)
         case 0x49: try? noteRelink(letter.bytes, to: to)
         case 0x4B:
-            // It waits for a step: the request, the seat, and what comes next.
+            // Report the phase `waiting`, with an arbitrary next step and position.
             let next = [UInt8(random.below(6)), UInt8(random.below(12))]
             reply([0x4C] + letter.bytes.dropFirst() + [3] + next, from: to)
         default: break
@@ -203,7 +203,7 @@ struct Liar {
         0x4D, 0x4E, 0x4F, 0x50, 0x51, 0x52, 0x53, 0x54, 0x56,
     ]
 
-    /// A message, and which node it comes from.
+    /// The next message and its sender.
     mutating func message() -> (from: NodeID, bytes: [UInt8]) {
         switch random.below(20) {
         case 0:
@@ -220,7 +220,7 @@ struct Liar {
         let kind = Self.kinds[random.below(Self.kinds.count)]
         var writer = ByteWriter()
         writer.write(kind)
-        // Of the liar's own requests at the victim, or of the victim's.
+        // The message concerns either a request that the fuzzer opened or one of the victim's.
         var from = someone()
         if !parts.isEmpty, random.below(2) == 0 {
             let part = parts[random.below(parts.count)]
@@ -235,8 +235,8 @@ struct Liar {
         return (nodes[from].keys.id, writer.bytes)
     }
 
-    /// The rows that a stage waits for: a replay where it rebuilds, else its next step, or one that
-    /// overwrites the last.
+    /// The input that a stage expects: a replay while it rebuilds, and otherwise its next step or
+    /// one that overwrites the last.
     private mutating func rows() -> (from: NodeID, bytes: [UInt8])? {
         guard !parts.isEmpty else { return nil }
         let place = random.below(parts.count)

@@ -9,15 +9,15 @@ import Wire
 private let moveCount =
     ProcessInfo.processInfo.environment["BORED_LIAR_MOVES"].flatMap { Int($0) } ?? 20_000
 
-/// A node between liars: its own shell is honest, if slow.
+/// A node whose peers are all dishonest. Its own shell is correct but slow.
 private struct Victim: ~Copyable {
     var liar: Liar
     var core: PipelineCore
     var now = Instant.origin + .seconds(1)
     private var outgoing = MessageQueue()
-    /// What the shell has still to answer.
+    /// The work that the shell has not finished yet.
     private var pending: [StageWork] = []
-    /// Of the victim's own requests: where the next step begins.
+    /// The position of the next step in each of the victim's own requests.
     private var positions: [RequestID: Int] = [:]
     private(set) var doneCount = 0
 
@@ -81,7 +81,7 @@ private struct Victim: ~Copyable {
         if isSent { positions[id] = position + rowCount }
     }
 
-    /// Takes messages and events.
+    /// Drains the core's events and messages.
     private mutating func settle() {
         while let event = core.nextEvent() { take(event) }
         while let letter = outgoing.next() { liar.note(letter) }
@@ -150,7 +150,7 @@ private struct Victim: ~Copyable {
         var victim = Victim(seed: UInt64(seed))
         for _ in 0..<moveCount { victim.turn() }
         let counters = victim.core.counters
-        // It was no quarrel about form: work was done on both sides.
+        // The messages were well-formed enough for both the client and the server to do work.
         #expect(counters.stagesOpened > 20 && counters.stepsRun > 20, "\(counters)")
         #expect(victim.doneCount > 5 && counters.requestsRepaired > 0, "\(counters)")
     }

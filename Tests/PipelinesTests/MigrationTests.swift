@@ -5,14 +5,14 @@ import TestNetwork
 import Testing
 import Wire
 
-/// A stage leaves in the middle of a text, and hands its KV cache to another node.
+/// A stage leaves during generation and migrates its KV cache to another node.
 @Suite struct MigrationTests {
-    /// The seat that is handed over, and who gets it.
+    /// The member that leaves, and its successor.
     private static let source = 2
     private static let successor = 5
 
-    /// Three stages of two layers each, and a spare node beside each. Members 4, 5 and 6 hold what
-    /// 1, 2 and 3 hold; 7, 8 and 9 too.
+    /// Three stages of two layers each, with spares. Members 4 to 6 and 7 to 9 hold the same layers
+    /// as members 1 to 3.
     private func network(prompt: [Int] = [40, 30], decodeCount: Int = 100) -> PipelineNetwork {
         let stages = (0..<3).map { LayerRange(2 * $0, 2 * $0 + 2) }
         let network = PipelineNetwork(layerCount: 6, stages + stages + stages)
@@ -34,7 +34,7 @@ import Wire
         #expect(network.longestStall < .milliseconds(20))
     }
 
-    /// What was guessed and did not hold may have been on its way to the successor.
+    /// Rejected draft tokens may already have been on their way to the successor.
     @Test(arguments: [1, 4], [0, 1, 20])
     func `a migration amid drafts that are overwritten leaves nothing of them`(
         drafts: Int, serve: Int
@@ -54,7 +54,7 @@ import Wire
     func `who goes back behind what the successor has loses the stage and gets the right text`() {
         let network = network()
         network.after(.milliseconds(150)) { $0.drain(Self.source) }
-        // Most of the cache is with the successor by then, and no migration has ended.
+        // By then the successor has most of the cache, but the migration has not ended.
         network.after(.milliseconds(152)) { network in
             network.alone.truncate(to: 5)
             network.addStep(Array(repeating: 9, count: PipelineNetwork.rowByteCount))
@@ -75,7 +75,7 @@ import Wire
         #expect(given == taken && given == UInt64(positionCount * 2 * 8))
         network.close()
         network.run(.seconds(1))
-        // Every position was run once at each place of the chain: nothing was computed again.
+        // Each layer ran every position exactly once: nothing was recomputed.
         let successors = network.receipts.first { $0.seat == 4 }
         #expect(successors?.positionCount == 170 - positionCount)
     }
@@ -159,7 +159,7 @@ import Wire
             if network.lostSuccessors.isEmpty { network.pause(Self.successor) }
             return network.spareSuccessor(for: layers, besides: network.lostSuccessors)
         }
-        // No step is begun any more after 150 ms, as where an owner is back.
+        // No step starts after 150 ms, as when the owner comes back.
         network.after(.milliseconds(150)) { $0.drain(Self.source, serve: 150, keep: 1_500) }
         network.run(.seconds(20)) { $0.isDone }
         #expect(network.isRight && network.migrations == [[Self.source, Self.source + 6]])
@@ -178,7 +178,7 @@ import Wire
         network.run(.seconds(20)) { $0.isDone }
         #expect(network.isRight && network.migrations == [[stage, stage + 3]])
         #expect(network.rewindCount == 0)
-        // Then the stage that left is asked, in vain.
+        // The stage that left is then queried, without success.
         #expect(network.losses.map(\.cause).prefix(2) == [.silent, .givenUp])
     }
 
@@ -192,15 +192,15 @@ import Wire
         #expect(network.isRight && network.migrations.count == 2 && network.rewindCount == 0)
     }
 
-    /// Messages between the first word of a migration and the last, in the order of their sending.
+    /// The message kinds of a migration, in the order in which they are sent.
     private static let kinds: Set<UInt8> = Set(
         [
             MessageKind.stageLeaving, .openStage, .stageOpened, .beginMigration, .cachePart,
             .cacheTaken, .endMigration, .stageStatus, .relinkStage, .stageRelinked, .closeStage,
         ].map(\.rawValue))
 
-    /// Either side, or a stage beside them, dies when the n-th message of the migration is sent,
-    /// before or after it is out.
+    /// The source, the successor or a neighbor dies just before or after the n-th message of the
+    /// migration is sent.
     @Test(arguments: [source, successor, source - 1, source + 1], [true, false])
     func `whoever dies at whichever message, the text is the same`(
         victim: Int, isSent: Bool
@@ -219,7 +219,7 @@ import Wire
                 defer { seen += 1 }
                 guard seen == letter else { return true }
                 isKilled = true
-                // A message of the victim's own that is not out yet never is.
+                // A message that the victim has not sent yet is lost with it.
                 network.kill(victim)
                 network.after(.milliseconds(letter % 2 == 0 ? 1 : 400)) { $0.tellLost(victim) }
                 return isSent || from != victim
@@ -243,8 +243,8 @@ import Wire
         return PipelineNetwork(layerCount: 6, stages + stages)
     }
 
-    /// One of three stages leaves within so many microseconds, and the text is waited for. It has
-    /// time to go on or hardly any; at times the last step is given up.
+    /// Makes one of three stages leave within `time` microseconds, and runs until generation ends.
+    /// The stage gets either ample time or almost none, and sometimes abandons its last step.
     private func drainSomebody(
         of network: PipelineNetwork, within time: Int, _ random: inout SeededRandom
     ) {
@@ -257,7 +257,7 @@ import Wire
         network.run(.seconds(30)) { $0.isDone }
     }
 
-    /// With and without guessed rows.
+    /// With and without draft tokens.
     @Test(arguments: [UInt64](1...200)) func `no text waits for a drain at any moment`(
         seed: UInt64
     ) {
@@ -272,7 +272,7 @@ import Wire
         #expect(network.isRight && network.longestStall < .milliseconds(100), "seed \(seed)")
     }
 
-    /// A shell that has the next step already runs it, gives it up, or never begins it.
+    /// A shell that already has the next step either runs it, abandons it, or never starts it.
     @Test(arguments: [UInt64](1...200)) func `a prompt goes on through a drain at any moment`(
         seed: UInt64
     ) {

@@ -13,7 +13,7 @@ private func vector(_ name: String) throws -> [UInt8] {
     return try #require(table[name].flatMap { bytes(hexadecimal: $0) }, "no vector \(name)")
 }
 
-/// The stage of the vectors, with their q8 request open.
+/// The stage from the test vectors, with their q8 request open.
 private struct Stage: ~Copyable {
     var core: PipelineCore
     let entry: NodeRecord
@@ -67,7 +67,7 @@ private struct Stage: ~Copyable {
 
     var request: [UInt8] { entry.id.bytes + [5, 4, 3, 2, 1, 0, 0, 0] }
 
-    /// A step of one row, given with its tag.
+    /// A one-token step. `row` includes the tag.
     func step(_ index: UInt8, _ row: [UInt8]) -> [UInt8] {
         [0x59, 0x43] + request + [0, index, index, 1, 1, 0] + row
     }

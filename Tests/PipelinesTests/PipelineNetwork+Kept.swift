@@ -2,9 +2,9 @@ import Pipelines
 import Primitives
 import TestNetwork
 
-/// Requests that begin as earlier ones did.
+/// Support for requests that share a prefix with earlier ones.
 extension PipelineNetwork {
-    /// Ends the request, and forgets what came of it here.
+    /// Ends the request and clears its results.
     func end() {
         close()
         run(.seconds(1))
@@ -15,10 +15,10 @@ extension PipelineNetwork {
         for member in members { member.keptStepCount = 0 }
     }
 
-    /// Every stage keeps what comes of rows.
+    /// Enables the prefix cache on every stage.
     func keepRows() { for member in members.dropFirst() { member.kept = [:] } }
 
-    /// What came of the named rows will be known in a moment.
+    /// Looks up a hashed step in the prefix cache, after a short delay.
     func look(up step: Step, by number: Int) {
         work(number, for: members[number].lookupTime) { [unowned self] in
             take(step, by: number)
@@ -43,7 +43,7 @@ extension PipelineNetwork {
 }
 
 extension PipelineNetwork.Member {
-    /// Keeps what came of a step's rows, where it keeps anything.
+    /// Stores a step's output, if this member has a prefix cache.
     func keep(_ output: [UInt8], of step: Step) {
         guard var rows = kept else { return }
         caches[step.request]?.keep(output, of: step, in: &rows)
@@ -52,7 +52,7 @@ extension PipelineNetwork.Member {
 }
 
 extension RequestID {
-    /// As messages begin with it, behind their kind.
+    /// The wire encoding, which follows a message's kind byte.
     var bytes: [UInt8] {
         entry.bytes + (0..<8).map { UInt8(truncatingIfNeeded: number >> (8 * $0)) }
     }

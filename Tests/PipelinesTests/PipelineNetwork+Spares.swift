@@ -3,14 +3,14 @@ import Pipelines
 import Primitives
 import TestNetwork
 
-/// Who is to take the place of a lost stage, or of one that leaves.
+/// Choosing replacements for lost and leaving stages.
 extension PipelineNetwork {
     func gaps(of request: RequestID) -> [LayerRange] {
         members[0].core.client.gaps(of: request).map(\.layers)
     }
 
-    /// Nodes that hold exactly the parts of a gap, are up, and stand nowhere in the chain: first
-    /// one for all of it, else one after the other.
+    /// Live nodes outside the chain that cover a gap exactly: a single node if possible, otherwise
+    /// several in sequence.
     func spare(for gap: LayerRange) -> [StageAssignment]? {
         guard let request else { return nil }
         let gaps = members[0].core.client.gaps(of: request)
@@ -20,7 +20,7 @@ extension PipelineNetwork {
         var free = members.dropFirst().filter { member in
             member.isUp && !member.isPaused && !taken.contains(member.keys.id)
         }
-        // Whoever was lost before comes last.
+        // Nodes that were lost before come last.
         free =
             free.filter { !lost.contains($0.keys.id) } + free.filter { lost.contains($0.keys.id) }
         if let whole = free.first(where: { $0.layers == gap }) { return [whole.link] }
@@ -37,7 +37,7 @@ extension PipelineNetwork {
         return links
     }
 
-    /// A node that holds these layers and stands nowhere in the chain.
+    /// A node outside the chain that holds these layers.
     func spareSuccessor(for layers: LayerRange, besides: [Int]) -> StageAssignment? {
         guard let request else { return nil }
         let taken = members[0].core.client.chain(of: request).map(\.node)

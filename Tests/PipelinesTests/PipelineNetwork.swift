@@ -4,9 +4,10 @@ import Primitives
 import TestNetwork
 import Wire
 
-/// One entry and nodes that run layers: messages take half a millisecond each way, layers a
-/// millisecond. Every node is a production core; only sessions are left out.
+/// A simulated entry and stage nodes. Messages take half a millisecond each way, and layers a
+/// millisecond. Every node runs the production core, without sessions.
 final class PipelineNetwork: VirtualNetwork<NodeID, PipelineNetwork.Member> {
+    /// A node's pipeline core and the state of its simulated shell.
     final class Member: NetworkNode<NodeID> {
         let keys: NodeKeys
         let record: NodeRecord
@@ -14,16 +15,16 @@ final class PipelineNetwork: VirtualNetwork<NodeID, PipelineNetwork.Member> {
         var core: PipelineCore
         var caches: [RequestID: TinyCache] = [:]
         var stepTime = Interval.milliseconds(1)
-        /// The most steps of one request that it had in hand at once.
+        /// The most steps of one request that the shell held at once.
         var handedMaximum = 0
-        /// Steps that are under way come to nothing.
+        /// Whether the shell abandons the steps that it is running.
         var abandons = false
-        /// What came of rows of all requests, where the member keeps it.
+        /// The prefix cache; nil if this member has none.
         var kept: [Digest: KeptRow]?
-        /// It says that it has kept rows though it has not.
+        /// Whether the member falsely claims to have cached prefixes.
         var boasts = false
         var keptStepCount = 0
-        /// How long it takes to see whether what came of named rows was kept.
+        /// The duration of a prefix cache lookup.
         var lookupTime = Interval.microseconds(10)
 
         init(_ number: Int, layers: LayerRange, keptByteLimit: Int) {
@@ -49,7 +50,7 @@ final class PipelineNetwork: VirtualNetwork<NodeID, PipelineNetwork.Member> {
     let layerCount: Int
     var members: [Member] { nodes }
 
-    // What the entry's shell does and sees.
+    // The state of the entry's shell.
     var request: RequestID?
     var steps: [(position: Int, rowCount: Int, rows: [UInt8])] = []
     var expected: [[UInt8]] = []
@@ -57,7 +58,7 @@ final class PipelineNetwork: VirtualNetwork<NodeID, PipelineNetwork.Member> {
     var resultTimes: [Instant] = []
     var sentStepCount = 0
     var decodeCount = 0
-    /// Rows guessed ahead with each decoded one: by turns none of them holds and one does.
+    /// The draft tokens per decoding step. Alternately none and one of them is accepted.
     var draftCount = 0
     private var promptCount = 0
     var alone: TinyCache
@@ -66,19 +67,19 @@ final class PipelineNetwork: VirtualNetwork<NodeID, PipelineNetwork.Member> {
     var failure: RequestFailure?
     var repairCount = 0
     var rewindCount = 0
-    /// Pairs of members: who gave its cache to whom.
+    /// The source and successor of each completed migration.
     var migrations: [[Int]] = []
-    /// Who was to be a successor and is none.
+    /// The members that failed as successors.
     var lostSuccessors: [Int] = []
-    /// Positions that successors were given.
+    /// The number of positions that successors received.
     var inheritedPositions = 0
-    /// Who gets a leaving stage's cache; nil where nobody does.
+    /// Chooses a leaving stage's successor; nil for none.
     var successors: (PipelineNetwork, LayerRange) -> StageAssignment? = { network, layers in
         network.spareSuccessor(for: layers, besides: [])
     }
-    /// Sees each message (its kind, from whom, to whom) as it is sent; false loses it.
+    /// Observes each message (kind, sender, recipient) as it is sent. Returning false drops it.
     var onMessage: (PipelineNetwork, UInt8, Int, Int) -> Bool = { _, _, _, _ in true }
-    /// Who fills a gap; nil leaves it open until the next try.
+    /// Chooses the stages that fill a gap; nil leaves it open until the next attempt.
     var filler: (PipelineNetwork, LayerRange) -> [StageAssignment]? = { network, gap in
         network.spare(for: gap)
     }
@@ -101,7 +102,7 @@ final class PipelineNetwork: VirtualNetwork<NodeID, PipelineNetwork.Member> {
         for number in members.indices.dropFirst() { accept(number) }
     }
 
-    // MARK: the world
+    // MARK: the environment
 
     private func index(of id: NodeID) -> Int? { nodes.firstIndex { $0.address == id } }
 
@@ -118,7 +119,8 @@ final class PipelineNetwork: VirtualNetwork<NodeID, PipelineNetwork.Member> {
         run(for: time) { isDone(self) }
     }
 
-    /// The member's owner is back: it computes and keeps what it has for so many milliseconds.
+    /// Simulates the owner's return: the member computes for `serve` more milliseconds, and keeps
+    /// its state for `keep`.
     func drain(_ number: Int, serve: Int = 500, keep: Int = 2_000) {
         speak(number) { core, now, outgoing in
             core.server.migrateAll(
@@ -127,14 +129,14 @@ final class PipelineNetwork: VirtualNetwork<NodeID, PipelineNetwork.Member> {
         }
     }
 
-    /// The member takes stages, again after a drain.
+    /// Lets the member accept stages, including after a drain.
     func accept(_ number: Int) {
         let holding = Holding(
             model: model, layers: members[number].layers, layerCount: layerCount, hasEnds: false)
         members[number].core.server.setHoldings([holding], acceptsStages: true)
     }
 
-    /// Sessions with a node end everywhere, as its neighbours come to see.
+    /// Tells all other members that their session with this node has ended.
     func tellLost(_ number: Int) {
         let id = members[number].keys.id
         for member in members.indices where member != number && members[member].isUp {
@@ -152,12 +154,12 @@ final class PipelineNetwork: VirtualNetwork<NodeID, PipelineNetwork.Member> {
         speak(member) { core, now, outgoing in core.fire(at: now, into: &outgoing) }
     }
 
-    /// What a member's own machine does takes time.
+    /// Runs `finish` on a member after a simulated compute time.
     func work(_ number: Int, for time: Interval, _ finish: @escaping () -> Void) {
         schedule(after: time) { [unowned self] in perform(at: nodes[number], finish) }
     }
 
-    /// A step was run: the one behind it begins, or none of them comes to anything.
+    /// Completes a step. The queued step then starts, unless the member abandons them all.
     func computed(_ id: RequestID, _ step: Step, _ output: [UInt8]?, by number: Int) {
         let member = members[number]
         var given = [(step, member.abandons ? nil : output)]
@@ -271,8 +273,8 @@ final class PipelineNetwork: VirtualNetwork<NodeID, PipelineNetwork.Member> {
 
     // MARK: the entry's shell
 
-    /// Opens a request over `chain` and asks for a text: prompt steps of these row counts, then
-    /// `decodeCount` steps of one row, each made of the result before it.
+    /// Opens a request over `chain` and generates: prompt steps with the given token counts, then
+    /// `decodeCount` decoding steps, each derived from the previous result.
     func ask(_ chain: [StageAssignment], prompt: [Int], decodeCount: Int) {
         self.decodeCount = decodeCount
         promptCount = prompt.count
@@ -297,7 +299,7 @@ final class PipelineNetwork: VirtualNetwork<NodeID, PipelineNetwork.Member> {
 
     func addStep(_ rows: [UInt8]) {
         let rowCount = rows.count / PipelineNetwork.rowByteCount
-        // Of drafted rows all results are wanted, of a prompt's steps some or none.
+        // Draft steps need all their results, and prompt steps some or none.
         let wanted = steps.count % 3 + (steps.count + 1 == promptCount ? 1 : 0)
         let resultCount = steps.count < promptCount ? min(rowCount, wanted) : rowCount
         steps.append((alone.position, rowCount, rows))
@@ -337,7 +339,7 @@ final class PipelineNetwork: VirtualNetwork<NodeID, PipelineNetwork.Member> {
         sendSteps(&outgoing)
     }
 
-    /// Fills every gap that somebody can fill; what stays open is tried again soon.
+    /// Fills every gap that can be filled, and retries the others soon.
     private func fill(_ outgoing: inout MessageQueue) {
         guard let request else { return }
         for gap in gaps(of: request) {
@@ -368,7 +370,7 @@ final class PipelineNetwork: VirtualNetwork<NodeID, PipelineNetwork.Member> {
         speak(0) { core, now, outgoing in core.client.close(request, at: now, into: &outgoing) }
     }
 
-    /// Whether the whole text came, each row as one machine alone makes it.
+    /// Whether generation finished, with the same results as on a single machine.
     var isRight: Bool { decodeCount == 0 && results == expected }
     var isDone: Bool { decodeCount == 0 && results.count == expected.count }
 

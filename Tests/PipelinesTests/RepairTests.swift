@@ -5,9 +5,9 @@ import TestNetwork
 import Testing
 import Wire
 
-/// Stages disappear in the middle of a text: it goes on, the same to the bit.
+/// Failover: stages disappear during generation, and the output stays bit-identical.
 @Suite struct RepairTests {
-    /// Three stages of two layers each, and as many spare nodes beside each as `spares`.
+    /// Three stages of two layers each, with `spares` spare nodes per stage.
     private func network(
         spares: Int = 2, keptByteLimit: Int = Limits.keptByteCount, decodeCount: Int = 100
     ) -> PipelineNetwork {
@@ -27,7 +27,7 @@ import Wire
         network.run(.seconds(20)) { $0.isDone }
         #expect(network.isRight)
         #expect(network.losses.map(\.cause) == [.silent] && network.rewindCount == 0)
-        // A chain whose times are known is asked soon; one that is being opened, a little later.
+        // A chain with timing samples is queried sooner than one that is still opening.
         #expect(network.longestStall < .milliseconds(milliseconds < 10 ? 1_600 : 700))
     }
 
@@ -62,7 +62,7 @@ import Wire
         let network = network()
         network.run(.milliseconds(100))
         let request = try #require(network.request)
-        // The last stage is told of one behind it, the first one that it is the last.
+        // Give the last stage a next hop, and tell the first stage that it is the last.
         var relink = ByteWriter()
         relink.write([0x49] + request.entry.bytes)
         relink.write(request.number)
@@ -102,7 +102,7 @@ import Wire
         #expect(network.longestStall < .milliseconds(700))
     }
 
-    /// The limit holds the text at the time of the loss, and only its end later.
+    /// The replay buffer holds everything at the time of the loss, but later only the tail.
     @Test(arguments: [1, 2, 3]) func `a repaired chain forgets rows as it goes, and needs none`(
         stage: Int
     ) {

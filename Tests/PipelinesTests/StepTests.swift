@@ -19,7 +19,7 @@ import Wire
     @Test func `comes back with the rows that were wanted, and with none where none was`() throws {
         let network = PipelineNetwork(layerCount: 2, [LayerRange(0, 2)])
         network.members[1].stepTime = .milliseconds(50)
-        // Nothing is wanted of the first four rows, of the other three the results of two.
+        // The first step requests no results, and the second two of its three.
         network.ask([network.members[1].link], prompt: [4, 3], decodeCount: 5)
         network.run(.milliseconds(20))
         let request = try #require(network.request)

@@ -1,16 +1,16 @@
 import Pipelines
 import Primitives
 
-/// A stand-in for layers and their KV cache: what comes of a row depends on every row before it.
+/// A fake model with a KV cache: each token's output depends on all earlier tokens.
 struct TinyCache {
     let layers: LayerRange
     private(set) var position = 0
     private var pasts: [UInt64]
-    /// The pasts behind each position.
+    /// The layers' states after each position.
     private var history: [[UInt64]] = []
-    /// The step that is being run, and what waits behind it.
+    /// The running step and those queued behind it.
     var steps: [Step] = []
-    /// Of all rows so far; nil once they are not known.
+    /// The prefix hashes so far; nil once they are unknown.
     private var hashes: PrefixHashes?
 
     init(layers: LayerRange, hashes: PrefixHashes? = nil) {
@@ -46,7 +46,7 @@ struct TinyCache {
         pasts = history.last ?? Array(repeating: 7, count: layers.count)
     }
 
-    /// Eight bytes for each layer and position; nil where they are not there.
+    /// Exports eight bytes per layer and position; nil if the positions are not in the cache.
     func bytes(of positions: Range<Int>) -> [UInt8]? {
         guard positions.upperBound <= history.count else { return nil }
         return history[positions].flatMap { pasts in
@@ -54,7 +54,7 @@ struct TinyCache {
         }
     }
 
-    /// Positions from another cache: where this one ends now, or nil.
+    /// Imports positions from another cache. Returns the new end, or nil on failure.
     mutating func append(_ bytes: [UInt8], at start: Int) -> Int? {
         let size = 8 * layers.count
         guard start == position, !bytes.isEmpty, bytes.count % size == 0 else { return nil }
@@ -72,15 +72,15 @@ struct TinyCache {
     }
 }
 
-/// What came of a row, and what the layers remember behind it.
+/// A prefix cache entry: a token's output, and the layers' states after it.
 struct KeptRow {
     var output: [UInt8]
     var pasts: [UInt64]
 }
 
-/// Rows of earlier requests.
+/// Prefix caching.
 extension TinyCache {
-    /// What came of a step that was run just now, by the hashes of its rows.
+    /// Caches the output of the step that has just run, keyed by its prefix hashes.
     mutating func keep(_ output: [UInt8], of step: Step, in kept: inout [Digest: KeptRow]) {
         guard hashes?.digests.count == step.position else { return hashes = nil }
         hashes?.add(step)
@@ -91,7 +91,7 @@ extension TinyCache {
         }
     }
 
-    /// Goes on behind the rows that a step names; nil, and nothing changed, where one is not known.
+    /// Completes a hashed step from the prefix cache. On a miss, returns nil and changes nothing.
     mutating func take(_ step: Step, of kept: [Digest: KeptRow]) -> [UInt8]? {
         let rows = step.hashes.compactMap { kept[$0] }
         guard rows.count == step.rowCount, hashes?.digests.count == position else { return nil }
@@ -104,7 +104,7 @@ extension TinyCache {
 }
 
 extension TinyCache {
-    /// The outputs of the last rows of the steps that a network ran.
+    /// Runs `rows` and returns the outputs of the last `outputCount` tokens.
     mutating func run(_ rows: [UInt8], outputCount: Int) -> [UInt8] {
         run(rows, PipelineNetwork.rowByteCount).suffix(outputCount * PipelineNetwork.rowByteCount)
     }

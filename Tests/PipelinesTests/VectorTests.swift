@@ -5,7 +5,7 @@ import Primitives
 import Testing
 import Wire
 
-/// A conversation with a stage whose bytes `Tests/Vectors/pipelines.py` wrote.
+/// A message exchange with a stage, checked against bytes from `Tests/Vectors/pipelines.py`.
 @Suite struct `Pipelines' vectors` {
     private let table: [String: [UInt8]]
 
@@ -21,7 +21,7 @@ import Wire
         try #require(table[name], "no vector \(name)")
     }
 
-    /// The keys of `Node(number)` there.
+    /// The keys of `Node(number)` in that script.
     private func keys(_ number: UInt8) -> NodeKeys {
         NodeKeys(
             signingSeed: Bytes32([UInt8](repeating: number, count: 32)),
@@ -47,7 +47,7 @@ import Wire
         let later = NodeID(Bytes32(try vector("laterID")))
         let now = Instant.origin + .seconds(1)
 
-        /// What the stage sends for a message, while its shell opens caches and computes.
+        /// The stage's replies to a message, with a shell that opens caches and computes.
         func talk(_ name: String, computing output: String? = nil) throws -> [OutgoingMessage] {
             core.receive(try vector(name), from: entry, at: now, into: &outgoing)
             while let event = core.nextEvent() {

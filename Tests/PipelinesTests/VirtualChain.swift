@@ -3,14 +3,16 @@ import Pipelines
 import Primitives
 import TestNetwork
 
-/// Stages in virtual time that run steps of one row, and requests that send the next step as soon
-/// as the last one is back.
+/// A virtual-time simulation of stages that run one-token steps, and of requests that send their
+/// next step as soon as the previous one returns.
 final class VirtualChain: EventSimulation {
+    /// A batching policy: the real scheduler, or one of two fixed baselines.
     enum Habit { case scheduler, allAtOnce, halves }
 
+    /// One stage's scheduler and queues.
     struct Stage {
         var scheduler = BatchScheduler()
-        /// In the order in which they came.
+        /// In arrival order.
         var queue: [Int] = []
         var running: [Int] = []
         var waitUntil = Instant.never
@@ -19,11 +21,11 @@ final class VirtualChain: EventSimulation {
     }
 
     let habit: Habit
-    /// Of a batch of so many rows at one stage.
+    /// One stage's time for a batch, by its token count.
     let batchMicroseconds: (Int) -> Int
-    /// From the last stage over the prompter to the first one, for each request.
+    /// Each request's network delay from the last stage, through the client, to the first stage.
     let wayMicroseconds: [Int]
-    /// Added to each way, at most.
+    /// The maximum random addition to each network delay.
     let jitterMicroseconds: Int
     var stages: [Stage]
     var tokenCounts: [Int]
@@ -61,7 +63,7 @@ final class VirtualChain: EventSimulation {
         }
     }
 
-    /// Behind everything else that happens at that moment: what arrives together runs together.
+    /// Runs after all other events at that instant, so that steps that arrive together are batched.
     private func scheduleBegin(_ stage: Int, at instant: Instant) {
         schedule(at: instant) { [unowned self] in begin(stage) }
     }

@@ -54,7 +54,7 @@ import Wire
             Issue.record("no chain")
             return
         }
-        // Nobody else has the ends, and a node takes part once.
+        // No other node has the first and last layers, and a node appears only once.
         #expect(chain.stages == [ChainStage(id: Self.id(1), layers: LayerRange(0, 18))])
         #expect(cost > 1 << 40)
     }
@@ -115,7 +115,7 @@ import Wire
         #expect(chain.stages.map(\.id) == [Self.id(7), Self.id(8)])
     }
 
-    /// The cheapest chain by trying all, each node at most once.
+    /// The cost of the cheapest chain by exhaustive search, using each node at most once.
     private func bruteForce(
         _ layerCount: Int, _ candidates: [ChainCandidate], _ trips: [[Int]]
     ) -> Int? {

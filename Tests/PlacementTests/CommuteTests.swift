@@ -5,9 +5,9 @@ import TestNetwork
 import Testing
 import Wire
 
-/// Villages whose nodes drive away and come back, of mixed memory, with several models.
+/// Neighborhoods whose nodes leave and return, with mixed memory sizes and several models.
 @Suite struct CommuteTests {
-    /// Runs on and fails where a layer that was covered lost its last holder, while nobody left.
+    /// Runs the network, and fails if a layer loses its last holder although no node left.
     private func runCovered(_ network: PlacementNetwork, _ time: Interval, _ comment: Comment) {
         let end = network.now + time
         var held = network.holderCounts.map { $0 > 0 }
@@ -114,7 +114,7 @@ import Wire
 
     @Test(arguments: [1, 2, 3, 4, 5, 6] as [UInt64])
     func `movers at the same moment uncover nothing, however the news crosses`(seed: UInt64) {
-        // Room for 2.5 holders of each layer: many windows overlap, and moves pay again and again.
+        // With room for 2.5 holders per layer, many windows overlap and many moves are worthwhile.
         var random = SeededRandom(seed: seed)
         let capacities = (0..<20).map { _ in 1 + random.below(6) }
         let network = PlacementNetwork(
@@ -151,7 +151,7 @@ import Wire
         }
     }
 
-    /// Sixteen requests at once on one model, shared by its holders.
+    /// Applies a demand of sixteen concurrent requests to one model, shared by its holders.
     private func follow(_ network: PlacementNetwork, _ number: Int, _ time: Interval) {
         let end = network.now + time
         while network.now < end {

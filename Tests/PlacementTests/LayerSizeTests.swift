@@ -5,9 +5,9 @@ import TestNetwork
 import Testing
 import Wire
 
-/// Layers of gigabytes, some far smaller than others, and nodes that hold a few of them.
+/// Gigabyte-sized layers of very different sizes, on nodes that can hold only a few.
 @Suite struct LayerSizeTests {
-    /// Three dense layers, then twelve with experts, as DeepSeek V3 begins; in megabytes.
+    /// The sizes of three dense and twelve MoE layers, like the start of DeepSeek V3.
     private static let layers: [UInt64] =
         Array(repeating: 328_000_000, count: 3) + Array(repeating: 6_470_000_000, count: 12)
 
@@ -15,7 +15,7 @@ import Wire
     func `the one node that has room for the small layers beside its share gets them`(
         seed: UInt64
     ) {
-        // Each has room for three large layers, and one for the small ones as well.
+        // Each node has room for three large layers, and one also has room for the small ones.
         var memories: [UInt64] = [19_500_000_000, 20_500_000_000, 19_600_000_000, 19_700_000_000]
         memories.swapAt(1, Int(seed % 4))
         let network = PlacementNetwork(
@@ -48,7 +48,7 @@ import Wire
             node(3, holding: 0, mebibytes: 1),
         ]
         #expect(model.room(at: nodes) == (6 << 20, 0))
-        // Without the middle one the last layers have no room.
+        // Without the middle node, the last layers do not fit.
         #expect(model.room(at: [nodes[0], nodes[2]]) == (4 << 20, 3 << 20))
     }
 }

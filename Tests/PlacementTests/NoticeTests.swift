@@ -4,8 +4,8 @@ import Primitives
 import Testing
 import Wire
 
-/// One node of a neighbourhood on two halves of a model: four hold the first half and one the
-/// second. One of the four should move to the second half, and only one, though two could.
+/// One node's view of a model split in halves: four nodes hold the first half and one the second.
+/// Exactly one of the four should move to the second half, although two could.
 @Suite struct NoticeTests {
     private static let model = WantedModel(
         model: Digest(Bytes32(first: 9, second: 9, third: 9, fourth: 9)), layerCount: 6,
@@ -60,7 +60,7 @@ import Wire
 
         var isPlanning: Bool { core.holdings.contains { !$0.isReady && $0.layers == second } }
 
-        /// Whether the plan is carried out after its notice, with these about the node.
+        /// Whether the node carries out its plan after the notice period, given these neighbors.
         func carriesOut(among neighbors: [Neighbor]) -> Bool {
             let end = now + .seconds(4)
             now = now + .milliseconds(300)

@@ -4,9 +4,10 @@ import Primitives
 import TestNetwork
 import Wire
 
-/// Placement cores that hear of each other with a delay, and load for a while. Each looks at what
-/// it has heard every 25 ms.
+/// Simulated placement cores, with gossip delays and load times. Each processes its updates every
+/// 25 ms.
 final class PlacementNetwork: EventSimulation {
+    /// A node's placement core and the state of its simulated shell.
     final class House {
         var core: PlacementCore
         /// By model.
@@ -16,7 +17,7 @@ final class PlacementNetwork: EventSimulation {
         var isAlive = true
         var domain: FailureDomain?
         var layerMicroseconds = 0
-        /// Requests served at once in tenths, by model.
+        /// The concurrent requests for each model, in tenths.
         var demands: [Int]
         var fetchedLayerCount = 0
 
@@ -33,9 +34,9 @@ final class PlacementNetwork: EventSimulation {
     let models: [WantedModel]
     let ids: [NodeID]
     private(set) var houses: [House] = []
-    /// What each node has last heard of each other one, nil where that one is gone.
+    /// Each node's latest view of every other node; nil for one that is gone.
     private var views: [[(sequence: Int, neighbor: Neighbor?)]]
-    /// Nodes that have heard something since they last looked.
+    /// The nodes with updates that they have not processed yet.
     private var informed: Set<Int> = []
     private var sequence = 0
     private let delay: Interval
@@ -46,7 +47,8 @@ final class PlacementNetwork: EventSimulation {
 
     var model: WantedModel { models[0] }
 
-    /// `capacities` in layers, by node. With `isAwake` false nobody is up before `park`.
+    /// `capacities` gives each node's size in layers. If `isAwake` is false, nodes start only with
+    /// `park`.
     convenience init(
         layerCount: Int, capacities: [Int], seed: UInt64, delay: Interval = .milliseconds(400),
         modelCount: Int = 1, layerByteCount: UInt64 = PlacementNetwork.layerByteCount,
@@ -58,7 +60,7 @@ final class PlacementNetwork: EventSimulation {
             seed: seed, delay: delay, modelCount: modelCount, isAwake: isAwake)
     }
 
-    /// Layers of different sizes, and `memories` in bytes.
+    /// Creates a network with layers of different sizes. `memories` is in bytes.
     init(
         layerByteCounts: [UInt64], memories: [UInt64], seed: UInt64,
         delay: Interval = .milliseconds(400), modelCount: Int = 1, isAwake: Bool = true
@@ -88,7 +90,7 @@ final class PlacementNetwork: EventSimulation {
         schedule(after: Self.interval) { [unowned self] in look() }
     }
 
-    /// Switches a node on: within a second it and everybody have heard of each other.
+    /// Starts a node. Within a second it and all others know of each other.
     func park(_ index: Int) {
         let house = houses[index]
         house.core = PlacementCore(
@@ -107,7 +109,8 @@ final class PlacementNetwork: EventSimulation {
         }
     }
 
-    /// Takes a node away: in order it is gone from all views within a moment, else after 9 s.
+    /// Removes a node. It disappears from all views in a moment if it leaves gracefully, and after
+    /// 9 s otherwise.
     func leave(_ index: Int, isInOrder: Bool = true) {
         let house = houses[index]
         house.isAlive = false
@@ -162,7 +165,7 @@ final class PlacementNetwork: EventSimulation {
         }
     }
 
-    /// News that are overtaken by newer ones come to nothing.
+    /// Delivers an update after a delay, unless a newer one has overtaken it.
     private func tell(_ index: Int, of other: Int, _ neighbor: Neighbor?, after time: Interval) {
         schedule(after: time) { [unowned self, sequence] in
             guard views[index][other].sequence < sequence else { return }
@@ -171,7 +174,7 @@ final class PlacementNetwork: EventSimulation {
         }
     }
 
-    /// So many requests at once on a model, in tenths, shared evenly by the holders of each layer.
+    /// Sets a model's concurrent requests, in tenths, shared evenly by the holders of each layer.
     func setDemand(_ number: Int, tenths: Int) {
         let counts = holderCounts(of: number)
         for (index, house) in houses.enumerated() where house.isAlive {
@@ -237,9 +240,9 @@ final class PlacementNetwork: EventSimulation {
         }
     }
 
-    // MARK: what became of it
+    // MARK: inspection
 
-    /// Nodes that have each layer of a model ready.
+    /// The nodes that have loaded a given layer of a model.
     func holders(of number: Int, layer: Int) -> [Int] {
         houses.indices.filter {
             houses[$0].isAlive && houses[$0].ready[models[number].model]?.contains(layer) ?? false

@@ -8,7 +8,7 @@ import Wire
 private let moveCount =
     ProcessInfo.processInfo.environment["BORED_LIAR_MOVES"].flatMap { Int($0) } ?? 2_000
 
-/// Sensors that are broken, and a vehicle that says anything of itself.
+/// A fuzzer that plays broken sensors and a vehicle that sends arbitrary signals.
 private struct Liar {
     var random: SeededRandom
     private var vehicle = VehicleSignals()
@@ -73,7 +73,7 @@ private struct Liar {
             #expect(core.nextDeadline > now)
         }
         #expect(changeCount > moveCount / 10)
-        // Broken for good, they keep nobody from work for ever.
+        // Permanently unreadable sensors must not suspend work forever.
         _ = core.observe(Signals(), at: now)
         for _ in 0..<1_000 where core.nextDeadline != .never {
             now = core.nextDeadline

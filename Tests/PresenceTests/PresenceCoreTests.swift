@@ -4,7 +4,7 @@ import Testing
 import Wire
 
 @Suite struct PresenceCoreTests {
-    /// A machine that is free in every respect.
+    /// The readings of a machine that is idle in every respect.
     private static let calm: Signals = {
         var signals = Signals()
         signals.foreignLoadPercent = 3
@@ -20,7 +20,7 @@ import Wire
         return signals
     }()
 
-    /// Every condition is asked for.
+    /// A policy that checks every condition.
     private static let strict: PresencePolicy = {
         var policy = PresencePolicy()
         policy.userIdleMinimum = .minutes(3)
@@ -58,8 +58,8 @@ import Wire
         #expect(core.judgements(at: .origin).allSatisfy { $0.outcome != .held })
     }
 
-    /// On each side of every threshold: the value that is still good, the one that is not, and the
-    /// one that is good again.
+    /// For each threshold: the last acceptable value, the first unacceptable one, and the one at
+    /// which work may resume.
     private static let thresholds: [(Presence, good: Signals, bad: Signals, back: Signals)] = [
         (
             .outsideHours, changed { $0.minuteOfDay = 119 }, changed { $0.minuteOfDay = 120 },
@@ -206,7 +206,7 @@ import Wire
             }
         }
         #expect(core.presence == .vehicleMoving)
-        // Rests of 60, 120 and 240 s, then of 480 s: longer than the vehicle ever stands still.
+        // The cooldowns are 60, 120, 240 and then 480 s, which is longer than any stop.
         #expect(leaves == [0, 400, 800, 1_200])
     }
 

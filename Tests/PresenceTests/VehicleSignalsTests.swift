@@ -53,7 +53,7 @@ import Testing
         #expect(power() == [false, false])
         vehicle.take(Self.battery + port + "IsChargingCableConnected", .bool(true))
         #expect(power() == [true, true])
-        // It waits for a cheaper hour.
+        // The vehicle is waiting for a cheaper time to charge.
         vehicle.take(Self.battery + "Charging.ChargeLimit", .number(90))
         #expect(power() == [true, false])
         vehicle.take(Self.battery + "Charging.ChargeLimit", .number(80))

@@ -3,7 +3,7 @@ import Primitives
 import Reachability
 import Testing
 
-/// Which anchors a record lists, and at which addresses.
+/// Which home relays a record lists, and at which addresses.
 struct AnchorTests {
     private let now = Instant.origin + .hours(1)
     private let client = NodeKeys.seeded(9, suite: .simulated).id
@@ -13,7 +13,7 @@ struct AnchorTests {
         PeerAddress(high: 0x2001_0DB8 << 32 | UInt64(number) << 16, low: 1, port: 7)
     }
 
-    /// A public peer with which there is a session over IPv6.
+    /// A publicly reachable peer with a session over IPv6.
     private func candidate(_ number: UInt8, isDualStack: Bool) -> RelayCandidate {
         let record = NodeRecord(
             keys: .seeded(UInt64(number), suite: .simulated), sequence: 1,
@@ -22,7 +22,7 @@ struct AnchorTests {
         return RelayCandidate(record, at: ipv6(number), isLink: !isDualStack)
     }
 
-    /// The anchors of a node that is public at `address`.
+    /// The home relays of a node that is publicly reachable at `address`.
     private func anchors(at address: PeerAddress, among peers: [RelayCandidate]) -> [PeerAddress] {
         var core = ReachabilityCore(local: [address], advertised: [])
         let origin = address.isIPv4 ? ipv4(9) : ipv6(9)

@@ -4,7 +4,7 @@ import Primitives
 import Reachability
 import Testing
 
-/// What `Tests/Vectors/identity.py` wrote.
+/// Checks the message encodings against the vectors from `Tests/Vectors/identity.py`.
 struct ChannelMessageTests {
     private func vector(_ name: String) throws -> [UInt8] {
         let tests = URL(filePath: #filePath).deletingLastPathComponent()

@@ -105,7 +105,7 @@ final class CubicUpload {
 }
 
 extension SessionNetwork {
-    /// A sender behind an access link, with sessions to receivers that have fast ones.
+    /// A sender behind an access link, with sessions to receivers on fast links.
     func home(behind access: AccessLink, receiverCount: Int = 1, flags: RecordFlags = [.linkAware])
         -> (sender: Node, receivers: [Node])
     {

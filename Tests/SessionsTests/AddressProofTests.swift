@@ -4,12 +4,12 @@ import Sessions
 import TestNetwork
 import Testing
 
-/// Nobody gets more than a few small packets at an address where it did not show that it receives.
+/// Amplification limits: an address that has not been validated gets only a few small packets.
 struct AddressProofTests {
     private let network = SessionNetwork(seed: 41)
     private let victim = PeerAddress(10, 5, 5, 5, port: 53)
 
-    /// What a node sent: bytes that went to the victim, and packets.
+    /// A node's output: the bytes sent to the victim, and the packets.
     private struct Sent {
         var victimByteCount = 0
         var packets: [(bytes: [UInt8], to: PeerAddress)] = []
@@ -29,8 +29,9 @@ struct AddressProofTests {
         }
     }
 
-    /// `addressCount` 1: the peer is called where it is and answers with a forged source. 2: its
-    /// record names the victim as well, so that the second try goes there too.
+    /// With an `addressCount` of 1, the peer is dialed at its real address and replies with a
+    /// spoofed source. With 2, its record also lists the victim, so the second attempt goes there
+    /// too.
     @Test(arguments: [1, 2], [false, true])
     func `a response with a forged source brings no flood there`(
         addressCount: Int, acknowledges: Bool
@@ -60,7 +61,7 @@ struct AddressProofTests {
         take(&sent)
         for number in 0..<UInt64(400) {
             network.now = network.now + .milliseconds(5)
-            // It guesses how many packets went out, one more with each of its own.
+            // The peer guesses how many packets were sent, adding one with each of its own.
             var frames = ByteWriter()
             frames.write(UInt8(2))
             for field in [number, 0, 1, number] { frames.writeVarint(field) }
@@ -89,7 +90,7 @@ struct AddressProofTests {
         #expect(node.established == [server.id])
     }
 
-    /// Every packet of the peer comes from another address than the one where it is called.
+    /// All of the peer's packets come from an address other than the dialed one.
     @Test(arguments: [false, true])
     func `a peer that answers from another of its addresses is followed there`(
         isFirstTryLost: Bool
@@ -116,7 +117,8 @@ struct AddressProofTests {
         #expect(node.closed.isEmpty && peer.closed.isEmpty)
     }
 
-    /// A session without a single loss, whose peer acknowledges every packet or every number.
+    /// A lossless session whose peer acknowledges either received packets or, blindly, every
+    /// number.
     @Test(arguments: [false, true])
     func `who acknowledges a number that was left out loses the session`(isBlind: Bool) throws {
         let node = network.add(1)

@@ -9,8 +9,8 @@ import Testing
 struct CongestionTests {
     private let network = SessionNetwork(seed: 1)
 
-    /// Percent of the link that some uploads use in the next seconds, and the 90th percentile of
-    /// the queue meanwhile.
+    /// Each upload's share of the link in percent over the next seconds, and the 90th percentile of
+    /// the queueing delay.
     private func measure(_ uploads: [Upload], at sender: Node, _ link: AccessLink, seconds: Int)
         -> (percents: [Int], queue: Interval)
     {
@@ -30,7 +30,7 @@ struct CongestionTests {
         let (sender, receivers) = network.home(behind: link)
         let upload = Upload(from: sender, to: receivers[0], priority, in: network)
         let start = measure([upload], at: sender, link, seconds: link.roundTrip > ms(200) ? 8 : 2)
-        // Longer than the base delay is remembered.
+        // Run for longer than the base delay's window.
         let (percents, queue) = measure([upload], at: sender, link, seconds: 14)
         show("\(link), \(priority): \(percents[0]) %, queue \(queue.milliseconds) ms")
         #expect(percents[0] >= 88)
@@ -150,7 +150,7 @@ struct CongestionTests {
         #expect(shared[0] <= 3 && shared[1] >= 90)
         own.isRunning = false
         network.run(for: .seconds(8))
-        // A relay passes on 600 kB a second for one pair.
+        // A relay forwards 600 kB/s per circuit.
         #expect(measure([relayed], at: relay, .cable, seconds: 3).percents[0] >= 20)
     }
 

@@ -5,8 +5,9 @@ import Sessions
 import TestNetwork
 import Testing
 
+/// Random and mutated datagrams.
 struct FuzzTests {
-    /// `BORED_FUZZ_CASES` sets how many datagrams each test throws.
+    /// `BORED_FUZZ_CASES` sets how many datagrams each test sends.
     private var caseCount: Int {
         ProcessInfo.processInfo.environment["BORED_FUZZ_CASES"].flatMap { Int($0) } ?? 100_000
     }
@@ -46,7 +47,7 @@ struct FuzzTests {
         #expect(b.messages.last?.bytes == [42])
     }
 
-    /// Never equal to the packet it came from: that one is a replay, tested elsewhere.
+    /// A mutation that always differs from `packet`. Exact replays are tested elsewhere.
     private func mutate(_ packet: [UInt8], random: inout SeededRandom) -> [UInt8] {
         var mutated = packet
         switch random.below(5) {

@@ -4,6 +4,7 @@ import Sessions
 import TestNetwork
 import Testing
 
+/// Inquiries and handshakes, including refusals and floods.
 struct HandshakeTests {
     @Test func `an address alone is enough to be introduced`() {
         let network = SessionNetwork(seed: 1)
@@ -241,7 +242,7 @@ struct HandshakeTests {
         #expect(server.core.counters.droppedTableFull > 0)
         #expect(server.established.count == 500)
         #expect(Set(server.messages.map(\.from)).count == 500)
-        // Long enough for a peer that waits in vain to notice.
+        // Run long enough for any peer with unacknowledged packets to time out.
         network.run(for: .seconds(5))
         #expect(server.closed.isEmpty && others.allSatisfy { $0.closed.isEmpty })
     }
@@ -252,7 +253,7 @@ struct HandshakeTests {
         settings.handshakesBeforeCookies = .max
         let server = network.add(1, settings: settings)
         let mute = (2..<258).map { network.add(UInt64($0)) }
-        // Initiations come, confirmations don't.
+        // Initiations get through, but confirmations do not.
         network.filter = { $0.to != server.address || $0.bytes[0] == 1 }
         for other in mute { network.connect(other, to: server) }
         network.run(for: .milliseconds(20))
@@ -273,7 +274,7 @@ struct HandshakeTests {
         settings.handshakesBeforeCookies = 5
         let server = network.add(1, settings: settings)
         let flooder = network.add(2)
-        // A hundred captured first packets a second, from one address, none with a cookie.
+        // Replay a captured initiation 100 times a second from one address, without a cookie.
         var captured: [UInt8] = []
         network.filter = { flight in
             if flight.from == flooder.address, flight.bytes[0] == 1 { captured = flight.bytes }

@@ -4,11 +4,11 @@ import Sessions
 import TestNetwork
 import Testing
 
-/// One peer that keeps to the form of packets and to nothing else.
+/// A peer that sends well-formed packets but obeys no other rule.
 struct HostilePeerTests {
     private let network = SessionNetwork(seed: 31)
 
-    /// A node, and a stranger's end of a session with it that stands.
+    /// A node, and an untrusted peer's side of an established session with it.
     private func meet(_ settings: SessionSettings? = nil) throws -> (Node, RawSession) {
         let node = network.add(1, settings: settings)
         var session = stranger(3)
@@ -28,7 +28,7 @@ struct HostilePeerTests {
         return RawSession(keys: keys, record: record, swarm: network.swarm, seed: number)
     }
 
-    /// Gives the node a datagram; what it sends then.
+    /// Delivers a datagram to the node, and returns what the node sends.
     @discardableResult
     private func give(
         _ node: Node, _ bytes: [UInt8], from source: PeerAddress? = nil
@@ -66,7 +66,7 @@ struct HostilePeerTests {
         settings.rekeyInterval = .seconds(2)
         settings.quietRekeyInterval = .seconds(2)
         let (node, session) = try meet(settings)
-        // Nobody answers when the node wants new keys; the old ones are good for three seconds.
+        // The node's rekey goes unanswered. The old keys stay valid for three seconds.
         var counter: UInt64 = 0
         let start = network.now
         while network.now.since(start) < .milliseconds(2_999) {
@@ -82,7 +82,7 @@ struct HostilePeerTests {
         }
     }
 
-    /// Fires until nothing is due; false where that has no end.
+    /// Fires timers until none is due. Returns false if that never happens.
     @discardableResult
     private func fire(_ node: Node) -> Bool {
         for _ in 0..<50 where node.core.nextDeadline <= network.now {
@@ -134,7 +134,7 @@ struct HostilePeerTests {
                 counter += 1
             }
         }
-        // Every second byte: a thousand parts, none beside another.
+        // Send every second byte, which makes a thousand non-adjacent fragments.
         try send(Array(stride(from: 1, to: total, by: 2)))
         #expect(node.core.counters.droppedOverLimit == 8)
         try send(Array(stride(from: 0, to: total, by: 2)))
@@ -161,7 +161,7 @@ struct HostilePeerTests {
         network.send(bytes, from: a, to: b)
         network.run(for: .seconds(1))
         #expect(b.messages.last?.bytes == bytes)
-        // One of those that had most gave way, and nobody else.
+        // Only one of the peers with the most buffered data was evicted.
         #expect(b.closed.map(\.1) == [.evicted])
         #expect(b.core.isEstablished(a.id) == true)
     }

@@ -2,9 +2,9 @@ import Identity
 import Primitives
 import Sessions
 
-/// A peer that has real keys and writes real packets, and says in them what contradicts itself:
-/// counters at their ends, fragments that don't fit each other, acknowledgements of what it never
-/// got, records of a thousand lives.
+/// A fuzzer with valid keys that sends authentic packets with contradictory contents: extreme
+/// counters, inconsistent fragments, acknowledgements of packets that it never got, and
+/// ever-changing records.
 struct Liar {
     var session: RawSession
     let address: PeerAddress
@@ -12,9 +12,9 @@ struct Liar {
     private var counter: UInt64 = 0
     private var initiationCounter: UInt64 = 0
     private var recordSequence: UInt64 = 1
-    /// Whether the last initiation was to renew keys.
+    /// Whether the last initiation was a rekey.
     private var continues = false
-    /// Of the victim's packets: the highest number, and tokens of path challenges.
+    /// The highest packet number and the path challenge tokens received from the victim.
     private var largestSeen: UInt64 = 0
     private var tokens: [(token: UInt64, to: PeerAddress)] = []
     private var sent: [[UInt8]] = []
@@ -31,14 +31,14 @@ struct Liar {
 
     private mutating func isOne(in count: Int) -> Bool { random.below(count) == 0 }
 
-    /// What nobody who counts gets to.
+    /// A boundary value that ordinary counting would not reach.
     private mutating func extreme() -> UInt64 {
         [.max, .max - 1, .max / 2, 1 << 62, 1 << 32, 1_023, 1_024, 0][random.below(8)]
     }
 
-    // MARK: what it hears
+    // MARK: receiving
 
-    /// Takes in a datagram of the victim; what it answers at once.
+    /// Handles a datagram from the victim, and returns the immediate replies.
     mutating func hear(
         _ bytes: [UInt8], at target: PeerAddress, victim: NodeRecord
     ) -> [(bytes: [UInt8], from: PeerAddress)] {
@@ -73,9 +73,9 @@ struct Liar {
         if tokens.count > 4 { tokens.removeFirst() }
     }
 
-    // MARK: what it says
+    // MARK: sending
 
-    /// A datagram, and where it seems to come from.
+    /// The next datagram and its apparent source.
     mutating func datagram(to victim: NodeRecord) -> (bytes: [UInt8], from: PeerAddress)? {
         let elsewhere = PeerAddress(10, 8, UInt8(random.below(3)), UInt8(random.below(3)), port: 9)
         let from = isOne(in: 12) ? elsewhere : address
@@ -174,7 +174,7 @@ struct Liar {
         writer.write([UInt8](repeating: UInt8(id), count: width))
     }
 
-    /// A part of one of a few messages, whose lengths mostly agree with what it said before.
+    /// A fragment of one of a few messages. Its lengths usually match the earlier fragments.
     private mutating func fragment(_ writer: inout ByteWriter) {
         let priority = random.below(3)
         let id = isOne(in: 2_000) ? extreme() : UInt64(random.below(isOne(in: 9) ? 1_024 : 40))

@@ -8,7 +8,7 @@ import Testing
 private let moveCount =
     ProcessInfo.processInfo.environment["BORED_LIAR_MOVES"].flatMap { Int($0) } ?? 2_400
 
-/// A node between three liars and one honest peer.
+/// A node with three dishonest peers and one honest one.
 private struct Victim: ~Copyable {
     private static let swarm = SwarmKey(name: "liars")
     private let address = PeerAddress(10, 0, 0, 1, port: 4_000)
@@ -22,13 +22,13 @@ private struct Victim: ~Copyable {
     private var now = Instant.origin + .seconds(10)
     private var outbox = Outbox()
     private var waiting: [(bytes: [UInt8], from: PeerAddress, to: PeerAddress)] = []
-    /// Bytes from and to addresses where nobody ever proved to be.
+    /// The bytes received from and sent to addresses that were never validated.
     private(set) var byteCountIn = 0
     private(set) var byteCountOut = 0
     private(set) var sentCount = 0
     private(set) var arrived: [UInt8] = []
     private(set) var lieCount = 0
-    /// What must never happen.
+    /// The invariant violations observed so far.
     private(set) var faults: Set<String> = []
 
     init(seed: UInt64) {
@@ -72,7 +72,7 @@ private struct Victim: ~Copyable {
             into: &outbox)
     }
 
-    /// The honest peer counts its messages.
+    /// The honest peer sends its next numbered message.
     private mutating func speakHonestly() {
         take(from: address)
         honest.connect(to: record, address: nil, at: now, into: &outbox)
@@ -102,7 +102,7 @@ private struct Victim: ~Copyable {
         take(from: address)
     }
 
-    /// Lays what was sent onto the wires.
+    /// Moves the outbox's datagrams onto the simulated network.
     private mutating func take(from source: PeerAddress) {
         outbox.drain { bytes, target in
             waiting.append((bytes.indices.map { bytes[$0] }, source, target))
@@ -134,7 +134,7 @@ private struct Victim: ~Copyable {
     private mutating func hear(_ bytes: [UInt8], at target: PeerAddress) {
         let known = liars.firstIndex { $0.address == target }
         if known == nil { byteCountOut += bytes.count }
-        // Whoever lies from elsewhere reads there as well.
+        // A dishonest peer also receives at the addresses that it spoofs.
         for index in liars.indices where known == nil || known == index {
             for (answer, from) in liars[index].hear(bytes, at: target, victim: record) {
                 waiting.append((answer, from, address))
@@ -174,10 +174,10 @@ private struct Victim: ~Copyable {
         victim.rest()
         let (counters, faults) = (victim.core.counters, victim.faults)
         #expect(faults.isEmpty)
-        // It was no quarrel about form.
+        // The packets were well-formed enough to matter.
         #expect(counters.messagesReceived > 100 && counters.handshakesAnswered > 5, "\(counters)")
         #expect(counters.pathsChanged + counters.rekeys > 0, "\(counters)")
-        // Beside the liars, what the honest peer said came once each.
+        // Despite the dishonest peers, each of the honest peer's messages arrived exactly once.
         let (sent, arrived) = (victim.sentCount, victim.arrived)
         #expect(sent > moveCount / 100 && arrived.count == sent)
         let sorted = Set(arrived).count

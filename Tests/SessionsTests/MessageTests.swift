@@ -3,6 +3,7 @@ import Sessions
 import TestNetwork
 import Testing
 
+/// Reliable message delivery over a session.
 struct MessageTests {
     @Test func `two strangers shake hands and both hear of it once`() {
         let network = SessionNetwork(seed: 1)

@@ -4,13 +4,15 @@ import Primitives
 import Sessions
 import Testing
 
-/// The files in Tests/Vectors.
+/// The URL of a file in Tests/Vectors.
 func vectorFile(_ name: String) -> URL {
     URL(filePath: #filePath).deletingLastPathComponent().deletingLastPathComponent()
         .appending(path: "Vectors").appending(path: name)
 }
 
+/// A published Noise test vector.
 private struct NoiseVector: Decodable {
+    /// One message of a test vector.
     struct Message: Decodable {
         var payload: String
         var ciphertext: String
@@ -26,6 +28,7 @@ private struct NoiseVector: Decodable {
     var messages: [Message]
 }
 
+/// The Noise handshake and the replay window.
 struct NoiseTests {
     private func secret(_ text: String) throws -> Bytes32 {
         try #require(Bytes32(hexadecimal: text))

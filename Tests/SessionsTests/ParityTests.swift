@@ -25,7 +25,7 @@ struct ParityTests {
         return time
     }
 
-    /// Messages out of 400 that needed a retransmission.
+    /// The number of messages, out of 400, that needed a retransmission.
     private func lateCount(_ byteCount: Int, peer flags: RecordFlags) -> Int {
         let (sender, receivers) = network.home(behind: .lossy, flags: flags)
         let times = (0..<420).map { _ in time(byteCount, from: sender, to: receivers[0]) }

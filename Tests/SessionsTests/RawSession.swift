@@ -2,11 +2,12 @@ import Identity
 import Primitives
 import Sessions
 
-/// One end of handshakes and sessions written from Protocol.md alone, so that a test can send
-/// whatever it likes under keys that are right.
+/// An independent implementation of one side of a session, written from Protocol.md alone. It lets
+/// a test send arbitrary frames under valid keys.
 struct RawSession {
+    /// The transport keys and receiver indices from one handshake.
     struct Keys {
-        /// What the other writes in front of its packets, and what this end does.
+        /// The receiver indices in incoming and in outgoing packets.
         var localIndex: UInt32
         var remoteIndex: UInt32
         var sendKey: SealingKey
@@ -36,7 +37,7 @@ struct RawSession {
         return writer
     }
 
-    /// A first packet to somebody; the counter must rise, or the record's sequence must.
+    /// Builds an initiation. Either the counter or the record's sequence number must increase.
     mutating func initiation(to other: NodeRecord, counter: UInt64, continued: UInt32) -> [UInt8]? {
         let index = entropy.nextUInt32() | 1
         var noise = NoiseIK(
@@ -60,7 +61,7 @@ struct RawSession {
         return writer.bytes
     }
 
-    /// Takes the answer to the last initiation; true where the keys are there.
+    /// Handles the response to the last initiation. Returns true if it produced keys.
     mutating func takeResponse(_ bytes: [UInt8]) -> Bool {
         guard bytes.count > 60, bytes[0] == 2, let (noise, index) = handshake else { return false }
         var answer = noise
@@ -75,7 +76,7 @@ struct RawSession {
         return true
     }
 
-    /// Answers somebody's initiation.
+    /// Builds the response to an initiation.
     mutating func response(
         to bytes: [UInt8], from address: PeerAddress, continues: Bool
     ) -> [UInt8]? {
@@ -102,10 +103,10 @@ struct RawSession {
         return writer.bytes
     }
 
-    /// The other end closed the session.
+    /// Discards the keys after the peer has closed the session.
     mutating func forget() { current = nil }
 
-    /// A data packet.
+    /// Encrypts frames into a data packet.
     func packet(_ frames: [UInt8], counter: UInt64) -> [UInt8]? {
         guard let current else { return nil }
         var writer = Self.header(4)
@@ -117,7 +118,7 @@ struct RawSession {
                 frames, authenticating: header, key: current.sendKey, counter: counter)
     }
 
-    /// The counter and the frames of a data packet of the other end.
+    /// Decrypts a data packet from the peer into its counter and frames.
     func open(_ bytes: [UInt8]) -> (counter: UInt64, frames: [UInt8])? {
         guard let current, bytes.count > 32, bytes[0] == 4 else { return nil }
         var reader = ByteReader(bytes[4..<16])

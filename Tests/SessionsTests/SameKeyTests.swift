@@ -3,15 +3,14 @@ import Sessions
 import TestNetwork
 import Testing
 
-/// Who answers at an address with this node's own key: the node itself, or another that was given a
-/// copy.
+/// An address answers with this node's own key: either the node itself, or another one with a copy.
 struct SameKeyTests {
     private let network = SessionNetwork(seed: 1)
 
     @Test func `a node that asks itself knows it, whatever the way was`() {
         let node = network.add(1)
         let outside = PeerAddress(203, 0, 113, 1, port: 7_777)
-        // A router sends back what goes to its own forwarded port.
+        // The router hairpins packets sent to its own forwarded port.
         network.filter = { packet in
             (packet.from, packet.to) = (outside, node.address)
             return true

@@ -3,7 +3,7 @@ import Primitives
 import Sessions
 import TestNetwork
 
-/// A session core, and what it told.
+/// A session core and the events that it has emitted.
 final class Node: NetworkNode<PeerAddress> {
     let keys: NodeKeys
     let record: NodeRecord
@@ -14,12 +14,12 @@ final class Node: NetworkNode<PeerAddress> {
     var unreachable: [NodeID] = []
     var introduced: [NodeRecord] = []
     var silent: [PeerAddress] = []
-    /// Where it reached itself, and where another node has its key.
+    /// The addresses at which the node reached itself, and at which another node has its key.
     var own: [PeerAddress] = []
     var twins: [PeerAddress] = []
     var observed: [PeerAddress] = []
     var changed: [NodeRecord] = []
-    /// Who may be elsewhere, and who called without having been called.
+    /// The peers that stalled, and those that sent unsolicited handshakes.
     var stalled: [NodeID] = []
     var strangers: [NodeID] = []
 
@@ -87,7 +87,7 @@ final class SessionNetwork: VirtualNetwork<PeerAddress, Node> {
         return node
     }
 
-    /// Speaks to a node's core, then sends what it wants sent.
+    /// Calls into a node's core, then sends its outgoing datagrams.
     func with<Result>(
         _ node: Node, _ body: (inout SessionCore, inout Outbox) -> Result
     ) -> Result {

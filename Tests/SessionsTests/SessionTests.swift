@@ -4,6 +4,7 @@ import Sessions
 import TestNetwork
 import Testing
 
+/// The behavior of established sessions, such as priorities, loss recovery and timeouts.
 struct SessionTests {
     @Test func `an activation overtakes bulk that was queued before it`() {
         let network = SessionNetwork(seed: 1)
@@ -33,7 +34,7 @@ struct SessionTests {
         let start = network.now
         network.send(network.noise(9_000), from: a, to: b, .activation)
         network.run(for: .seconds(5)) { !b.messages.isEmpty }
-        // Half a round trip to deliver, one more to notice and repair, and the pacer's part.
+        // Half a round trip to deliver, one more to detect and repair the loss, plus pacing.
         #expect(network.now.since(start) <= .milliseconds(30))
         #expect(a.core.counters.packetsLost == 1)
         #expect(a.core.counters.probes == 0)
@@ -108,7 +109,7 @@ struct SessionTests {
         #expect(b.messages.count == 20)
         #expect(b.established == [a.id] && b.closed.isEmpty)
         #expect(b.core.counters.droppedReplayed == UInt64(replayed.count))
-        // From elsewhere it does not even start a path check.
+        // A replay from another address does not even start path validation.
         let thief = PeerAddress(10, 7, 7, 7, port: 7)
         for flight in replayed { network.send(flight.bytes, from: thief, to: flight.to) }
         network.run(for: .seconds(1))

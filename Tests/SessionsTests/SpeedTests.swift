@@ -6,11 +6,11 @@ import TestFigures
 import TestNetwork
 import Testing
 
-/// Figures for docs/performance.md; they mean something in release builds only.
-/// `BORED_SPEED_MEBIBYTES` sets how much crosses (16 when unset).
+/// Benchmarks for docs/performance.md, meaningful only in release builds. `BORED_SPEED_MEBIBYTES`
+/// sets the amount transferred (16 by default).
 @Suite(.serialized)
 struct SpeedTests {
-    /// Two cores in one process; datagrams go from outbox to core, time is the machine's.
+    /// Two cores in one process, connected directly and running in real time.
     final class Wire {
         let nodes: [Node]
         private var outboxes = [[UInt8]]()
@@ -31,7 +31,7 @@ struct SpeedTests {
                     + UInt64(elapsed.attoseconds / 1_000_000_000))
         }
 
-        /// One call on one core; what it sends goes straight into the other, until both are quiet.
+        /// Calls into one core, then exchanges datagrams between the two until both are quiet.
         func call(_ index: Int, _ body: (inout SessionCore, inout Outbox, Instant) -> Void) {
             body(&nodes[index].core, &outbox, now)
             relay(from: index)
