@@ -20,7 +20,7 @@ public enum FailureText {
         let waiting = patience.rawValue
         switch end {
         case .layersMissing(let missing):
-            let layers = missing.map(\.description).joined(separator: ", ")
+            let layers = layerList(missing)
             return
                 "No reachable node holds layers \(layers) of \(model). Start one with bored node "
                 + "--model \(model), or \(waiting)."
@@ -39,12 +39,12 @@ public enum FailureText {
         case .unknownModel: return "No manifest has been found for \(model) yet. Try again."
         case .tooMany: return "This node has reached its request limit. Try again."
         case .holdersNotAllowed(let missing):
-            let layers = missing.map(\.description).joined(separator: ", ")
+            let layers = layerList(missing)
             return "Layers \(layers) of \(model) are held only by nodes that are excluded by "
                 + "--region or --private, or that returned wrong results. Start another node, "
                 + "or \(waiting)."
         case .holdersIncompatible(let missing, let format):
-            let layers = missing.map(\.description).joined(separator: ", ")
+            let layers = layerList(missing)
             let holders = "The nodes that hold layers \(layers) of \(model)"
             return format == .f32
                 ? "\(holders) use a different arithmetic scheme. Run the same version everywhere."
@@ -111,13 +111,14 @@ public enum FailureText {
 
     /// The message for a lost stage that could not be replaced.
     private static func sentence(for loss: StageLoss, _ patience: Patience) -> String {
-        let part = "node \(loss.node.short) (layers \(loss.layers))"
+        let layers = layerList([loss.layers])
+        let part = "node \(loss.node.short) (layers \(layers))"
         return switch loss.cause {
         case .refused(.busy):
-            "Every node with layers \(loss.layers) is busy with other prompts: "
+            "Every node with layers \(layers) is busy with other prompts: "
                 + "\(patience.rawValue)."
         case .refused(.memory), .failed(.memory):
-            "No node with layers \(loss.layers) has enough free memory for this prompt. Try again "
+            "No node with layers \(layers) has enough free memory for this prompt. Try again "
                 + "later, shorten the prompt, or start nodes with a larger --cache."
         case .refused(let reason):
             "No node could take over from \(part): \(words(reason)). Try again."
@@ -150,7 +151,7 @@ public enum WaitText {
     public static func words(for obstacle: RequestEnd, model: String) -> String {
         switch obstacle {
         case .layersMissing(let missing):
-            let layers = missing.map(\.description).joined(separator: ", ")
+            let layers = layerList(missing)
             return "waiting for a node that holds layers \(layers)"
         case .modelTooLarge(let shortage):
             return "\(FailureText.tooLarge(shortage, model: model)): waiting for more memory"
@@ -162,16 +163,29 @@ public enum WaitText {
             return "\(FailureText.nodes(count)) \(model) but \(count == 1 ? "is" : "are") not idle "
                 + "(\(presence.word)): waiting"
         case .failed(.stageLost(let loss)) where loss.cause == .refused(.busy):
-            return "every node with layers \(loss.layers) is busy: waiting in the queue"
+            let layers = layerList([loss.layers])
+            return "every node with layers \(layers) is busy: waiting in the queue"
         case .failed(.stageLost(let loss))
         where [.refused(.memory), .failed(.memory)].contains(loss.cause):
-            return "no node with layers \(loss.layers) has free memory: waiting in the queue"
+            let layers = layerList([loss.layers])
+            return "no node with layers \(layers) has free memory: waiting in the queue"
         case .failed(.stageLost(let loss)):
-            return "node \(loss.node.short) with layers \(loss.layers) is not responding: waiting "
+            let layers = layerList([loss.layers])
+            return "node \(loss.node.short) with layers \(layers) is not responding: waiting "
                 + "for it or a replacement"
         case .holdersIncompatible(_, let format) where format != .f32:
             return "waiting for nodes that support \(format.name) activations"
         default: return "waiting for nodes"
         }
     }
+}
+
+/// Formats layer ranges inclusively, such as `0-5, 9`.
+private func layerList(_ ranges: [LayerRange]) -> String {
+    var parts: [String] = []
+    for range in ranges {
+        let last = range.upper - 1
+        parts.append(last > range.lower ? "\(range.lower)-\(last)" : "\(range.lower)")
+    }
+    return parts.joined(separator: ", ")
 }
