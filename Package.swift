@@ -110,35 +110,67 @@ let package = Package(
         // MARK: Host: sockets, files, threads and sensors
         module("Host/Mailboxes", ["Primitives", "CLinux"]),
         module(
+            "Host/Platform",
+            ["CLinux", "Checkpoints", "Identity", "Mailboxes", "Primitives", "Tensors"]),
+        module(
+            "Host/Networking",
+            [
+                "CLinux", "CMulticast", "CRouter", "Discovery", "Identity", "Mailboxes",
+                "Primitives", "Platform",
+            ]),
+        module(
+            "Host/Store",
+            [
+                "CModel", "Checkpoints", "Discovery", "Identity", "JSON", "Pipelines", "Presence",
+                "Primitives", "Tensors", "Tokenizers", "Transformers", "Trust", "Wire", "Platform",
+                "Networking",
+            ]),
+        module("Host/Sensors", ["JSON", "Presence", "Primitives", "Platform", "Store"]),
+        module(
+            "Host/Engine",
+            [
+                "CLinux", "Identity", "Pipelines", "Primitives", "Tensors", "Transformers", "Wire",
+                "Platform", "Store",
+            ]),
+        module(
             "Host/Runtime",
             [
-                "Primitives", "Identity", "Wire", "Presence", "Pieces", "Pipelines", "MeshNode",
-                "Transformers", "Tensors", "JSON", "Checkpoints", "Templates", "Tokenizers",
-                "Grammars", "Trust", "Mailboxes", "Discovery", "CLinux", "CMulticast", "CModel",
-                "CRouter",
+                "CLinux", "Identity", "JSON", "Mailboxes", "MeshNode", "Pieces", "Pipelines",
+                "Presence", "Primitives", "Tensors", "Transformers", "Wire", "Platform",
+                "Networking", "Store", "Sensors", "Engine",
             ]),
-        module("Host/Devices", ["Primitives", "Tensors", "Transformers", "Runtime", "CDevice"]),
+        module(
+            "Host/Devices",
+            ["Primitives", "Tensors", "Transformers", "Platform", "Sensors", "CDevice"]),
         module("Host/Downloads", ["Primitives", "JSON", "Checkpoints", "CCurl"]),
 
         // MARK: Frontends: the HTTP APIs, the web UI and the CLI
+        module(
+            "Frontends/TextGeneration",
+            [
+                "Grammars", "JSON", "Mailboxes", "MeshNode", "Pipelines", "Primitives", "Templates",
+                "Tensors", "Tokenizers", "Transformers", "Wire", "Platform", "Store", "Engine",
+                "Runtime",
+            ]),
         .target(name: "CPage", path: "Sources/Frontends/WebUI"),
         module("Frontends/Gateway", ["Primitives", "JSON", "Grammars", "Transformers", "CPage"]),
         module("Frontends/HTTP", ["Primitives", "Mailboxes", "CEvent"]),
         module(
             "Frontends/Service",
             [
-                "Primitives", "Identity", "Wire", "Pieces", "Pipelines", "MeshNode", "JSON",
-                "Tensors", "Templates", "Tokenizers", "Grammars", "Transformers", "Gateway",
-                "Mailboxes", "HTTP", "Runtime",
+                "Primitives", "Identity", "Wire", "JSON", "Pieces", "Pipelines", "MeshNode",
+                "Tensors", "Templates", "Tokenizers", "Grammars", "Transformers", "Mailboxes",
+                "Platform", "Store", "Sensors", "Engine", "Runtime", "TextGeneration", "Gateway",
+                "HTTP",
             ]),
         module(
             "Frontends/Commands",
             [
-                "Primitives", "Identity", "Wire", "Sessions", "Presence", "Pieces", "Pipelines",
-                "MeshNode", "Simulation", "Mailboxes", "Runtime", "Transformers", "Tensors",
-                "Templates", "Tokenizers", "JSON", "Checkpoints", "Downloads", "Grammars",
-                "Gateway", "HTTP", "Discovery", "Trust",
-                "Service", "Devices", "CEdit", "CQRCode", "CUTF8Proc",
+                "Primitives", "Identity", "Wire", "JSON", "Discovery", "Sessions", "Presence",
+                "Pieces", "Pipelines", "Trust", "MeshNode", "Simulation", "Tensors", "Checkpoints",
+                "Templates", "Tokenizers", "Transformers", "Mailboxes", "Platform", "Networking",
+                "Store", "Sensors", "Engine", "Runtime", "Devices", "Downloads", "TextGeneration",
+                "Gateway", "HTTP", "Service", "CUTF8Proc", "CEdit", "CQRCode",
             ]),
 
         // MARK: Programs
@@ -146,9 +178,9 @@ let package = Package(
         program(
             "bored-bench",
             [
-                "Primitives", "Identity", "Wire", "Sessions", "Gossip", "Pieces", "Pipelines",
-                "MeshNode", "Simulation", "Tensors", "JSON", "Checkpoints", "Transformers",
-                "Mailboxes", "Runtime", "Trust", "Devices", "CAllocations",
+                "Primitives", "Identity", "Wire", "JSON", "Sessions", "Gossip", "Pieces",
+                "Pipelines", "Trust", "MeshNode", "Simulation", "Tensors", "Transformers",
+                "Mailboxes", "Platform", "Engine", "Runtime", "Devices", "CAllocations",
             ]),
         program("bored-tidy", []),
 
@@ -209,8 +241,9 @@ let package = Package(
         tests(
             "Service",
             [
-                "Primitives", "Identity", "Wire", "MeshNode", "JSON", "Tensors", "Tokenizers",
-                "Transformers", "Gateway", "Runtime", "Service",
+                "Primitives", "Identity", "Wire", "JSON", "Pieces", "MeshNode", "Tensors",
+                "Tokenizers", "Transformers", "Platform", "Networking", "Store", "Sensors",
+                "Runtime", "TextGeneration", "Gateway", "Service",
             ]),
         support("TestServer", []),
         tests("Downloads", ["Primitives", "Downloads", "TestServer"]),
@@ -226,15 +259,17 @@ let package = Package(
         tests(
             "Runtime",
             [
-                "Primitives", "Identity", "Wire", "Presence", "Pipelines", "MeshNode", "Tensors",
-                "JSON", "Checkpoints", "Transformers", "Mailboxes", "Runtime", "CModel",
+                "Primitives", "Identity", "Wire", "JSON", "Presence", "Pipelines", "MeshNode",
+                "Tensors", "Checkpoints", "Transformers", "Mailboxes", "Platform", "Networking",
+                "Store", "Sensors", "Engine", "Runtime", "TextGeneration",
             ]),
         tests(
             "Commands",
             [
-                "Primitives", "Identity", "Wire", "JSON", "Checkpoints", "Tensors", "Tokenizers",
-                "Runtime", "Commands", "Gateway", "Discovery", "Sessions", "Pipelines", "Devices",
-                "Transformers", "TestServer",
+                "Primitives", "Identity", "Wire", "JSON", "Discovery", "Sessions", "Pipelines",
+                "MeshNode", "Tensors", "Checkpoints", "Tokenizers", "Transformers", "Platform",
+                "Networking", "Store", "Sensors", "Engine", "Runtime", "Devices", "Gateway",
+                "Commands", "TestServer",
             ]),
     ]
 )

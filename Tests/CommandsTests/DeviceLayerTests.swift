@@ -1,5 +1,7 @@
 import Devices
+import Engine
 import Glibc
+import Platform
 import Primitives
 import Runtime
 import Tensors

@@ -1,5 +1,6 @@
 import Devices
 import Foundation
+import Platform
 import Primitives
 import Runtime
 import Tensors

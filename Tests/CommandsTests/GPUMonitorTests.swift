@@ -1,7 +1,9 @@
 import Devices
 import Foundation
+import Platform
 import Primitives
 import Runtime
+import Sensors
 import Tensors
 import Testing
 

@@ -1,7 +1,10 @@
 import Glibc
 import MeshNode
+import Networking
+import Platform
 import Primitives
 import Runtime
+import Store
 import Testing
 
 /// Sends garbage datagrams to a real node on loopback.

@@ -1,9 +1,12 @@
 import Glibc
 import Identity
+import Networking
 import Pipelines
+import Platform
 import Primitives
 import Runtime
 import Sessions
+import Store
 import TestFigures
 import Testing
 import Wire

@@ -1,6 +1,7 @@
 import Commands
 import Discovery
 import Glibc
+import Platform
 import Primitives
 import Runtime
 import Testing

@@ -1,7 +1,9 @@
 import Glibc
 import MeshNode
+import Platform
 import Primitives
 import Runtime
+import Store
 import Tensors
 import Testing
 

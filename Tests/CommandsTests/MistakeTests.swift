@@ -1,4 +1,5 @@
 import Glibc
+import Platform
 import Primitives
 import Runtime
 import Testing

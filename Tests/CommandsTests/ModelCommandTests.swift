@@ -3,6 +3,7 @@ import Glibc
 import Identity
 import JSON
 import Runtime
+import Store
 import Testing
 import Wire
 

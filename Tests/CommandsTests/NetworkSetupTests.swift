@@ -1,3 +1,4 @@
+import Platform
 import Runtime
 import Testing
 

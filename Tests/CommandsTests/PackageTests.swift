@@ -1,5 +1,6 @@
 import Commands
 import Glibc
+import Platform
 import Runtime
 import Testing
 

@@ -1,4 +1,6 @@
 import Glibc
+import Networking
+import Platform
 import Primitives
 import Runtime
 import Testing

@@ -1,5 +1,7 @@
 import Glibc
 import Identity
+import Networking
+import Platform
 import Primitives
 import Runtime
 import Synchronization

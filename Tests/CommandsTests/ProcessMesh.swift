@@ -1,6 +1,9 @@
 import Glibc
+import Networking
+import Platform
 import Primitives
 import Runtime
+import Store
 import Testing
 
 /// One test's node processes, on loopback in their own swarm. They stop when the test ends.

@@ -1,6 +1,8 @@
 import Glibc
+import Platform
 import Primitives
 import Runtime
+import Store
 import Testing
 
 /// Tests commands whose output reader stalls or exits.

@@ -1,6 +1,8 @@
 import Glibc
+import Platform
 import Primitives
 import Runtime
+import Store
 import Testing
 
 /// Kills real stages mid-response to test failover. `Scripts/test-recovery.py` does so at length.

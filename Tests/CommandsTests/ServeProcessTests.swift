@@ -1,8 +1,10 @@
 import Checkpoints
 import Glibc
 import JSON
+import Platform
 import Primitives
 import Runtime
+import Store
 import Testing
 import Tokenizers
 

@@ -1,4 +1,5 @@
 import JSON
+import Platform
 import Primitives
 import Runtime
 import Testing

@@ -1,7 +1,9 @@
 import Glibc
 import JSON
+import Platform
 import Primitives
 import Runtime
+import Store
 import Synchronization
 import Testing
 

@@ -1,6 +1,7 @@
 import Glibc
 import Primitives
 import Runtime
+import Store
 
 /// Builds a GGUF file for a tiny random-weight model, optionally with experts, quantized matrices
 /// or separate RoPE divisors for long contexts, or for an encoder.

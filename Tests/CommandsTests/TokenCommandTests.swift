@@ -1,5 +1,6 @@
 import Glibc
 import Runtime
+import Store
 import Testing
 
 /// Tests the tokenizer and chat template commands as real processes.

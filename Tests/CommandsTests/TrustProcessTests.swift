@@ -1,8 +1,10 @@
 import Foundation
 import Identity
 import Pipelines
+import Platform
 import Primitives
 import Runtime
+import Store
 import Testing
 import Wire
 

@@ -1,3 +1,4 @@
+import Engine
 import Foundation
 import Pipelines
 import Primitives

@@ -2,8 +2,10 @@ import Checkpoints
 import Glibc
 import Identity
 import JSON
+import Platform
 import Primitives
 import Runtime
+import Store
 import Testing
 
 struct DataDirectoryTests {

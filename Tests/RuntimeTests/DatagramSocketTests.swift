@@ -1,4 +1,6 @@
 import Mailboxes
+import Networking
+import Platform
 import Primitives
 import Runtime
 import Testing

@@ -1,7 +1,9 @@
 import Glibc
 import Identity
+import Platform
 import Primitives
 import Runtime
+import Store
 import Synchronization
 import Testing
 

@@ -1,7 +1,7 @@
 import Primitives
-import Testing
-
 import Runtime
+import Sensors
+import Testing
 
 struct EnergyTests {
     /// One reading; by default of a package whose counter goes round after 1,000 J.

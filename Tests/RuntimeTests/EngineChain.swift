@@ -1,6 +1,8 @@
+import Engine
 import Identity
 import MeshNode
 import Pipelines
+import Platform
 import Primitives
 import Runtime
 import Tensors

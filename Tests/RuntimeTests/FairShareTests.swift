@@ -1,3 +1,4 @@
+import Engine
 import Pipelines
 import Primitives
 import Runtime

@@ -1,7 +1,9 @@
 import Glibc
+import Platform
 import Presence
 import Primitives
 import Runtime
+import Sensors
 
 /// A `/proc`, a `/sys` and a `/dev` made of ordinary files.
 struct FakeMachine {

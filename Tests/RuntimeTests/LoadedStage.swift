@@ -1,4 +1,6 @@
+import Engine
 import Pipelines
+import Platform
 import Primitives
 import Runtime
 import Tensors

@@ -1,10 +1,13 @@
 import Checkpoints
 import Foundation
 import Identity
+import Platform
 import Primitives
 import Runtime
+import Store
 import Tensors
 import Testing
+import TextGeneration
 import Transformers
 import Wire
 

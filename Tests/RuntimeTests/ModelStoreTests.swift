@@ -1,10 +1,13 @@
 import Checkpoints
 import Glibc
 import Identity
+import Platform
 import Primitives
 import Runtime
+import Store
 import Tensors
 import Testing
+import TextGeneration
 import Wire
 
 /// A piece of random bytes, as a peer would offer it.

@@ -1,3 +1,4 @@
+import Networking
 import Primitives
 import Runtime
 import Testing

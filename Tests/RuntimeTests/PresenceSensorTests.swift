@@ -2,6 +2,7 @@ import Glibc
 import Presence
 import Primitives
 import Runtime
+import Sensors
 import Testing
 
 struct PresenceSensorTests {

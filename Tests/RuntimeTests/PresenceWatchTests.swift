@@ -1,7 +1,10 @@
 import Glibc
+import Platform
 import Presence
 import Primitives
 import Runtime
+import Sensors
+import Store
 import Synchronization
 import Testing
 import Wire

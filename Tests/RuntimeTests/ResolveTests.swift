@@ -1,3 +1,5 @@
+import Networking
+import Platform
 import Primitives
 import Runtime
 import Testing

@@ -1,4 +1,5 @@
 import Glibc
+import Platform
 import Runtime
 
 /// A folder for one test, gone with it.

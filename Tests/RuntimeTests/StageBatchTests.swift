@@ -1,5 +1,7 @@
+import Engine
 import Glibc
 import Pipelines
+import Platform
 import Primitives
 import Runtime
 import Testing

@@ -1,3 +1,4 @@
+import Platform
 import Primitives
 import Runtime
 import Testing
@@ -74,7 +75,7 @@ private struct TwoCores {
         var cores = TwoCores(foreignSlice: .milliseconds(4))
         _ = cores.decode(for: .seconds(20))
         cores.foreignSlice = nil
-        _ = cores.decode(for: RuntimeSettings.poolRestMaximum)
+        _ = cores.decode(for: PlatformSettings.poolRestMaximum)
         #expect(cores.decode(for: .seconds(1)) < 0.77)
     }
 
@@ -102,7 +103,7 @@ private struct TwoCores {
             counts.append(throttle.activeCount)
         }
         #expect(counts == [3, 2, 1, 1, 1, 1])
-        throttle.resumeMember(at: now + RuntimeSettings.poolRestMaximum)
+        throttle.resumeMember(at: now + PlatformSettings.poolRestMaximum)
         #expect(throttle.activeCount == 2)
     }
 
@@ -124,7 +125,7 @@ private struct TwoCores {
             rests.append(now.since(begin))
         }
         #expect(rests.first == .milliseconds(40))
-        #expect(rests.last == RuntimeSettings.poolRestMaximum)
+        #expect(rests.last == PlatformSettings.poolRestMaximum)
         #expect(zip(rests, rests.dropFirst()).allSatisfy { $0 <= $1 })
     }
 }

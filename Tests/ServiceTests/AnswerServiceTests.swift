@@ -2,12 +2,15 @@ import Foundation
 import Gateway
 import Identity
 import MeshNode
+import Platform
 import Primitives
 import Runtime
 import Service
+import Store
 import Synchronization
 import Tensors
 import Testing
+import TextGeneration
 import Tokenizers
 import Transformers
 import Wire

@@ -2,8 +2,11 @@ import Gateway
 import Glibc
 import JSON
 import MeshNode
+import Networking
+import Platform
 import Primitives
 import Runtime
+import Sensors
 import Service
 import Testing
 

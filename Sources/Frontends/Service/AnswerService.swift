@@ -1,10 +1,13 @@
+import Engine
 public import Gateway
 import Mailboxes
 import MeshNode
 import Pipelines
+public import Platform
 public import Primitives
-public import Runtime
+import Runtime
 import Synchronization
+import TextGeneration
 import Tokenizers
 import Transformers
 import Wire

@@ -1,5 +1,6 @@
 public import MeshNode
-public import Runtime
+import Runtime
+public import Store
 import Wire
 
 /// Chooses the model for requests that don't name one. In order of preference: the first model that

@@ -1,8 +1,11 @@
 public import Gateway
+public import Platform
 import Primitives
-public import Runtime
+import Runtime
+public import Store
 import Synchronization
 public import Tensors
+import TextGeneration
 import Tokenizers
 import Transformers
 import Wire

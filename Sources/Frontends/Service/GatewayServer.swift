@@ -2,9 +2,13 @@ public import Gateway
 import HTTP
 import JSON
 import Mailboxes
+import Platform
 public import Primitives
-public import Runtime
+import Runtime
+public import Sensors
+import Store
 import Tensors
+import TextGeneration
 import Tokenizers
 import Wire
 

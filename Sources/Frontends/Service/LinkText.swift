@@ -1,5 +1,6 @@
 import Primitives
-public import Runtime
+import Runtime
+public import TextGeneration
 
 /// Formats link rates, packet loss and advice about slow links.
 public enum LinkText {

@@ -1,6 +1,8 @@
 import Gateway
 import JSON
+import Platform
 import Runtime
+import Sensors
 
 /// The mesh status that the web UI shows next to the chat.
 extension MeshView {

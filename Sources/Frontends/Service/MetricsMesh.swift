@@ -1,6 +1,7 @@
-public import MeshNode
-import Primitives
-public import Runtime
+import MeshNode
+public import Primitives
+import Runtime
+public import Sensors
 import Wire
 
 extension MetricsText {

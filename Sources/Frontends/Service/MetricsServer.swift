@@ -2,8 +2,10 @@ import Gateway
 import HTTP
 import Mailboxes
 public import MeshNode
+import Platform
 public import Primitives
 public import Runtime
+import Sensors
 import Synchronization
 
 /// Serves a node's Prometheus metrics, on its own address and thread.

@@ -1,9 +1,12 @@
 import Gateway
 import Mailboxes
 import MeshNode
+import Platform
 import Primitives
 import Runtime
+import Store
 import Tensors
+import TextGeneration
 import Transformers
 import Wire
 

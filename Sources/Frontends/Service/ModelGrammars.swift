@@ -1,8 +1,10 @@
 import Gateway
 import Grammars
+import Platform
 import Primitives
 import Runtime
 import Synchronization
+import TextGeneration
 import Tokenizers
 
 /// Caches one model's recent grammars and matchers. Matchers learn a grammar's states lazily, so a

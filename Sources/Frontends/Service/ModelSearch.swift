@@ -1,5 +1,6 @@
 public import MeshNode
 import Pieces
+import Platform
 public import Primitives
 public import Runtime
 public import Wire

@@ -1,4 +1,5 @@
 import MeshNode
+import Platform
 import Primitives
 import Runtime
 import Wire

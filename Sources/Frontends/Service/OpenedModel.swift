@@ -1,8 +1,11 @@
 import Gateway
 public import Identity
 public import MeshNode
+import Platform
 import Primitives
-public import Runtime
+import Runtime
+public import Store
+public import TextGeneration
 import Tokenizers
 import Transformers
 public import Wire

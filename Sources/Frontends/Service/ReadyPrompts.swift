@@ -2,6 +2,7 @@ import Gateway
 import JSON
 import Primitives
 import Runtime
+import TextGeneration
 import Tokenizers
 
 extension OpenedModel {

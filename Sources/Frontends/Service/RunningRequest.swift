@@ -4,6 +4,7 @@ import MeshNode
 import Primitives
 import Runtime
 import Templates
+import TextGeneration
 import Tokenizers
 import Transformers
 

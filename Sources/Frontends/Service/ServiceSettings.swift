@@ -2,6 +2,7 @@ public import Identity
 import MeshNode
 public import Primitives
 public import Runtime
+public import Store
 
 /// The configuration of an `AnswerService`.
 public struct ServiceSettings: Sendable {

@@ -1,6 +1,6 @@
 import CDevice
+import Platform
 import Primitives
-import Runtime
 import Synchronization
 public import Tensors
 

@@ -1,7 +1,7 @@
 import CDevice
 import Glibc
+import Platform
 import Primitives
-import Runtime
 
 /// Why a device is not used, as the end of a sentence about it.
 public struct DeviceError: Error, Hashable, Sendable, CustomStringConvertible {

@@ -1,5 +1,5 @@
+import Platform
 import Primitives
-import Runtime
 public import Tensors
 
 /// Multiply-adds in a second, for one kind of product.

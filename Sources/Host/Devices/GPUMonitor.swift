@@ -1,6 +1,6 @@
 import CDevice
 public import Primitives
-public import Runtime
+public import Sensors
 import Synchronization
 
 /// Tells a node's presence what its owner does with the graphics cards, and takes the device out of

@@ -1,11 +1,16 @@
+public import Engine
 import Glibc
 public import Identity
 public import Mailboxes
 public import MeshNode
+import Networking
 import Pieces
 public import Pipelines
+public import Platform
 import Presence
 public import Primitives
+public import Sensors
+public import Store
 public import Tensors
 import Transformers
 public import Wire
@@ -59,7 +64,7 @@ public struct NodeLoop: ~Copyable {
     var outbox = Outbox()
     var openedCaches = OpenedCaches()
     let answers: Mailbox<LoopAnswer>
-    let compute: WorkerThread
+    package let compute: WorkerThread
     let disk: WorkerThread
     public let engine: StageEngine
     let store: ModelStore?
@@ -578,4 +583,9 @@ public struct OpenedCaches {
 
     /// The number of requests, open or being opened.
     public var count: Int { max(ids.count, pending.count) }
+}
+
+extension NodeLoop {
+    /// Bytes sent and received, IP and UDP headers included.
+    public var trafficByteCount: UInt64 { socket.trafficByteCount }
 }

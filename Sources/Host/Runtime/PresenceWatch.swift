@@ -3,8 +3,12 @@ import Identity
 import JSON
 import Mailboxes
 import MeshNode
+import Networking
+public import Platform
 import Presence
 import Primitives
+public import Sensors
+public import Store
 import Synchronization
 public import Wire
 
@@ -218,13 +222,6 @@ struct TrafficCounter {
         // If the disk is full, the count goes on in memory.
         try? directory.keep(traffic: todayByteCount, onDay: day)
     }
-}
-
-/// One signal as people see it.
-public struct SignalReading: Hashable, Sendable {
-    public var name: String
-    public var value: String
-    public var source: String
 }
 
 /// What `bored presence` shows; the running node sends it as one line of JSON.

@@ -1,4 +1,6 @@
 import Devices
+import Engine
+import Platform
 import Primitives
 import Runtime
 import Tensors

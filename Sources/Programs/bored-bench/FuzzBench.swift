@@ -5,6 +5,7 @@ import JSON
 import MeshNode
 import Pieces
 import Pipelines
+import Platform
 import Primitives
 import Runtime
 import Sessions

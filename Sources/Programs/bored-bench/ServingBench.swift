@@ -1,6 +1,8 @@
+import Engine
 import Glibc
 import Mailboxes
 import Pipelines
+import Platform
 import Primitives
 import Runtime
 import Synchronization

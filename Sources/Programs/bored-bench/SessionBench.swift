@@ -1,4 +1,5 @@
 import Identity
+import Platform
 import Primitives
 import Runtime
 import Sessions

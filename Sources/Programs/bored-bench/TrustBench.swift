@@ -1,5 +1,6 @@
 import Devices
 import Pipelines
+import Platform
 import Primitives
 import Runtime
 import Tensors

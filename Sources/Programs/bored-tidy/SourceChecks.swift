@@ -111,9 +111,10 @@ func checkWords(_ source: Source) -> [Finding] {
 /// The one module that wraps each C library.
 private let wrappers: [String: Set<String>] = [
     "CSodium": ["Identity", "Tokenizers"], "CLZ4": ["Wire"], "CPCRE2": ["Tokenizers"],
-    "CKernels": ["Tensors"], "CLinux": ["Mailboxes", "Runtime"], "CModel": ["Runtime"],
+    "CKernels": ["Tensors"], "CModel": ["Store"],
+    "CLinux": ["Mailboxes", "Platform", "Networking", "Engine", "Runtime"],
     "CCurl": ["Downloads"], "CEvent": ["HTTP"], "CEdit": ["Commands"],
-    "CPage": ["Gateway"], "CMulticast": ["Runtime"], "CRouter": ["Runtime"],
+    "CPage": ["Gateway"], "CMulticast": ["Networking"], "CRouter": ["Networking"],
     "CQRCode": ["Commands"],
 ]
 

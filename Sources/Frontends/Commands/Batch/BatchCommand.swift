@@ -1,6 +1,7 @@
 import Primitives
 import Runtime
 import Service
+import Store
 import Tensors
 
 /// `bored batch`: runs a file of requests.

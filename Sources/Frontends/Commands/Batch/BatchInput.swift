@@ -2,6 +2,7 @@ import Checkpoints
 import Glibc
 import Identity
 import JSON
+import Platform
 import Primitives
 import Runtime
 

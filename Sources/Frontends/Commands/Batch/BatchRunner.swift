@@ -1,6 +1,7 @@
 import Gateway
 import Glibc
 import Mailboxes
+import Platform
 import Primitives
 import Runtime
 import Service

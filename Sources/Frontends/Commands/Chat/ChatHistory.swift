@@ -2,6 +2,7 @@ import Glibc
 import JSON
 import Primitives
 import Runtime
+import Store
 
 /// The input history of `bored chat`: a file with one JSON string per line, readable only by its
 /// owner. Concurrent chats can append to it. I/O errors only disable the history.

@@ -3,6 +3,7 @@ import Mailboxes
 import Primitives
 import Runtime
 import Service
+import Store
 
 extension AnswerService {
     /// Resolves a typed name to the model's exact name. The error for an unknown model lists the

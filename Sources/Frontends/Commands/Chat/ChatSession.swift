@@ -2,9 +2,11 @@ import Gateway
 import Glibc
 import JSON
 import Mailboxes
+import Platform
 import Primitives
 import Runtime
 import Service
+import Store
 
 /// The read-and-respond loop of `bored chat`.
 final class ChatSession {

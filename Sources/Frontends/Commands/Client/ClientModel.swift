@@ -1,7 +1,10 @@
 import MeshNode
+import Platform
 import Primitives
 import Runtime
 import Service
+import Store
+import TextGeneration
 import Wire
 
 /// Locates a model for a client, loading its embedding and output head from the store or fetching

@@ -2,9 +2,12 @@ import Discovery
 import Glibc
 import Identity
 import MeshNode
+import Networking
+import Platform
 import Primitives
 import Runtime
 import Sessions
+import Store
 import Wire
 
 /// Starts the client-only node through which commands such as `bored prompt` and `bored health`

@@ -1,9 +1,11 @@
 import Discovery
 import Identity
 import MeshNode
+import Platform
 import Primitives
-import Sessions
 import Runtime
+import Sessions
+import Store
 
 extension OptionSpecification {
     /// Options for finding a bootstrap peer when no node runs on this machine.

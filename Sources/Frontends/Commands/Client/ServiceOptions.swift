@@ -1,8 +1,11 @@
 import Identity
 import MeshNode
+import Networking
+import Platform
 import Primitives
 import Runtime
 import Service
+import Store
 import Wire
 
 /// Options and setup for the `AnswerService` behind `serve`, `chat` and `batch`, the commands that

@@ -2,6 +2,7 @@ import Identity
 import MeshNode
 import Primitives
 import Runtime
+import Store
 import Trust
 
 extension OptionSpecification {

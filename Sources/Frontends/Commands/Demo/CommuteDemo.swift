@@ -2,9 +2,12 @@ import Glibc
 import JSON
 import MeshNode
 import Pipelines
+import Platform
 import Primitives
 import Runtime
+import Store
 import Tensors
+import TextGeneration
 import Transformers
 import Wire
 

@@ -2,10 +2,13 @@ import Glibc
 import JSON
 import MeshNode
 import Pipelines
+import Platform
 import Primitives
 import Runtime
 import Service
+import Store
 import Tensors
+import TextGeneration
 import Transformers
 import Wire
 

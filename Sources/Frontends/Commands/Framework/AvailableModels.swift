@@ -1,8 +1,10 @@
 import Identity
 import MeshNode
+import Platform
 import Primitives
 import Runtime
 import Service
+import Store
 import Wire
 
 /// Lists the models that this machine can use, for shell completion. Completion runs while the user

@@ -1,9 +1,12 @@
-import Identity
 import Gateway
+import Identity
 import JSON
 import MeshNode
+import Networking
+import Platform
 import Primitives
 import Runtime
+import Store
 import Tensors
 import Transformers
 

@@ -1,6 +1,8 @@
 import Glibc
+import Platform
 import Primitives
 import Runtime
+import Store
 import Transformers
 import Wire
 

@@ -1,6 +1,7 @@
 import Identity
 import Primitives
 import Runtime
+import Store
 
 /// The result of one `bored doctor` check. Its text contains no names, addresses, keys or paths, so
 /// it is safe to share.

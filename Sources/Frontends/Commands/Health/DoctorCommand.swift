@@ -3,9 +3,12 @@ import HTTP
 import Identity
 import JSON
 import MeshNode
+import Networking
+import Platform
 import Primitives
 import Runtime
 import Service
+import Store
 import Tensors
 import Wire
 

@@ -1,9 +1,11 @@
 import Identity
 import JSON
 import MeshNode
+import Platform
 import Primitives
 import Runtime
 import Service
+import Store
 import Wire
 
 /// `bored health`: shows nodes, models and the layers that have too few holders.

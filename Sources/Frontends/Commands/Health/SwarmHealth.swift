@@ -1,6 +1,7 @@
 import Identity
 import JSON
 import MeshNode
+import Platform
 import Primitives
 import Runtime
 import Wire

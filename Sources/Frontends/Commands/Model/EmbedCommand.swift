@@ -1,7 +1,9 @@
 import Checkpoints
 import JSON
+import Platform
 import Primitives
 import Runtime
+import Store
 import Tensors
 import Tokenizers
 import Transformers

@@ -2,6 +2,7 @@ import Checkpoints
 import JSON
 import Primitives
 import Runtime
+import Store
 import Tensors
 import Transformers
 import Wire

@@ -1,8 +1,10 @@
 import Checkpoints
 import Identity
 import JSON
+import Platform
 import Primitives
 import Runtime
+import Store
 import Transformers
 import Wire
 

@@ -1,8 +1,10 @@
 import Downloads
 import Glibc
+import Platform
 import Presence
 import Primitives
 import Runtime
+import Store
 import Synchronization
 import Wire
 

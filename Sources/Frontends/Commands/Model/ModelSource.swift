@@ -1,8 +1,11 @@
 import Checkpoints
 import Identity
+import Platform
 import Primitives
 import Runtime
+import Store
 import Tensors
+import TextGeneration
 import Tokenizers
 import Transformers
 import Wire

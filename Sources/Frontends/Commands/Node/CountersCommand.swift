@@ -2,6 +2,7 @@ import JSON
 import MeshNode
 import Primitives
 import Runtime
+import Sensors
 
 /// `bored counters`: shows the local node's counters and energy cost.
 enum CountersCommand: Command {

@@ -1,5 +1,7 @@
 import Devices
+import Engine
 import JSON
+import Platform
 import Primitives
 import Runtime
 import Service

@@ -2,8 +2,10 @@ import Discovery
 import Identity
 import JSON
 import MeshNode
+import Platform
 import Primitives
 import Runtime
+import Store
 
 /// `bored fleet new`: creates a fleet, a swarm that only members can join.
 enum FleetNewCommand: Command {

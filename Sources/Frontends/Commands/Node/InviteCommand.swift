@@ -2,8 +2,10 @@ import Discovery
 import Identity
 import JSON
 import MeshNode
+import Platform
 import Primitives
 import Runtime
+import Store
 import Wire
 
 /// `bored invite`: prints an invite code for the local node's swarm.

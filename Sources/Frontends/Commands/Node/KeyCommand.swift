@@ -2,6 +2,7 @@ import Identity
 import JSON
 import Primitives
 import Runtime
+import Store
 
 /// `bored key`: shows this node's ID and public keys.
 enum KeyCommand: Command {

@@ -5,12 +5,16 @@ import Identity
 import JSON
 import Mailboxes
 import MeshNode
+import Networking
 import Pieces
 import Pipelines
+import Platform
 import Presence
 import Primitives
 import Runtime
+import Sensors
 import Service
+import Store
 import Tensors
 import Wire
 

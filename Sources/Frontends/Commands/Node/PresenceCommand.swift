@@ -1,8 +1,11 @@
 import Glibc
 import JSON
+import Platform
 import Presence
 import Primitives
 import Runtime
+import Sensors
+import Store
 import Wire
 
 /// `bored presence`: shows whether this machine is idle, and why.

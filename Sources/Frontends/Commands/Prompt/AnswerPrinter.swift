@@ -4,6 +4,7 @@ import Pipelines
 import Primitives
 import Runtime
 import Service
+import TextGeneration
 import Tokenizers
 import Transformers
 import Wire

@@ -1,8 +1,11 @@
+import Engine
 import Identity
 import JSON
 import Pipelines
+import Platform
 import Primitives
 import Runtime
+import Store
 import Tensors
 import Trust
 import Wire

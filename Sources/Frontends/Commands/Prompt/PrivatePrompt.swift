@@ -1,7 +1,11 @@
+import Engine
 import MeshNode
+import Platform
 import Primitives
 import Runtime
 import Service
+import Store
+import TextGeneration
 import Transformers
 import Wire
 

@@ -5,10 +5,13 @@ import JSON
 import MeshNode
 import Pieces
 import Pipelines
+import Platform
 import Primitives
 import Runtime
 import Service
+import Store
 import Tensors
+import TextGeneration
 import Tokenizers
 import Transformers
 import Wire

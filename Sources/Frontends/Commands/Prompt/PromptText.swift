@@ -1,6 +1,7 @@
 import JSON
 import Primitives
 import Runtime
+import TextGeneration
 import Tokenizers
 
 /// The input of `bored prompt`: raw text to continue, or a chat.

@@ -1,8 +1,10 @@
 import Gateway
 import HTTP
 import JSON
+import Platform
 import Primitives
 import Runtime
+import Sensors
 import Service
 
 /// `bored serve`: runs the gateway, which exposes the mesh through standard LLM HTTP APIs.

@@ -1,6 +1,7 @@
 import Downloads
 import Glibc
 import JSON
+import Platform
 import Runtime
 
 /// The CLI's output: results go to standard output and everything else to standard error. Writes

@@ -1,5 +1,6 @@
 import Glibc
 import Mailboxes
+import Platform
 import Runtime
 import Synchronization
 

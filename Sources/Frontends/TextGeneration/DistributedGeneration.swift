@@ -1,0 +1,385 @@
+import Engine
+public import Grammars
+public import MeshNode
+public import Pipelines
+public import Platform
+public import Primitives
+public import Runtime
+import Tensors
+public import Transformers
+import Wire
+
+/// Why a prompt got no answer.
+public enum AnswerError: Error, Hashable, Sendable {
+    case generation(GenerationError)
+    /// The model's context has room for the prompt, and what nodes make caches for has not.
+    case promptTooLongForNodes(tokenCount: Int, limit: Int)
+    case request(RequestEnd)
+    case system(SystemError)
+    /// The user interrupted it before the first token.
+    case cancelled
+}
+
+/// An answer over a chain of stages, which run the layers; this process computes the ends
+/// (embedding, output head and sampling).
+///
+/// It is a value that is fed the node's effects, so that one loop can serve many answers: `begin`
+/// opens the chain, `take` gets each effect, and rows that it returns go to `accept` with their
+/// logits, then `goOn` sends the next ones. `run` does all of that for a single answer.
+public struct DistributedGeneration {
+    /// How long a prompt waits for its stages' receipts after its last token.
+    static let receiptPatience = Interval.milliseconds(250)
+
+    /// Rows that came back from the chain, whose logits choose the next tokens.
+    public struct ReturnedRows: Sendable {
+        let rows: Generation.Rows
+        let bytes: [UInt8]
+        let begunAt: Instant
+        var count: Int { rows.yieldingRowCount }
+        var numbers: [Float] {
+            var buffer = FloatBuffer(count: bytes.count / 4)
+            buffer.write(littleEndian: bytes)
+            return buffer.array()
+        }
+    }
+
+    public let model: TextModel
+    private var generation: Generation
+    private let drafter: (any Drafter)?
+    private var writer: AnswerText
+    public private(set) var answer: Answer
+    /// The request at the node; nil before `begin`.
+    public private(set) var request: RequestID?
+    private let patience: Interval
+    /// Positions that the chain's KV caches have room for.
+    private var openedPositionCount = 0
+    /// Rows in the chain, oldest first; with the times at which they were sent and at which
+    /// drafting them began.
+    private var inFlight: [(rows: Generation.Rows, sentAt: Instant, begunAt: Instant)] = []
+    /// Whether embeddings leave this process, so that their stored form is worth making.
+    private var packsEmbeddings = false
+    /// Rows that the chain has no room for yet.
+    private var waiting: Generation.Rows?
+    private var startedAt = Instant.origin
+    private var firstAt: Instant?
+    private let pace: Interval
+    /// With a `pace`, no rows are sent before this moment.
+    public private(set) var nextAt = Instant.origin
+    /// Whether rows wait for `nextAt`.
+    public private(set) var isResting = false
+    /// Nodes that must have no part in it. Set before `begin`.
+    public var avoidedNodes: [NodeID] = []
+    /// Layers that stay on this computer. Set before `run`.
+    public var privateLayers: PrivateLayers?
+    /// Every node that had a part in it.
+    public private(set) var nodes: [NodeID] = []
+    /// Nothing more is sent while this is set: whoever reads the text is slow.
+    public var isHeld = false
+
+    /// - Parameters:
+    ///   - patience: how long to wait, each time, for layers that no node holds.
+    ///   - pace: the least time between two tokens, for demonstrations.
+    public init(
+        _ model: TextModel, promptIDs: [Int], settings: GenerationSettings,
+        draftedBy drafter: (any Drafter)? = PromptLookup(), patience: Interval,
+        pace: Interval = .zero, tell: @escaping (String) -> Void
+    ) throws(AnswerError) {
+        var settings = settings
+        let rowLimit = Step.rowCountMaximum(hiddenSize: model.shape.rowSize)
+        settings.prefillRowCount = min(
+            settings.prefillRowCount, Limits.promptStepRowCount, rowLimit)
+        settings.lastStepRowCount = Limits.promptLastStepRowCount
+        settings.draftCountMaximum = min(settings.draftCountMaximum, rowLimit - 1)
+        do {
+            generation = try Generation(
+                promptIDs: promptIDs, settings: settings,
+                vocabularySize: model.shape.vocabularySize,
+                contextLength: min(model.shape.contextLength, Limits.longCachePositionCount),
+                originalContextLength: model.shape.rotation.originalContextLength,
+                firstCachePositionCount: Limits.cachePositionCount)
+        } catch .promptTooLong(let tokenCount, let limit) where limit < model.shape.contextLength {
+            throw .promptTooLongForNodes(tokenCount: tokenCount, limit: limit)
+        } catch {
+            throw .generation(error)
+        }
+        self.model = model
+        writer = AnswerText(
+            model, promptIDs: promptIDs, stopStrings: settings.stopStrings, tell: tell)
+        answer = Answer(
+            promptIDs: promptIDs, seed: settings.sampling.seed, model: model.manifest)
+        self.drafter = drafter
+        self.patience = patience
+        self.pace = pace
+    }
+
+    private var activations: ActivationFormat { generation.settings.activations }
+
+    /// Whether the answer has ended: `close` it.
+    public var isFinished: Bool { generation.finishReason != nil }
+    public var hasFirstToken: Bool { firstAt != nil }
+    /// Of the answer's tokens so far, where the settings ask for them.
+    public var likelihoods: [LogProbabilities] { generation.likelihoods }
+    /// Of the prompt's tokens from the second one on, where the settings ask for them.
+    public var promptLikelihoods: [LogProbabilities] { generation.promptLikelihoods }
+    /// How far the answer has come in its grammar.
+    public var matcher: GrammarMatcher? { generation.matcher }
+    /// What ends the answer by its text: the settings' stop strings, or others set before `begin`.
+    public var stops: any TextStops {
+        get { writer.stops }
+        set { writer.stops = newValue }
+    }
+    /// The stop string that ended the text.
+    public var stopString: String? { writer.stopString }
+
+    /// Opens a chain, in place of the previous one if there is one.
+    public mutating func begin(on loop: inout NodeLoop) {
+        if startedAt == .origin { startedAt = SystemClock.now() }
+        let (digest, old, patience) = (model.manifest.digest, request, patience)
+        let (avoided, layers) = (avoidedNodes, privateLayers?.between)
+        let limit = generation.cachePositionCount
+        openedPositionCount = limit
+        let load = RequestLoad(
+            activations: activations, promptTokenCount: generation.ids.count,
+            responseTokenCount: generation.positionCountMaximum - generation.ids.count)
+        privateLayers?.begin(positionLimit: limit, activations: activations, on: loop)
+        request = loop.with { node, now, outbox in
+            if let old { node.closeRequest(old, at: now, into: &outbox) }
+            return node.openRequest(
+                model: digest, layers: layers, positionLimit: limit, load: load, patience: patience,
+                without: avoided, at: now, into: &outbox)
+        }
+    }
+
+    /// Takes an effect of the node, and returns rows that wait for their logits. Effects of other
+    /// requests are passed over.
+    public mutating func take(
+        _ effect: NodeEffect, on loop: inout NodeLoop, _ buffers: inout HeadBuffers
+    ) throws(AnswerError) -> ReturnedRows? {
+        switch effect {
+        case .requestOpened(request, let stages):
+            take(stages)
+            packsEmbeddings = privateLayers == nil && stages.first?.node != loop.node.id
+            goOn(on: &loop, &buffers)
+        case .requestRepaired(request, let stages):
+            take(stages)
+            answer.stats.repairCount += 1
+        case .requestRewound(request):
+            // The steps in flight are lost: the new chain computes the text so far again.
+            inFlight = []
+            waiting = nil
+            generation.rewind()
+            privateLayers?.begin(
+                positionLimit: openedPositionCount, activations: activations, on: loop)
+            goOn(on: &loop, &buffers)
+        case .stepDone(let step) where step.request == request:
+            if let privateLayers, !step.isLast {
+                privateLayers.receive(step, on: loop)
+                return nil
+            }
+            if let returned = receive(step) { return returned }
+            goOn(on: &loop, &buffers)
+        case .requestFailed(request, let end):
+            guard firstAt != nil, end.isWantOfMemory else { throw .request(end) }
+            // What is there is as good as an answer that was to be no longer.
+            answer.isCutShort = true
+            request = nil
+            generation.cut()
+        default: break
+        }
+        return nil
+    }
+
+    private mutating func take(_ stages: [StageAssignment]) {
+        answer.chain = stages
+        for stage in stages where !nodes.contains(stage.node) { nodes.append(stage.node) }
+    }
+
+    private mutating func receive(_ step: Step) -> ReturnedRows? {
+        precondition(!inFlight.isEmpty, "steps come back in the order in which they left")
+        let (rows, sentAt, begunAt) = inFlight.removeFirst()
+        guard rows.yieldingRowCount > 0 else {
+            generation.accept(rows)
+            return nil
+        }
+        if firstAt != nil {
+            answer.stats.chainMicroseconds += SystemClock.now().since(sentAt).microseconds
+            answer.stats.computeMicroseconds += step.stageMicroseconds.reduce(0) { $0 + UInt64($1) }
+        }
+        return ReturnedRows(rows: rows, bytes: step.rows, begunAt: begunAt)
+    }
+
+    /// Chooses tokens by the logits of rows that `take` returned.
+    public mutating func accept(_ returned: ReturnedRows, logits: Span<Float>) {
+        drafter?.read(returned.numbers, start: returned.rows.firstYieldingPosition)
+        generation.accept(
+            returned.rows, logits: logits,
+            microseconds: SystemClock.now().since(returned.begunAt).microseconds
+        ) { id in
+            let tokenAt = SystemClock.now()
+            firstAt = firstAt ?? tokenAt
+            nextAt = tokenAt + pace
+            answer.stats.tokenMicroseconds.append(tokenAt.since(startedAt).microseconds)
+            return writer.append(id)
+        }
+    }
+
+    /// Sends as many rows as the chain takes: a long prompt keeps all stages busy.
+    public mutating func goOn(on loop: inout NodeLoop, _ buffers: inout HeadBuffers) {
+        guard !isFinished, !isHeld, let request else { return }
+        guard generation.cachePositionCount == openedPositionCount else {
+            // The text has outgrown its KV caches: it is computed again in larger ones.
+            generation.rewind()
+            return begin(on: &loop)
+        }
+        var begunAt = SystemClock.now()
+        isResting = begunAt < nextAt
+        if isResting { return }
+        if generation.hasPromptRows {
+            generation.stepRowLimit = loop.node.stepRowLimit(of: request, at: begunAt)
+        }
+        while let rows = waiting ?? generation.nextRows(draftedBy: drafter) {
+            waiting = nil
+            let ids = generation.ids(of: rows)
+            var step = Step(
+                request: request, index: 0, position: rows.start, rowCount: ids.count,
+                resultCount: rows.yieldingRowCount, rows: buffers.embed(ids))
+            if packsEmbeddings {
+                step.embeddings = buffers.packedEmbeddings(of: ids, rows: step.rows)
+            }
+            // Stages may have the prompt cached, from an earlier turn of the chat; what they
+            // computed from its rows they have not.
+            let mayBeCached =
+                !rows.foretellsPrompt && rows.start + ids.count <= generation.promptCount
+            guard send(step, mayBeCached: mayBeCached, on: &loop) else {
+                waiting = rows
+                return
+            }
+            let sentAt = SystemClock.now()
+            inFlight.append((rows, sentAt, begunAt))
+            begunAt = sentAt
+        }
+    }
+
+    /// False where as many steps as may be are under way.
+    private func send(_ step: Step, mayBeCached: Bool, on loop: inout NodeLoop) -> Bool {
+        guard let privateLayers else {
+            return loop.with { node, now, outbox in
+                node.step(
+                    step.request, position: step.position, rowCount: step.rowCount,
+                    resultCount: step.resultCount, rows: step.rows, embeddings: step.embeddings,
+                    mayBeCached: mayBeCached,
+                    at: now, into: &outbox)
+            }
+        }
+        guard inFlight.count < Limits.stepsInFlight else { return false }
+        privateLayers.send(step, on: loop)
+        return true
+    }
+
+    /// Gives the answer up, and what stages hold for it. What there is of the text stays.
+    public mutating func cancel(on loop: inout NodeLoop) {
+        answer.finish = .cancelled
+        guard let old = request else { return }
+        request = nil
+        loop.with { node, now, outbox in node.cancelRequest(old, at: now, into: &outbox) }
+    }
+
+    /// Closes the request, and returns the answer. Signed receipts of the stages follow.
+    public mutating func close(on loop: inout NodeLoop) -> Answer {
+        writer.finish()
+        let end = SystemClock.now()
+        let isCancelled = answer.finish == .cancelled
+        answer.take(generation, writer)
+        if isCancelled { answer.finish = .cancelled }
+        answer.stats.firstTokenMicroseconds = (firstAt ?? end).since(startedAt).microseconds
+        answer.stats.decodeMicroseconds = end.since(firstAt ?? end).microseconds
+        answer.stats.decodedTokenCount = max(0, generation.answerIDs.count - 1)
+        answer.stats.check = request.map { loop.node.checkOutcome(of: $0) } ?? .unchecked
+        if let request {
+            answer.stats.uploadTime = loop.node.promptUploadTime(of: request, at: end)
+            loop.with { node, now, outbox in node.closeRequest(request, at: now, into: &outbox) }
+        }
+        return answer
+    }
+}
+
+extension DistributedGeneration {
+    /// Runs a single answer to its end.
+    ///
+    /// - Parameters:
+    ///   - watch: gets the node's effects meanwhile: the chain once it is open, for one.
+    ///   - waits: gets what is in the way, when the request has to wait.
+    public consuming func run(
+        on loop: inout NodeLoop, watch: (NodeEffect) -> Void,
+        waits: (RequestEnd) -> Void = { _ in }
+    ) throws(AnswerError) -> Answer {
+        var buffers = HeadBuffers(model, kernels: loop.engine.kernels)
+        begin(on: &loop)
+        while !isFinished {
+            for effect in try turn(&loop, isResting ? nextAt : .never) {
+                watch(effect)
+                if case .requestWaiting(let id, _) = effect,
+                    let obstacle = loop.node.obstacle(to: id, at: SystemClock.now())
+                {
+                    waits(obstacle)
+                }
+                try follow(effect, on: &loop, &buffers)
+            }
+            for step in try privateLayers?.advance(on: &loop) ?? [] {
+                try follow(.stepDone(step), on: &loop, &buffers)
+            }
+            if isResting { goOn(on: &loop, &buffers) }
+            if loop.isSignalled, !isFinished {
+                cancel(on: &loop)
+                guard hasFirstToken else { throw .cancelled }
+                break
+            }
+        }
+        return try finish(&loop)
+    }
+
+    private mutating func follow(
+        _ effect: NodeEffect, on loop: inout NodeLoop, _ buffers: inout HeadBuffers
+    ) throws(AnswerError) {
+        guard let returned = try take(effect, on: &loop, &buffers) else { return }
+        buffers.withLogits(of: returned) { logits in accept(returned, logits: logits) }
+        goOn(on: &loop, &buffers)
+    }
+
+    private func turn(_ loop: inout NodeLoop, _ limit: Instant) throws(AnswerError) -> [NodeEffect]
+    {
+        do { return try loop.turn(until: limit) } catch { throw .system(error) }
+    }
+
+    /// Closes the request, and waits a moment for the stages' signed receipts.
+    private consuming func finish(_ loop: inout NodeLoop) throws(AnswerError) -> Answer {
+        var answer = close(on: &loop)
+        guard let request else { return answer }
+        let patience = SystemClock.now() + DistributedGeneration.receiptPatience
+        while answer.stats.receiptCount < answer.chain.count, SystemClock.now() < patience {
+            for effect in try turn(&loop, patience) {
+                if case .receiptArrived(let receipt) = effect, receipt.request == request {
+                    answer.stats.receiptCount += 1
+                }
+                if case .hopMeasured(let hop) = effect, hop.request == request,
+                    !answer.stats.hops.contains(where: { $0.from == hop.from })
+                {
+                    answer.stats.hops.append(hop)
+                }
+            }
+        }
+        let order = answer.chain.map(\.node)
+        answer.stats.hops.sort {
+            order.firstIndex(of: $0.from) ?? -1 < order.firstIndex(of: $1.from) ?? -1
+        }
+        return answer
+    }
+}
+
+extension RequestEnd {
+    /// Whether nodes are there, and lack the memory for the request.
+    fileprivate var isWantOfMemory: Bool {
+        guard case .failed(.stageLost(let loss)) = self else { return false }
+        return loss.cause == .refused(.memory) || loss.cause == .failed(.memory)
+    }
+}

@@ -1,0 +1,61 @@
+public import Platform
+import Primitives
+public import Store
+public import Tensors
+public import Transformers
+import Wire
+
+/// Generates an answer in this process alone. A mesh must give the same one, bit for bit.
+public enum LocalGeneration {
+    /// Loads the layers of a stored model. Throws if a piece is missing or damaged.
+    public static func load(_ model: TextModel, store: ModelStore) throws(DataError) -> LocalModel {
+        var pieces: [WeightBytes] = []
+        for entry in model.manifest.layerPieces {
+            pieces.append(try store.readPiece(entry))
+        }
+        do { return try LocalModel(model.ends, layerPieces: pieces) } catch {
+            throw DataError(
+                "The model \(model.manifest.name) can't be used: \(ModelStore.sentence(of: error))."
+            )
+        }
+    }
+
+    /// Runs a generation to its end; `tell` gets the text as it grows.
+    ///
+    /// - Parameter drafter: drafts tokens for speculative decoding; nil for none.
+    public static func run(
+        _ model: TextModel, _ local: LocalModel, promptIDs: [Int], settings: GenerationSettings,
+        draftedBy drafter: (any Drafter)? = PromptLookup(), kernels: Kernels,
+        pool: some ParallelFor,
+        tell: @escaping (String) -> Void
+    ) throws(GenerationError) -> Answer {
+        var generation = try Generation(
+            promptIDs: promptIDs, settings: settings, vocabularySize: model.shape.vocabularySize,
+            contextLength: model.shape.contextLength,
+            originalContextLength: model.shape.rotation.originalContextLength)
+        var writer = AnswerText(
+            model, promptIDs: promptIDs, stopStrings: settings.stopStrings, tell: tell)
+        var answer = Answer(
+            promptIDs: promptIDs, seed: settings.sampling.seed, model: model.manifest)
+        var run = LocalRun(
+            local, kernels: kernels, positionCount: generation.cachePositionCount,
+            rowCountMaximum: max(settings.prefillRowCount, 1 + settings.draftCountMaximum),
+            activations: settings.activations)
+        let start = SystemClock.now()
+        var first: Instant?
+        let drafting = drafter.map { drafter in
+            Drafting(drafter) { SystemClock.now().since(start).microseconds }
+        }
+        run.run(&generation, drafting: drafting, pool: pool) { id in
+            first = first ?? SystemClock.now()
+            return writer.append(id)
+        }
+        writer.finish()
+        let end = SystemClock.now()
+        answer.take(generation, writer)
+        answer.stats.firstTokenMicroseconds = (first ?? end).since(start).microseconds
+        answer.stats.decodeMicroseconds = end.since(first ?? end).microseconds
+        answer.stats.decodedTokenCount = max(0, generation.answerIDs.count - 1)
+        return answer
+    }
+}

@@ -1,0 +1,53 @@
+import Platform
+import Primitives
+public import Tensors
+
+extension Kernels {
+    /// The best of this machine. Processors with AVX-512 and no VNNI slow down for wide
+    /// instructions, and some read memory more slowly by them: there both widths are tried.
+    public static func best(device: (any ComputeDevice)? = nil) -> Kernels {
+        let level = KernelLevel.detected
+        guard level == .avx512bw else { return Kernels(level: level, device: device) }
+        return Kernels(level: level, device: device) { measuredLevels[$0.rawValue] }
+    }
+
+    private static let measuredLevels = quickestLevels(of: [.avx2, .avx512bw])
+
+    /// By `ProductKind`, the level that is quickest here. It takes some 50 ms.
+    public static func quickestLevels(of levels: [KernelLevel]) -> [KernelLevel] {
+        let (inputCount, partCount) = (2_048, 3 * levels.count)
+        // Each product has weights of its own, which no cache holds any more.
+        let partByteCount = 4 << 20
+        let bytes = WeightBytes(byteCount: 2 * partCount * partByteCount) { span in
+            for offset in stride(from: 0, to: span.byteCount, by: 4_096) {
+                span.write([1, 36], at: offset)
+            }
+        }
+        let rowCounts = [1, 24]
+        var x = FloatBuffer(count: rowCounts[1] * inputCount)
+        x.write(Array(repeating: 1, count: x.count))
+        var y = FloatBuffer(count: 8_192)
+        var scratch = ProductScratch(rowCount: rowCounts[1], inputCount: inputCount)
+        var quickest = ProductKind.allCases.map { _ in (level: levels[0], time: Interval.hours(1)) }
+        for rowCount in rowCounts {
+            for (half, format) in [WeightFormat.float16, .q4K].enumerated() {
+                let kind = ProductKind(isQuantized: format != .float16, rowCount: rowCount)
+                for part in 0..<partCount {
+                    let matrix = PanelMatrix(
+                        bytes: bytes, byteOffset: (half * partCount + part) * partByteCount,
+                        outputCount: rowCount == 1 ? 1_024 << half : 320, inputCount: inputCount,
+                        format: format)
+                    let (level, start) = (levels[part % levels.count], SystemClock.now())
+                    Kernels(level: level).multiply(
+                        matrix, by: x, rowCount: rowCount, into: &y, scratch: &scratch,
+                        pool: SerialFor())
+                    let time = SystemClock.now().since(start)
+                    if time < quickest[kind.rawValue].time {
+                        quickest[kind.rawValue] = (level, time)
+                    }
+                }
+            }
+        }
+        return quickest.map(\.level)
+    }
+}

@@ -1,0 +1,46 @@
+public import Pipelines
+public import Platform
+public import Primitives
+public import Store
+public import Tensors
+import Transformers
+public import Wire
+
+/// Some layers of a model, run in this process for one text, as a stage of a chain would run them.
+public struct LocalStage: Sendable {
+    private static let request = RequestID(entry: NodeID(.zero), number: 0)
+
+    private let engine: StageEngine
+    private let model: ModelManifest
+    private let layers: LayerRange
+
+    /// Throws where the store lacks one of the layers.
+    public init(
+        _ layers: LayerRange, of model: ModelManifest, in store: ModelStore, kernels: Kernels,
+        pool: ThreadPool
+    ) throws {
+        (self.model, self.layers) = (model, layers)
+        engine = StageEngine(
+            kernels: kernels, pool: pool, cacheByteLimit: Int(clamping: MachineMemory.byteCount / 2)
+        )
+        let pieces = try layers.range.map { try store.readPiece(model.piece(ofLayer: $0)) }
+        _ = try engine.load(
+            model.digest, shape: try ModelShape(decoding: model.shape), layers: layers,
+            pieces: pieces)
+    }
+
+    /// Begins a text, in place of the one before.
+    public func begin(positionLimit: Int, activations: ActivationFormat) throws(StageRefusal) {
+        engine.close(Self.request)
+        try engine.open(
+            Self.request, model: model.digest, layers: layers, hiddenSize: model.hiddenSize,
+            positionLimit: positionLimit, allowsPrefixCache: false, activations: activations)
+    }
+
+    /// The step's output; nil where it does not fit the text so far, or the memory.
+    public func run(_ step: Step) -> [UInt8]? {
+        var step = step
+        step.request = Self.request
+        return engine.run(step)?.output
+    }
+}

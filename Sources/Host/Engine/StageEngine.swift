@@ -1,0 +1,652 @@
+import CLinux
+public import Pipelines
+public import Platform
+public import Primitives
+import Synchronization
+public import Tensors
+public import Transformers
+
+/// Why a stage refuses a request.
+public enum StageRefusal: Error, Hashable, Sendable, CustomStringConvertible {
+    case layersNotLoaded
+    case tooManyPositions(limit: Int)
+    case memory(KeyValueRefusal)
+    /// The compute thread's queue is full.
+    case busy
+
+    /// The reason that the client is told.
+    public var reason: RefusalReason {
+        switch self {
+        case .layersNotLoaded: .layersNotHeld
+        case .tooManyPositions, .memory: .memory
+        case .busy: .busy
+        }
+    }
+
+    public var description: String {
+        switch self {
+        case .layersNotLoaded: "the layers are not loaded here"
+        case .tooManyPositions(let limit): "a request may reach \(limit) positions here"
+        case .memory(let refusal): "\(refusal)"
+        case .busy: "too much waits to be computed here"
+        }
+    }
+}
+
+/// What the engine did.
+public struct EngineCounters: NamedCounters, Hashable {
+    public var batchesRun: UInt64 = 0
+    public var rowsRun: UInt64 = 0
+    /// Rows whose results were cached, and not run again.
+    public var rowsShared: UInt64 = 0
+    /// Batches that were delayed so that steps of other requests could join them.
+    public var batchesHeld: UInt64 = 0
+    /// Steps that were abandoned because the machine's owner was back.
+    public var stepsGivenUp: UInt64 = 0
+
+    public init() {}
+
+    public var named: KeyValuePairs<String, UInt64> {
+        [
+            "batchesRun": batchesRun,
+            "rowsRun": rowsRun,
+            "rowsShared": rowsShared,
+            "batchesHeld": batchesHeld,
+            "stepsGivenUp": stepsGivenUp,
+        ]
+    }
+}
+
+/// Runs the layers that this node has loaded, for all requests that it serves: holds the weights
+/// and the KV caches, and puts waiting steps together into batches.
+///
+/// One compute thread calls `open`, `close`, `load` and `runRound`; any thread may call `submit`
+/// and `abandon`.
+public final class StageEngine: Sendable {
+    /// One model's layers that are loaded here.
+    struct LoadedLayers {
+        var layers: LayerRange
+        var weights: [LayerWeights]
+        var forward: Forward
+        /// That the weights lie in.
+        var files: [MappedFile]
+    }
+
+    /// One request's KV cache and what is needed to run its steps.
+    final class RequestCache {
+        let model: Digest
+        let weights: [LayerWeights]
+        let files: [MappedFile]
+        let forward: Forward
+        let workspace: Workspace
+        let kvCache: RequestKVCache
+        var prefix: RowPrefix
+        var recent: RecentOutput
+        /// The last rows, as they came, that the states of recurrent layers lack.
+        var lateRows: [UInt8] = []
+        /// Whether the prompt's states are kept, or need not be.
+        var hasKeptPrompt = false
+        /// Whether this is the last stage: its output goes to the client.
+        var isLast = false
+        /// Whether its pages may be kept for the client's next request.
+        var allowsPrefixCache = true
+        /// Its place among all requests: where memory is short, earlier ones go on.
+        let number: UInt64
+        var place: Place
+
+        init(
+            _ loaded: LoadedLayers, _ forward: Forward, model: Digest, workspace: Workspace,
+            kvCache: RequestKVCache, request: RequestID, number: UInt64, place: Place
+        ) {
+            self.place = place
+            files = loaded.files
+            self.number = number
+            prefix = RowPrefix(
+                request, model: model, layers: kvCache.layers,
+                activations: kvCache.activations, isLong: forward.isLong(kvCache))
+            recent = RecentOutput(
+                rowByteCount: forward.shape.rowSize * 4,
+                pageSize: kvCache.pagePositionCount)
+            self.workspace = workspace
+            self.model = model
+            self.kvCache = kvCache
+            self.forward = forward
+            let first = kvCache.layers.lower - loaded.layers.lower
+            weights = Array(loaded.weights[first..<first + kvCache.layers.count])
+        }
+
+        /// Of one row of hidden states.
+        var rowByteCount: Int { forward.shape.rowSize * 4 }
+    }
+
+    /// Buffers of a forward pass, shared by all requests of a model.
+    final class Workspace {
+        var hidden: FloatBuffer
+        var scratch: ForwardScratch
+
+        init(_ shape: ModelShape) {
+            hidden = FloatBuffer(count: EngineSettings.batchRowCount * shape.rowSize)
+            scratch = ForwardScratch(shape: shape, rowCountMaximum: EngineSettings.batchRowCount)
+        }
+    }
+
+    struct State {
+        var models = OrderedTable<Digest, LoadedLayers>()
+        var caches = OrderedTable<RequestID, RequestCache>()
+        /// Requests opened so far.
+        var openedCount: UInt64 = 0
+        var workspaces = OrderedTable<Digest, Workspace>()
+        let pool: KeyValuePool
+        var queue = StepQueue()
+        /// Steps behind another one of their request, which is in the queue; in order of arrival.
+        var following: [Step] = []
+        /// Until when pages of ended requests are kept, by `RowPrefix.origin`.
+        var keptOrigins = OrderedTable<Digest, Instant>()
+        /// Requests that gave way to new ones; the next round tells of them.
+        var displaced: [RequestID] = []
+        /// Whose files could not be read any more.
+        var lostModels: [Digest] = []
+        var scheduler = BatchScheduler()
+        /// Until when the next batch is delayed.
+        var heldUntil: Instant?
+        var counters = EngineCounters()
+
+        init(cacheByteLimit: Int) { pool = KeyValuePool(byteLimit: cacheByteLimit) }
+    }
+
+    public let kernels: Kernels
+    public let pool: ThreadPool
+    /// How long pages of an ended request are kept for the client's next one.
+    let keepTime: Interval
+    let state: Mutex<State>
+    /// Steps for the next round. Apart from `state`, which is locked while a batch runs.
+    let incoming = Mutex<[(step: Step, cameAt: Instant)]>([])
+    /// The counters after the last round. Apart from `state`, which is locked while a batch runs.
+    let shownCounters = Mutex(EngineCounters())
+
+    /// - Parameters:
+    ///   - cacheByteLimit: memory for all KV caches together; requests beyond it are refused.
+    ///   - keepTime: how long pages of an ended request are kept for the client's next one, unless
+    ///     their memory is needed before.
+    public init(
+        kernels: Kernels, pool: ThreadPool, cacheByteLimit: Int,
+        keepTime: Interval = Limits.cacheKeepTimeDefault
+    ) {
+        self.kernels = kernels
+        self.pool = pool
+        self.keepTime = keepTime
+        state = Mutex(State(cacheByteLimit: cacheByteLimit))
+    }
+
+    /// Loads layers in place of the model's earlier ones. Running requests keep the weights they
+    /// began with.
+    ///
+    /// - Returns: microseconds that one layer takes for one position; estimated from a memory speed
+    ///   of 4 GB/s if the machine's owner interrupts the measurement.
+    public func load(
+        _ model: Digest, shape: ModelShape, layers: LayerRange, pieces: [WeightBytes]
+    ) throws(ModelError) -> Int {
+        var weights: [LayerWeights] = []
+        for (layer, piece) in zip(layers.range, pieces) {
+            weights.append(try LayerWeights(piece, layer: layer, shape: shape))
+        }
+        let forward = Forward(
+            shape: shape, kernels: kernels, positionCountMaximum: Limits.cachePositionCount)
+        let loaded = LoadedLayers(
+            layers: layers, weights: weights, forward: forward,
+            files: pieces.compactMap { $0.owner as? MappedFile })
+        return state.withLock { state in
+            // Cached pages belong to the layers that were loaded before.
+            if state.models[model]?.layers != layers { state.pool.forgetKept() }
+            let workspace = state.workspaces[model] ?? Workspace(shape)
+            state.workspaces[model] = workspace
+            state.models[model] = loaded
+            kernels.device?.sweep()
+            let byteCount = pieces.reduce(0) { $0 + $1.byteCount }
+            return measure(loaded, workspace) ?? max(1, byteCount / layers.count / 4_000)
+        }
+    }
+
+    /// Microseconds that one layer takes for one position, the best of three tries; nil if all of
+    /// them were abandoned.
+    private func measure(_ loaded: LoadedLayers, _ workspace: Workspace) -> Int? {
+        var best: UInt64?
+        for _ in 0..<3 {
+            let cache = RequestKVCache(
+                shape: loaded.forward.shape, layers: loaded.layers, capacity: 1)
+            let start = SystemClock.now()
+            let isWhole = loaded.forward.run(
+                loaded.weights, hidden: &workspace.hidden,
+                batch: [Segment(cache: cache, rowCount: 1)], scratch: &workspace.scratch,
+                pool: pool)
+            let time = SystemClock.now().since(start).microseconds
+            if isWhole { best = min(best ?? time, time) }
+        }
+        return best.map { max(1, Int($0) / max(1, loaded.layers.count)) }
+    }
+
+    public func unload(_ model: Digest) {
+        state.withLock { state in
+            state.models[model] = nil
+            state.workspaces[model] = nil
+            state.pool.forgetKept()
+        }
+        kernels.device?.sweep()
+        bored_memory_return()
+    }
+
+    /// Models whose layers were given up since the last call, because their disk has failed.
+    package func takeLostModels() -> [Digest] {
+        state.withLock { exchange(&$0.lostModels, with: []) }
+    }
+
+    /// The counters after the last round. Any thread may ask; never blocks for long.
+    public var counters: EngineCounters { shownCounters.withLock { $0 } }
+
+    /// Memory of the KV caches.
+    public var cacheFigures: KeyValuePool.Figures { state.withLock { $0.pool.figures } }
+
+    func withCache<Result: Sendable>(
+        of id: RequestID, _ body: @Sendable (RequestKVCache) -> Result
+    ) -> Result? {
+        state.withLock { (state: inout State) -> Result? in
+            guard let cache = state.caches[id] else { return nil }
+            return body(cache.kvCache)
+        }
+    }
+}
+
+/// Opening and closing requests.
+extension StageEngine {
+    /// In how many parts the states of a request's recurrent layers travel.
+    public func statePartCount(of id: RequestID) -> Int {
+        withCache(of: id) { $0.statePartCount } ?? 0
+    }
+
+    /// Allocates a request's KV cache. Throws if its layers are not loaded or memory is short.
+    ///
+    /// - Returns: whether pages of the client's earlier requests are cached.
+    @discardableResult
+    public func open(_ offer: StageOffer) throws(StageRefusal) -> Bool {
+        try open(
+            offer.request, model: offer.model, layers: offer.layers,
+            hiddenSize: offer.hiddenSize, positionLimit: offer.positionLimit,
+            resumePosition: offer.resumePosition, allowsPrefixCache: offer.allowsPrefixCache,
+            activations: offer.activations, party: offer.party)
+    }
+
+    /// As above. Without `allowsPrefixCache` nothing is kept after the request's end.
+    ///
+    /// - Parameter resumePosition: positions that come again: the request has them already.
+    @discardableResult
+    public func open(
+        _ id: RequestID, model: Digest, layers: LayerRange, hiddenSize: Int, positionLimit: Int,
+        resumePosition: Int = 0, allowsPrefixCache: Bool = true,
+        activations: ActivationFormat = .f32, party: Party? = nil
+    ) throws(StageRefusal) -> Bool {
+        try state.withLock { state throws(StageRefusal) in
+            guard let loaded = state.models[model], let workspace = state.workspaces[model],
+                loaded.layers.contains(layers), loaded.forward.shape.rowSize == hiddenSize
+            else { throw .layersNotLoaded }
+            let limit = min(
+                Limits.longCachePositionCount, loaded.forward.shape.contextLength)
+            guard (1...limit).contains(positionLimit) else {
+                throw .tooManyPositions(limit: limit)
+            }
+            let forward = state.forward(of: model, loaded, positionCount: positionLimit)
+            do throws(KeyValueRefusal) {
+                let party = party ?? Party(id.entry)
+                let memory = try state.openMemory(
+                    for: party, shape: loaded.forward.shape, layers: layers,
+                    capacity: positionLimit,
+                    firstCount: min(resumePosition + 1, positionLimit))
+                memory.activations = activations
+                state.openedCount += 1
+                let cache = RequestCache(
+                    loaded, forward, model: model, workspace: workspace, kvCache: memory,
+                    request: id, number: state.openedCount,
+                    place: Place(of: party, at: SystemClock.now()))
+                cache.allowsPrefixCache = allowsPrefixCache
+                state.caches[id] = cache
+                state.displaced.removeAll { $0 == id }
+                state.shareBatches()
+                // Recurrent layers may need the rows themselves.
+                return !memory.hasStates
+                    && state.keepsPages(of: cache.prefix.origin, at: SystemClock.now())
+            } catch {
+                throw .memory(error)
+            }
+        }
+    }
+
+    /// Ends a request and frees its memory.
+    public func close(_ id: RequestID) {
+        incoming.withLock { steps in steps.removeAll { $0.step.request == id } }
+        state.withLock { state in
+            state.queue.remove(id)
+            state.following.removeAll { $0.request == id }
+            state.scheduler.remove(id)
+            if let cache = state.caches[id], cache.allowsPrefixCache, keepTime > .zero,
+                state.models[cache.model] != nil
+            {
+                let until = SystemClock.now() + keepTime
+                cache.publishEnd()
+                cache.keepStates(until: until)
+                cache.kvCache.keepPages(until: until)
+                state.keep(cache.prefix.origin, until: until)
+            }
+            state.caches[id] = nil
+            state.shareBatches()
+        }
+        kernels.device?.sweep()
+    }
+}
+
+/// Running steps in batches.
+extension StageEngine {
+    /// Queues a step; one of the next rounds tells its result. Steps of one request run in order.
+    /// May be called from any thread; never blocks for long.
+    public func submit(_ step: Step, cameAt: Instant = SystemClock.now()) {
+        incoming.withLock { $0.append((step, cameAt)) }
+    }
+
+    /// The machine's owner is back: from `moment` on, a running batch ends within milliseconds and
+    /// steps are answered without an output, with caches as they were before each step; nil takes
+    /// that back. May be called from any thread; never blocks.
+    public func abandon(at moment: Instant?) { pool.abandon(at: moment ?? .never) }
+
+    /// Runs one batch of the waiting steps, unless it is better delayed, and tells the results.
+    public func runRound(_ tell: (StageResult) -> Void) -> ComputeRound {
+        let arrived = incoming.withLock { steps in
+            defer { steps = [] }
+            return steps
+        }
+        let (answers, round) = state.withLock { state -> ([StageResult], ComputeRound) in
+            var answers = exchange(&state.displaced, with: []).map(StageResult.cacheDropped)
+            answers += accept(arrived, &state)
+            var held: Instant?
+            if pool.isAbandoned {
+                answers += giveUp(&state)
+            } else {
+                answers += shareRows(&state) + state.takeUnknown()
+                switch plan(&state) {
+                case .wait(let until): held = until
+                case .run(let limit): answers += runBatch(&state, shortLimit: limit)
+                }
+            }
+            if held != nil, state.heldUntil == nil { state.counters.batchesHeld += 1 }
+            state.heldUntil = held
+            state.counters.rowsShared = state.pool.figures.sharedRowCount
+            shownCounters.withLock { $0 = state.counters }
+            if let held { return (answers, .wait(until: held)) }
+            let isBusy = !(state.queue.entries.isEmpty && state.following.isEmpty)
+            if isBusy || !answers.isEmpty { return (answers, .again) }
+            return (answers, forget(&state))
+        }
+        for answer in answers { tell(answer) }
+        return round
+    }
+
+    /// Whether the waiting steps run now or are delayed.
+    private func plan(_ state: inout State) -> BatchScheduler.Plan {
+        guard !pool.isToBeAbandoned, let group = state.queue.onlyGroup,
+            let layerCount = state.models[group.model]?.forward.shape.layerCount
+        else { return .run(limit: .max) }
+        let place = BatchScheduler.Place(layers: group.layers, of: layerCount)
+        return state.scheduler.plan(group, place, at: SystemClock.now())
+    }
+
+    /// Submits a step and runs rounds until it is done: for tests and measurements.
+    public func run(_ step: Step) -> (output: [UInt8], microseconds: UInt32)? {
+        submit(step)
+        var result: (output: [UInt8], microseconds: UInt32)?
+        var isDone = false
+        while !isDone {
+            let round = runRound { answer in
+                guard case .computed(step, let output, let time) = answer else {
+                    return
+                }
+                isDone = true
+                result = output.map { ($0, time) }
+            }
+            if round == .rest { break }
+        }
+        return result
+    }
+
+    /// Queues steps that no other step of their request precedes; answers those that can't be run.
+    private func accept(
+        _ arrived: [(step: Step, cameAt: Instant)], _ state: inout State
+    ) -> [StageResult] {
+        let now = SystemClock.now()
+        let steps = state.following.map { (step: $0, cameAt: now) } + arrived
+        state.following = []
+        var answers: [StageResult] = []
+        for (step, cameAt) in steps {
+            let isBehind =
+                state.queue.entries.contains { $0.step.request == step.request }
+                || state.following.contains { $0.request == step.request }
+            if isBehind {
+                state.following.append(step)
+                continue
+            }
+            let dropped = state.makeRoom(for: step)
+            answers += dropped.map { .cacheDropped($0) }
+            if dropped.contains(step.request) { continue }
+            if let answer = accept(step, cameAt: cameAt, &state) { answers.append(answer) }
+        }
+        return answers
+    }
+
+    /// Queues a step; returns an answer if it can't be run.
+    private func accept(
+        _ step: Step, cameAt: Instant, _ state: inout State
+    ) -> StageResult? {
+        guard let cache = state.caches[step.request],
+            step.position <= cache.kvCache.positionCount,
+            step.position + step.rowCount <= cache.kvCache.capacity,
+            step.isHashed || step.rows.count == step.rowCount * cache.forward.shape.rowSize * 4
+        else { return .computed(step, output: nil, microseconds: 0) }
+        // It overwrites rows of rejected drafts.
+        guard state.takeBack(step.request, to: step.position) else {
+            return .cacheDropped(step.request)
+        }
+        cache.isLast = step.isLast
+        let group = StepGroup(model: cache.model, layers: cache.kvCache.layers)
+        state.scheduler.came(
+            step.request, rowCount: step.rowCount, group: group, at: cameAt)
+        state.queue.add(
+            step, group: group, network: cache.place.party.network, digests: cache.prefix.add(step))
+        return nil
+    }
+
+    func answer(_ entry: StepQueue.Entry) -> StageResult {
+        .computed(
+            entry.step, output: entry.output,
+            microseconds: UInt32(clamping: entry.microseconds))
+    }
+
+    private func runBatch(_ state: inout State, shortLimit: Int) -> [StageResult] {
+        let parts = state.queue.nextBatch(shortLimit: shortLimit)
+        let caches = parts.compactMap { state.caches[state.queue.entries[$0.index].step.request] }
+        guard let lead = caches.first else { return [] }
+        precondition(caches.count == parts.count, "closing a request removes its steps")
+        let workspace = lead.workspace
+        let start = SystemClock.now()
+        var batch: [Segment] = []
+        var offset = 0
+        for (part, cache) in zip(parts, caches) {
+            let entry = state.queue.entries[part.index]
+            let rowByteCount = lead.forward.shape.rowSize * 4
+            let bytes = entry.nextRows(part.rowCount, rowByteCount: rowByteCount)
+            workspace.hidden.write(littleEndian: bytes, at: offset)
+            offset += bytes.count / 4
+            batch.append(
+                Segment(
+                    cache: cache.kvCache, rowCount: part.rowCount,
+                    outputRowCount: entry.nextOutputCount(part.rowCount)))
+        }
+        // The one with the longest tables serves all: what they share is the same.
+        let forward = caches.map(\.forward).max {
+            $0.positionCountMaximum < $1.positionCountMaximum
+        }
+        let isWhole = (forward ?? lead.forward).run(
+            lead.weights, hidden: &workspace.hidden, batch: batch, scratch: &workspace.scratch,
+            pool: pool)
+        if lead.files.contains(where: \.isLost) { return state.lose(lead.model) }
+        guard isWhole else { return giveUp(&state) }
+        var outputs: [[UInt8]] = []
+        offset = 0
+        for segment in batch {
+            let end = offset + segment.outputRowCount * lead.forward.shape.rowSize
+            outputs.append(workspace.hidden.littleEndianBytes(of: offset..<end))
+            offset = end
+        }
+        let end = SystemClock.now()
+        state.queue.note(parts, outputs: outputs, microseconds: end.since(start).microseconds)
+        let rowCount = parts.reduce(0) { $0 + $1.rowCount }
+        state.counters.batchesRun += 1
+        state.counters.rowsRun += UInt64(rowCount)
+        publish(parts, outputs, &state)
+        keepStates(parts, &state)
+        let isShort = parts.allSatisfy { state.queue.entries[$0.index].isShort }
+        let group = state.queue.entries[parts[0].index].group
+        if isShort { state.scheduler.took(end.since(start), rowCount: rowCount, of: group) }
+        let complete = state.queue.takeComplete()
+        state.scheduler.ran(complete.map(\.step.request), in: end.since(start), at: end)
+        return complete.map(answer)
+    }
+
+    /// Answers all waiting steps without an output, and takes back the rows that were run of them.
+    private func giveUp(_ state: inout State) -> [StageResult] {
+        let begun = state.queue.removeAll().map { entry in
+            _ = state.takeBack(entry.step.request, to: entry.step.position)
+            return entry.step
+        }
+        let steps = begun + state.following
+        state.following = []
+        state.scheduler.removeAll()
+        state.counters.stepsGivenUp += UInt64(steps.count)
+        return steps.map { .computed($0, output: nil, microseconds: 0) }
+    }
+}
+
+extension StageEngine.State {
+    /// The layers' arithmetic with tables for so many positions. Those for long texts take much
+    /// memory: requests share them, and they are gone with the last one.
+    func forward(
+        of model: Digest, _ loaded: StageEngine.LoadedLayers, positionCount: Int
+    ) -> Forward {
+        let known = [loaded.forward] + caches.values.filter { $0.model == model }.map(\.forward)
+        if let known = known.first(where: { $0.positionCountMaximum >= positionCount }) {
+            return known
+        }
+        var count = loaded.forward.positionCountMaximum
+        while count < positionCount { count *= 2 }
+        return Forward(
+            shape: loaded.forward.shape, kernels: loaded.forward.kernels,
+            positionCountMaximum: count)
+    }
+
+    /// Memory for a new request, for which others may have to give way.
+    mutating func openMemory(
+        for party: Party, shape: ModelShape, layers: LayerRange, capacity: Int, firstCount: Int
+    ) throws(KeyValueRefusal) -> RequestKVCache {
+        while true {
+            do {
+                return try pool.open(
+                    shape: shape, layers: layers, capacity: capacity, firstCount: firstCount)
+            } catch {
+                // Nobody gives way to what would have to give way itself.
+                guard error.neededByteCount <= pool.byteLimit / (party.isPublic ? 2 : 1),
+                    let id = request(yieldingTo: party, wanting: 1)
+                else { throw error }
+                displaced.append(id)
+                drop(id)
+            }
+        }
+    }
+
+    private func request(yieldingTo party: Party, wanting: Int) -> RequestID? {
+        let places = caches.values.map(\.place)
+        let index = Place.yielding(
+            among: places, to: party, wanting: wanting, at: SystemClock.now())
+        return (index ?? hoard(beside: party)).map { caches.keys[$0] }
+    }
+
+    /// A stranger's request that has more than half of the memory while others want some. At home a
+    /// long text keeps what it has, and the owner's next prompt waits for it.
+    private func hoard(beside party: Party) -> Int? {
+        guard caches.values.contains(where: { $0.place.party.network != party.network }) else {
+            return nil
+        }
+        return caches.values.firstIndex {
+            $0.place.party.isPublic && $0.kvCache.promisedByteCount > pool.byteLimit / 2
+        }
+    }
+
+    mutating func shareBatches() {
+        queue.share(among: Set(caches.values.map(\.place.party.network)).count)
+    }
+
+    /// Reserves memory for the rows of a step. Where there is too little, unused requests give
+    /// theirs, then those of a party that has more, then those that began last, be it the step's
+    /// own: earlier ones go on, and so all of them end.
+    ///
+    /// - Returns: the requests that are gone.
+    mutating func makeRoom(for step: Step) -> [RequestID] {
+        let end = step.position + step.rowCount
+        guard let cache = caches[step.request], end <= cache.kvCache.capacity else { return [] }
+        cache.place.use(at: SystemClock.now())
+        var dropped: [RequestID] = []
+        while !cache.kvCache.promise(positionCount: end) {
+            // Who has several requests pays for one with another.
+            let party = cache.place.party
+            let own = caches.values.indices.filter { caches.values[$0].place.party == party }
+            let places = own.count > 1 ? own : Array(caches.values.indices)
+            guard let last = places.max(by: { caches.values[$0].number < caches.values[$1].number })
+            else { break }
+            let id = request(yieldingTo: party, wanting: 0) ?? caches.keys[last]
+            dropped.append(id)
+            drop(id)
+            if id == step.request { break }
+        }
+        return dropped
+    }
+
+    /// Drops a request's rows from `position` on. Where its layers can't go back so far, the
+    /// request loses its place, and false is returned.
+    mutating func takeBack(_ id: RequestID, to position: Int) -> Bool {
+        guard let cache = caches[id] else { return true }
+        let end = min(cache.kvCache.positionCount, position)
+        guard cache.kvCache.canTruncate(to: end) else {
+            drop(id)
+            return false
+        }
+        cache.kvCache.truncate(to: end)
+        cache.prefix.truncate(to: position)
+        let surplus = cache.lateRows.count - cache.kvCache.lateRowCount * cache.rowByteCount
+        guard surplus >= 0 else {
+            drop(id)
+            return false
+        }
+        cache.lateRows.removeLast(surplus)
+        return true
+    }
+
+    /// Weights have turned into zeros: nothing that was computed with them leaves the engine.
+    mutating func lose(_ model: Digest) -> [StageResult] {
+        let ids = caches.keys.filter { caches[$0]?.model == model }
+        for id in ids { drop(id) }
+        models[model] = nil
+        lostModels.append(model)
+        return ids.map(StageResult.cacheDropped)
+    }
+
+    private mutating func drop(_ id: RequestID) {
+        queue.remove(id)
+        following.removeAll { $0.request == id }
+        scheduler.remove(id)
+        caches[id] = nil
+    }
+}

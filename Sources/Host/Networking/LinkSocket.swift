@@ -1,0 +1,71 @@
+import CLinux
+import CMulticast
+import Discovery
+import Platform
+import Primitives
+
+/// An interface that leads to several machines, and this machine's addresses there.
+struct Link: Hashable {
+    let index: Int32
+    let addresses: [PeerAddress]
+
+    /// Those with an address that `isUsable` allows.
+    static func all(where isUsable: (PeerAddress) -> Bool = { _ in true }) -> [Link] {
+        var links = [bored_link](repeating: bored_link(), count: Limits.localLinkCount)
+        // The capacity is passed beside the array.
+        let count = unsafe bored_links(&links, CInt(links.count))
+        return links.prefix(Int(max(0, count))).compactMap { link in
+            let places = link.addresses
+            let addresses = [places.0, places.1, places.2, places.3].prefix(Int(link.count))
+                .map(PeerAddress.init).filter(isUsable)
+            return addresses.isEmpty ? nil : Link(index: link.index, addresses: addresses)
+        }
+    }
+}
+
+/// A socket for multicast DNS on one link, by IPv4 or IPv6.
+final class LinkSocket {
+    let descriptor: Descriptor
+    let link: Link
+    private let isIPv4: Bool
+
+    private init(_ link: Link, isIPv4: Bool, isMember: Bool) throws(SystemError) {
+        descriptor = try Descriptor(
+            bored_link_open(link.index, isIPv4 ? 1 : 0, isMember ? 1 : 0), "open a link")
+        self.link = link
+        self.isIPv4 = isIPv4
+    }
+
+    /// One for each family that the link has an address of. What the machine refuses is left out.
+    ///
+    /// - Parameter isMember: hears what is said to everybody; else what answers to itself alone.
+    static func open(_ link: Link, isMember: Bool) -> [LinkSocket] {
+        [true, false].filter { isIPv4 in link.addresses.contains { $0.isIPv4 == isIPv4 } }
+            .compactMap { try? LinkSocket(link, isIPv4: $0, isMember: isMember) }
+    }
+
+    /// Sends to one neighbour, or to everybody. What can't be sent is lost, as on a bad Wi-Fi.
+    func send(_ bytes: [UInt8], to target: PeerAddress? = nil) {
+        var name = (target ?? LocalSwarm.groups[isIPv4 ? 0 : 1]).system
+        var (own, size) = (bored_address(), Int32(bytes.count))
+        // One datagram; everything lives for the length of the call.
+        _ = unsafe bored_udp_send(
+            descriptor.number, isIPv4 ? 1 : 0, 0, bytes, size, &size, &name, &own, 1)
+    }
+
+    /// Calls `body` with each message that has come.
+    func receive(_ body: (_ bytes: [UInt8], _ source: PeerAddress) -> Void) {
+        let byteCount = Limits.localMessageByteCount
+        var slab = [UInt8](repeating: 0, count: byteCount)
+        var (size, each): (Int32, Int32) = (0, 0)
+        var (source, own) = (bored_address(), bored_address())
+        // What comes faster than it is read waits for the next turn.
+        for _ in 0..<Limits.localReplyCount {
+            // One slot of the slab's size.
+            let count = unsafe bored_udp_receive(
+                descriptor.number, &slab, Int32(byteCount), &size, &each, &source, &own, 1)
+            guard count > 0 else { return }
+            if size > 0 { body(Array(slab.prefix(Int(size))), PeerAddress(source)) }
+        }
+    }
+}

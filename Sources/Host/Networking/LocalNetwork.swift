@@ -1,0 +1,207 @@
+import CLinux
+import Discovery
+public import Identity
+public import Mailboxes
+public import Platform
+public import Primitives
+import Synchronization
+
+/// A node on the networks that its machine is in: finds others of its swarm there, and is found.
+/// `LocalDiscovery` decides what is said and when.
+///
+/// It has a thread of its own: everything that a home's machines say by multicast DNS comes in.
+public final class LocalNetwork: Sendable {
+    private final class Shared: Sendable {
+        let found: Mailbox<PeerAddress>
+        let bell: Doorbell
+        let poll: Descriptor
+        /// Tells when the machine's interfaces change.
+        let watch: Descriptor
+        let isAlone = Atomic(true)
+        let isEnding = Atomic(false)
+
+        init(_ found: Mailbox<PeerAddress>) throws(SystemError) {
+            self.found = found
+            bell = try Doorbell.open()
+            poll = try Descriptor(bored_poll_open(), "epoll_create")
+            watch = try Descriptor(bored_interfaces_watch(), "netlink")
+            try listen(to: bell.descriptor, Talk.bellToken)
+            try listen(to: watch.number, Talk.watchToken)
+        }
+
+        func listen(to descriptor: CInt, _ token: UInt32) throws(SystemError) {
+            _ = try checked(bored_poll_add(poll.number, descriptor, token), "epoll_ctl")
+        }
+    }
+
+    private let shared: Shared
+    private let thread: PlainThread
+
+    /// Begins. Throws where the machine has no more threads or descriptors.
+    ///
+    /// - Parameters:
+    ///   - bound: where the node listens.
+    ///   - doorbell: is rung when a node was found.
+    public init(
+        _ id: NodeID, swarm: SwarmKey, bound: PeerAddress, doorbell: Doorbell
+    ) throws(SystemError) {
+        let shared = try Shared(Mailbox(capacity: Limits.localNodeCount, doorbell: doorbell))
+        let core = LocalDiscovery(
+            label: "bored-\(id.description.prefix(16))", port: bound.port,
+            swarm: LocalSwarm(swarm), seed: SystemEntropy.seed())
+        thread = try PlainThread(name: "bored-local", isBackground: true) {
+            var talk = Talk(core, bound: bound, shared)
+            talk.run()
+        }
+        self.shared = shared
+    }
+
+    /// Where the next node is that was found.
+    public func next() -> PeerAddress? { shared.found.next() }
+
+    /// Whether the node has no peer: then it goes on asking.
+    public func note(isAlone: Bool) {
+        let old = shared.isAlone.exchange(isAlone, ordering: .sequentiallyConsistent)
+        if old != isAlone { shared.bell.ring() }
+    }
+
+    /// Says farewell, and ends the thread.
+    public func finish() {
+        shared.isEnding.store(true, ordering: .sequentiallyConsistent)
+        shared.bell.ring()
+        thread.join()
+    }
+
+    // MARK: the thread
+
+    private struct Talk {
+        static let bellToken: UInt32 = 0
+        static let watchToken: UInt32 = 1
+        private static let firstSocketToken: UInt32 = 2
+        /// After a change others follow: an address, a route, the same for IPv6.
+        private static let settleTime = Interval.milliseconds(500)
+
+        private var core: LocalDiscovery
+        private let bound: PeerAddress
+        private let shared: Shared
+        private var links: [Link] = []
+        private var sockets: [LinkSocket] = []
+        private var nextLook = Instant.origin
+
+        init(_ core: LocalDiscovery, bound: PeerAddress, _ shared: Shared) {
+            self.core = core
+            self.bound = bound
+            self.shared = shared
+        }
+
+        mutating func run() {
+            while !shared.isEnding.load(ordering: .sequentiallyConsistent) {
+                let now = SystemClock.now()
+                if nextLook <= now { look(at: now) }
+                core.change(
+                    isAlone: shared.isAlone.load(ordering: .sequentiallyConsistent), at: now)
+                send(core.fire(at: now))
+                for address in core.takeFound() { shared.found.post(address) }
+                wait(until: min(core.nextDeadline, nextLook))
+            }
+            send(core.farewell())
+        }
+
+        /// Opens sockets for the links that there are now, if these are others than before.
+        private mutating func look(at now: Instant) {
+            nextLook = .never
+            let found = Link.all { [bound] address in
+                bound.isWildcard
+                    ? address.isIPv4 || !bound.isIPv4
+                    : address.high == bound.high && address.low == bound.low
+            }
+            guard found != links else { return }
+            links = found
+            // The old ones are closed first.
+            sockets = []
+            sockets = links.flatMap { LinkSocket.open($0, isMember: true) }
+            for (index, socket) in sockets.enumerated() {
+                let token = Self.firstSocketToken + UInt32(index)
+                try? shared.listen(to: socket.descriptor.number, token)
+            }
+            core.change(to: sockets.map(\.link.addresses), at: now)
+        }
+
+        private func send(_ datagrams: [LocalDiscovery.Datagram]) {
+            for datagram in datagrams {
+                sockets[datagram.link].send(datagram.bytes, to: datagram.target)
+            }
+        }
+
+        private mutating func wait(until deadline: Instant) {
+            var nanoseconds = UInt64.max
+            if deadline != .never { nanoseconds = deadline.since(SystemClock.now()).nanoseconds }
+            var tokens = [UInt32](repeating: 0, count: 16)
+            // The capacity is the array's.
+            let count = unsafe bored_poll_wait(shared.poll.number, nanoseconds, &tokens, 16)
+            let now = SystemClock.now()
+            for token in tokens.prefix(Int(max(0, count))) {
+                switch token {
+                case Self.bellToken: shared.bell.clear()
+                case Self.watchToken:
+                    guard bored_interfaces_changed(shared.watch.number) != 0 else { continue }
+                    nextLook = now + Self.settleTime
+                default:
+                    let index = Int(token - Self.firstSocketToken)
+                    sockets[index].receive { bytes, source in
+                        core.receive(bytes, from: source, on: index, at: now)
+                    }
+                }
+            }
+        }
+    }
+}
+
+// MARK: visitors
+
+extension LocalNetwork {
+    /// Asks for nodes of a swarm once, as a visitor does; where nobody answers, a second time if
+    /// `patience` lasts. Returns soon after the first answer.
+    public static func look(for swarm: SwarmKey, patience: Interval) -> [PeerAddress] {
+        // A firewall may let in only what is said to everybody, and neighbours say that only once a
+        // second: so the question goes out in both ways.
+        let sockets = Link.all().flatMap { link in
+            LinkSocket.open(link, isMember: true) + LinkSocket.open(link, isMember: false)
+        }
+        guard !sockets.isEmpty, let poll = try? Descriptor(bored_poll_open(), "epoll_create")
+        else { return [] }
+        for (index, socket) in sockets.enumerated() {
+            _ = bored_poll_add(poll.number, socket.descriptor.number, UInt32(index))
+        }
+        let (local, question) = (LocalSwarm(swarm), LocalSwarm.question.encoded)
+        var found: [LocalSwarm.Node] = []
+        var now = SystemClock.now()
+        var (end, nextQuestion) = (now + patience, now)
+        while now < end {
+            if found.isEmpty, nextQuestion <= now {
+                for socket in sockets { socket.send(question) }
+                nextQuestion = now + DiscoverySettings.secondQuestionTime
+            }
+            var tokens = [UInt32](repeating: 0, count: 16)
+            let wait = min(end, found.isEmpty ? nextQuestion : end).since(now).nanoseconds
+            // The capacity is the array's.
+            let count = unsafe bored_poll_wait(poll.number, wait, &tokens, 16)
+            now = SystemClock.now()
+            for token in tokens.prefix(Int(max(0, count))) {
+                let socket = sockets[Int(token)]
+                socket.receive { bytes, source in
+                    guard let message = try? DNSMessage(decoding: bytes) else { return }
+                    let nodes = local.nodes(
+                        in: message, from: source, own: socket.link.addresses)
+                    if found.isEmpty, !nodes.isEmpty {
+                        end = min(end, now + DiscoverySettings.gatherTime)
+                    }
+                    found += nodes
+                }
+            }
+        }
+        // A node is met once, at the first of its addresses.
+        var instances: Set<DNSName> = []
+        return found.filter { instances.insert($0.instance).inserted }.map(\.address)
+    }
+}

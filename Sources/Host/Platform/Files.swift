@@ -1,0 +1,364 @@
+import CLinux
+package import Glibc
+import Primitives
+
+/// The file calls that a node needs, each with the path in its error.
+package enum Files {
+    /// A whole file; nil if there is none. Throws EFBIG if it is larger than `limit`.
+    package static func read(_ path: String, limit: Int) throws(SystemError) -> [UInt8]? {
+        let file: File
+        do {
+            file = try File(path, O_RDONLY)
+        } catch {
+            if error.code == ENOENT { return nil }
+            throw error
+        }
+        // A pipe has no size: read until it ends.
+        let bytes =
+            byteCount(path) == nil
+            ? try file.readStream(limit: limit)
+            : try file.read(at: 0, count: min(limit + 1, try file.byteCount))
+        guard bytes.count <= limit else { throw SystemError(code: EFBIG, call: "read \(path)") }
+        return bytes
+    }
+
+    /// A small file of /proc or /sys, without the line end; nil if it can't be read.
+    package static func text(_ path: String) -> String? {
+        guard let file = try? File(path, O_RDONLY | O_NONBLOCK),
+            let bytes = try? file.read(at: 0, count: Limits.sensorFileByteCount)
+        else { return nil }
+        var text = String(decoding: bytes, as: UTF8.self)
+        while text.last?.isWhitespace == true { text.removeLast() }
+        return text
+    }
+
+    /// Replaces a file atomically: after a crash there is the old one or the new one.
+    ///
+    /// - Parameter isDurable: waits until the disk has it. Not needed for what can be made again
+    ///   and is checked when it is read.
+    package static func write(
+        _ bytes: [UInt8], to path: String, mode: mode_t = 0o644, isDurable: Bool = true
+    ) throws(SystemError) {
+        var file = try NewFile(at: path + ".new", mode: mode, isDurable: isDurable)
+        try file.append(bytes)
+        try file.name(path)
+    }
+
+    /// Creates a file atomically; false, and nothing changes, if there is one.
+    package static func create(
+        _ bytes: [UInt8], at path: String, mode: mode_t
+    ) throws(SystemError) -> Bool {
+        let temporary = path + ".\(getpid())"
+        try remove(temporary)
+        // Two C strings for the length of the call.
+        defer { _ = unsafe unlink(temporary) }
+        let file = try File(temporary, O_WRONLY | O_CREAT | O_EXCL, mode: mode)
+        try file.write(bytes, at: 0)
+        try file.synchronize()
+        guard unsafe link(temporary, path) != 0 else {
+            try synchronizeDirectory(of: path)
+            return true
+        }
+        let code = errno
+        if code == EEXIST || byteCount(path) != nil { return false }
+        // File systems without hard links (exFAT, shares) say so in many ways. Without them two
+        // processes that create a file in the same moment get the later one's.
+        guard code != ENOSPC, code != EDQUOT, code != EIO else {
+            throw SystemError(code: code, call: "link \(path)")
+        }
+        try rename(temporary, to: path)
+        return true
+    }
+
+    /// Renames and, where `isDurable`, makes the new name survive a crash.
+    package static func rename(_ path: String, to target: String, isDurable: Bool = true)
+        throws(SystemError)
+    {
+        // C strings for the length of the call.
+        guard unsafe Glibc.rename(path, target) == 0 else { throw .last("rename \(path)") }
+        if isDurable { try synchronizeDirectory(of: target) }
+    }
+
+    static func synchronizeDirectory(of path: String) throws(SystemError) {
+        let folder = parent(of: path)
+        try File(folder, O_RDONLY | O_DIRECTORY).synchronize()
+    }
+
+    /// Removes a file; its absence is no error.
+    package static func remove(_ path: String) throws(SystemError) {
+        guard unsafe unlink(path) != 0 else { return }
+        guard errno == ENOENT else { throw .last("remove \(path)") }
+    }
+
+    /// Makes a directory and its parents, unless they exist.
+    package static func makeDirectory(_ path: String, mode: mode_t = 0o755) throws(SystemError) {
+        if isDirectory(path) { return }
+        let above = parent(of: path)
+        if above != path { try makeDirectory(above, mode: 0o755) }
+        guard unsafe mkdir(path, mode) != 0 else { return }
+        guard errno == EEXIST else { throw .last("mkdir \(path)") }
+    }
+
+    package static func isDirectory(_ path: String) -> Bool {
+        status(path).map { $0.st_mode & S_IFMT == S_IFDIR } ?? false
+    }
+
+    /// The size of a regular file, or nil if there is none.
+    package static func byteCount(_ path: String) -> Int? {
+        status(path).flatMap { $0.st_mode & S_IFMT == S_IFREG ? Int($0.st_size) : nil }
+    }
+
+    /// When a file was last read, in seconds since 1970; nil if there is none.
+    package static func accessSeconds(_ path: String) -> UInt64? {
+        status(path).map { UInt64(max(0, $0.st_atim.tv_sec)) }
+    }
+
+    /// Changes when a file's contents do.
+    package struct Stamp: Equatable {
+        package var seconds: Int
+        package var nanoseconds: Int
+        package var byteCount: Int
+    }
+
+    /// Nil if there is no regular file.
+    package static func stamp(_ path: String) -> Stamp? {
+        status(path).flatMap { status in
+            guard status.st_mode & S_IFMT == S_IFREG else { return nil }
+            return Stamp(
+                seconds: status.st_mtim.tv_sec, nanoseconds: status.st_mtim.tv_nsec,
+                byteCount: Int(status.st_size))
+        }
+    }
+
+    /// The permission bits and the owner, or nil if there is no file.
+    package static func permissions(_ path: String) -> (mode: mode_t, owner: uid_t)? {
+        status(path).map { ($0.st_mode & 0o7777, $0.st_uid) }
+    }
+
+    /// Whose a file or a folder is, or nil if there is none.
+    package static func owner(of path: String) -> (user: uid_t, group: gid_t)? {
+        status(path).map { ($0.st_uid, $0.st_gid) }
+    }
+
+    /// The names in a directory, sorted; empty if there is no directory.
+    package static func list(_ path: String) -> [String] {
+        guard let directory = unsafe opendir(path) else { return [] }
+        // The directory is open until the end of this function, and each entry is read at once.
+        defer { unsafe closedir(directory) }
+        var names: [String] = []
+        while let entry = unsafe readdir(directory) {
+            let name = unsafe withUnsafePointer(to: &entry.pointee.d_name) { tuple in
+                unsafe tuple.withMemoryRebound(to: CChar.self, capacity: 256) { text in
+                    unsafe String(cString: text)
+                }
+            }
+            if name != ".", name != ".." { names.append(name) }
+        }
+        return names.sorted()
+    }
+
+    /// Removes a file, or a directory with everything in it, as far as possible.
+    static func removeAll(_ path: String) {
+        if isDirectory(path) {
+            for name in list(path) { removeAll(path + "/" + name) }
+            _ = unsafe rmdir(path)
+        } else {
+            _ = unsafe unlink(path)
+        }
+    }
+
+    /// The path without links and dots, or as it is if there is no such file.
+    static func realPath(_ path: String) -> String {
+        // The C library makes the string, and it is freed here.
+        guard let text = unsafe realpath(path, nil) else { return path }
+        defer { unsafe free(text) }
+        return unsafe String(cString: text)
+    }
+
+    /// What a symbolic link names; nil if there is none.
+    package static func linkTarget(_ path: String) -> String? {
+        var text = [CChar](repeating: 0, count: 4_096)
+        // The array's own size is passed.
+        let count = unsafe readlink(path, &text, text.count)
+        guard count > 0 else { return nil }
+        return String(decoding: text.prefix(count).map(UInt8.init(bitPattern:)), as: UTF8.self)
+    }
+
+    /// Whether the file system of this folder can keep files from other users. Those of memory
+    /// sticks and shares give all files the same permissions.
+    package static func keepsPermissions(in folder: String) -> Bool {
+        let path = folder + "/.permissions.\(getpid())"
+        defer { try? remove(path) }
+        guard (try? File(path, O_WRONLY | O_CREAT, mode: 0o600)) != nil else { return true }
+        return permissions(path).map { $0.mode & 0o077 == 0 } ?? true
+    }
+
+    /// What is free on the disk of a path, and how large it is, in bytes; nil if nobody knows.
+    package static func diskRoom(at path: String) -> (free: UInt64, whole: UInt64)? {
+        var status = statvfs()
+        // The structure lives for the length of the call.
+        guard unsafe statvfs(path, &status) == 0, status.f_blocks > 0 else { return nil }
+        let unit = UInt64(status.f_frsize)
+        return (UInt64(status.f_bavail) * unit, UInt64(status.f_blocks) * unit)
+    }
+
+    package static func parent(of path: String) -> String {
+        guard let slash = path.lastIndex(of: "/") else { return "." }
+        return slash == path.startIndex ? "/" : String(path[..<slash])
+    }
+
+    package static func name(of path: String) -> String {
+        String(path.split(separator: "/").last ?? "")
+    }
+
+    private static func status(_ path: String) -> stat? {
+        var status = stat()
+        // The structure lives for the length of the call.
+        return unsafe stat(path, &status) == 0 ? status : nil
+    }
+}
+
+/// An open file, read and written at offsets.
+package struct File: ~Copyable, Sendable {
+    private let descriptor: Descriptor
+    package let path: String
+
+    package init(_ path: String, _ flags: CInt, mode: mode_t = 0o644) throws(SystemError) {
+        let call = "open \(path)"
+        // A C string for the length of the call.
+        let number = unsafe open(path, flags | O_CLOEXEC, mode)
+        descriptor = try Descriptor(number >= 0 ? number : -errno, call)
+        self.path = path
+    }
+
+    package var number: CInt { descriptor.number }
+
+    package var byteCount: Int {
+        get throws(SystemError) {
+            var status = stat()
+            // The structure lives for the length of the call.
+            guard unsafe fstat(number, &status) == 0 else { throw .last("stat \(path)") }
+            return Int(status.st_size)
+        }
+    }
+
+    /// Up to `count` bytes from `offset`; fewer where the file ends.
+    package func read(at offset: Int, count: Int) throws(SystemError) -> [UInt8] {
+        var bytes = [UInt8](repeating: 0, count: count)
+        var filled = 0
+        while filled < count {
+            let got = unsafe bytes.withUnsafeMutableBytes { buffer in
+                // Within the buffer: `filled` is below `count`.
+                unsafe pread(
+                    number, buffer.baseAddress?.advanced(by: filled), count - filled,
+                    off_t(offset + filled))
+            }
+            if got == 0 { break }
+            guard got > 0 || errno == EINTR else { throw .last("read \(path)") }
+            filled += max(0, got)
+        }
+        if filled < count { bytes.removeLast(count - filled) }
+        return bytes
+    }
+
+    /// Reads a pipe or a terminal to its end, but at most one byte more than `limit`.
+    func readStream(limit: Int) throws(SystemError) -> [UInt8] {
+        var bytes: [UInt8] = []
+        var chunk = [UInt8](repeating: 0, count: 65_536)
+        while bytes.count <= limit {
+            let wanted = min(chunk.count, limit + 1 - bytes.count)
+            let got = unsafe chunk.withUnsafeMutableBytes { buffer in
+                // Within the buffer.
+                unsafe Glibc.read(number, buffer.baseAddress, wanted)
+            }
+            if got == 0 { break }
+            guard got > 0 || errno == EINTR else { throw .last("read \(path)") }
+            bytes += chunk[..<max(0, got)]
+        }
+        return bytes
+    }
+
+    package func write(_ bytes: [UInt8], at offset: Int) throws(SystemError) {
+        var written = 0
+        while written < bytes.count {
+            let put = unsafe bytes.withUnsafeBytes { buffer in
+                // Within the buffer: `written` is below its count.
+                unsafe pwrite(
+                    number, buffer.baseAddress?.advanced(by: written), bytes.count - written,
+                    off_t(offset + written))
+            }
+            guard put >= 0 || errno == EINTR else { throw .last("write \(path)") }
+            written += max(0, put)
+        }
+    }
+
+    /// Sets the file's length; new bytes are zeros.
+    package func resize(_ byteCount: Int) throws(SystemError) {
+        guard ftruncate(number, off_t(byteCount)) == 0 else { throw .last("truncate \(path)") }
+    }
+
+    /// Waits until the disk has everything that was written.
+    package func synchronize() throws(SystemError) {
+        // EINVAL: a file system without a disk.
+        guard fsync(number) == 0 || errno == EINVAL else { throw .last("fsync \(path)") }
+    }
+
+    /// Whether another process has locked the file. Locks it for the length of the call.
+    package var isLocked: Bool {
+        guard flock(number, LOCK_EX | LOCK_NB) != 0 else {
+            flock(number, LOCK_UN)
+            return false
+        }
+        return errno == EWOULDBLOCK || LocalName.isTaken(path)
+    }
+
+    /// Bytes of the disk that the file takes; less than its length if parts were never written.
+    package var allocatedByteCount: Int {
+        var status = stat()
+        // The structure lives for the length of the call.
+        return unsafe fstat(number, &status) == 0 ? Int(status.st_blocks) * 512 : 0
+    }
+}
+
+/// An exclusive lock of a file, until this value or the process ends.
+///
+/// It is unlocked explicitly instead of by closing the file: a child process that another thread is
+/// just starting has a copy of the descriptor until it calls exec, and would keep the lock.
+///
+/// Where the file system knows no locks, a name in the kernel keeps the other processes of this
+/// machine out.
+package struct FileLock: ~Copyable, Sendable {
+    private let file: File
+    private let name: LocalName?
+
+    /// Nil if another process has it.
+    package init?(_ file: consuming File) {
+        if flock(file.number, LOCK_EX | LOCK_NB) == 0 {
+            name = nil
+        } else {
+            guard errno != EWOULDBLOCK else { return nil }
+            // If there are no such names either, nothing tells two processes apart.
+            do throws(SystemError) {
+                guard let taken = try LocalName(standingFor: file.path) else { return nil }
+                name = consume taken
+            } catch {
+                name = nil
+            }
+        }
+        self.file = file
+    }
+
+    deinit { flock(file.number, LOCK_UN) }
+}
+
+/// A file read whole, for settings.
+public enum FileBytes {
+    public static func read(_ path: String, limit: Int = 1 << 20) throws(DataError) -> [UInt8] {
+        do {
+            if let bytes = try Files.read(path, limit: limit) { return bytes }
+        } catch {
+            throw DataError("\(path) can't be read: \(error).")
+        }
+        throw DataError("\(path) does not exist.")
+    }
+}

@@ -1,0 +1,109 @@
+import CLinux
+package import Glibc
+import Primitives
+
+/// A file that is written under a temporary name and renamed when it is complete. If it never is,
+/// it is removed.
+///
+/// A durable file is written in whole blocks past the kernel's cache (open(2), O_DIRECT), if the
+/// file system can do that: copying them into the cache takes about as much time as hashing them.
+package struct NewFile: ~Copyable {
+    private let file: File
+    private let isDurable: Bool
+    private var isDirect = false
+    package private(set) var byteCount = 0
+    private var isNamed = false
+
+    /// Creates the file under its temporary name. One that a crash left there is removed first: it
+    /// may have another mode.
+    package init(at path: String, mode: mode_t = 0o644, isDurable: Bool) throws(SystemError) {
+        try Files.remove(path)
+        file = try File(path, O_WRONLY | O_CREAT | O_EXCL, mode: mode)
+        self.isDurable = isDurable
+    }
+
+    deinit {
+        if !isNamed { try? Files.remove(file.path) }
+    }
+
+    package mutating func append(_ bytes: [UInt8]) throws(SystemError) {
+        try file.write(bytes, at: byteCount)
+        byteCount += bytes.count
+    }
+
+    /// Appends the first `count` bytes of a block; only the last block may be shorter than whole.
+    package mutating func append(_ block: Block, count: Int) throws(SystemError) {
+        if byteCount == 0, isDurable { isDirect = bored_file_bypass_cache(file.number, 1) == 0 }
+        // Direct writes take whole sectors.
+        if count % Block.alignment != 0 { useCache() }
+        var written = 0
+        while written < count {
+            let put = block.write(
+                from: written, upTo: count, to: file.number, at: byteCount + written)
+            if put < 0, errno != EINTR, isDirect {
+                // The file system may want another alignment. An error of the disk comes again
+                // with the cache.
+                useCache()
+                continue
+            }
+            guard put >= 0 || errno == EINTR else { throw .last("write \(file.path)") }
+            written += max(0, put)
+        }
+        byteCount += count
+    }
+
+    private mutating func useCache() {
+        guard isDirect else { return }
+        isDirect = false
+        bored_file_bypass_cache(file.number, 0)
+    }
+
+    /// Renames the complete file, in place of an older one.
+    package consuming func name(_ path: String) throws(SystemError) {
+        if isDurable { try file.synchronize() }
+        try Files.rename(file.path, to: path, isDurable: isDurable)
+        isNamed = true
+    }
+}
+
+/// A buffer for a part of a file, aligned for direct I/O. Only one thread uses it at a time.
+@safe
+package final class Block: Sendable {
+    package static let byteCount = Limits.importBlockByteCount
+    /// A multiple of every usual page and sector size.
+    static let alignment = 4_096
+
+    // Only the thread that holds the block uses it.
+    nonisolated(unsafe) private let memory: UnsafeMutableRawPointer
+
+    package init() {
+        unsafe memory = .allocate(byteCount: Self.byteCount, alignment: Self.alignment)
+    }
+
+    deinit { unsafe memory.deallocate() }
+
+    /// Copies `bytes` to `offset`. Traps if they don't fit.
+    package func write(_ bytes: ArraySlice<UInt8>, at offset: Int) {
+        precondition(offset >= 0 && bytes.count <= Self.byteCount - offset)
+        unsafe bytes.withUnsafeBytes { source in
+            guard let base = source.baseAddress else { return }
+            // Inside the block: checked above.
+            unsafe (memory + offset).copyMemory(from: base, byteCount: source.count)
+        }
+    }
+
+    /// Calls `body` with the first `count` bytes, which were written.
+    package func withBytes<Result>(_ count: Int, _ body: (Span<UInt8>) -> Result) -> Result {
+        precondition((0...Self.byteCount).contains(count))
+        // Inside the block: checked above.
+        let bytes = unsafe UnsafeRawBufferPointer(start: memory, count: count)
+        return unsafe body(Span(_unsafeBytes: bytes))
+    }
+
+    /// Writes the bytes `start..<end` to a file at `offset`; returns what pwrite(2) does.
+    package func write(from start: Int, upTo end: Int, to descriptor: CInt, at offset: Int) -> Int {
+        precondition(start >= 0 && start <= end && end <= Self.byteCount)
+        // Inside the block: checked above.
+        return unsafe pwrite(descriptor, memory + start, end - start, off_t(offset))
+    }
+}

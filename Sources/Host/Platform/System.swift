@@ -1,0 +1,137 @@
+import CLinux
+import Glibc
+public import Primitives
+
+/// A system call that failed.
+///
+/// Codes that only a fault of this program can cause (EBADF, EFAULT) trap instead.
+public struct SystemError: Error, Hashable, Sendable, CustomStringConvertible {
+    /// The errno.
+    public let code: CInt
+    /// The call and its subject: `open /data/key`.
+    public let call: String
+
+    public init(code: CInt, call: String) {
+        if code == EBADF || code == EFAULT {
+            fatalError("\(call): a fault of this program (errno \(code))")
+        }
+        self.code = code
+        self.call = call
+    }
+
+    /// The last error of this thread.
+    package static func last(_ call: String) -> SystemError { SystemError(code: errno, call: call) }
+
+    /// The C library's text for the code.
+    public var reason: String {
+        // strerror_r writes at most the size it is given, with its terminator.
+        var text = [CChar](repeating: 0, count: 256)
+        guard unsafe strerror_r(code, &text, text.count) == 0 else { return "errno \(code)" }
+        return String(decoding: text.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
+    }
+
+    public var description: String { "\(call): \(reason)" }
+
+    /// Whether the disk, or this user's share of it, has no more room.
+    package var isOfFullDisk: Bool { code == ENOSPC || code == EDQUOT }
+}
+
+/// Returns what a call of CLinux returned, or throws if that is a negated errno.
+package func checked(_ status: CInt, _ call: @autoclosure () -> String) throws(SystemError) -> CInt
+{
+    guard status >= 0 else { throw SystemError(code: -status, call: call()) }
+    return status
+}
+
+/// An owned file descriptor, closed with this value.
+package struct Descriptor: ~Copyable, Sendable {
+    package let number: CInt
+
+    /// Takes over a descriptor that a call returned, or throws if it is a negated errno.
+    package init(_ status: CInt, _ call: @autoclosure () -> String) throws(SystemError) {
+        number = try checked(status, call())
+    }
+
+    deinit { close(number) }
+}
+
+/// The machine's clocks. Nothing else in the program reads the time.
+public enum SystemClock {
+    /// The monotonic clock; it goes on while the machine sleeps.
+    public static func now() -> Instant {
+        Instant(nanoseconds: bored_monotonic_nanoseconds())
+    }
+
+    /// Seconds since 1970 by the wall clock.
+    public static func wallSeconds() -> UInt64 { UInt64(max(0, bored_wall_seconds())) }
+}
+
+/// The machine's random numbers. Everything random in the program comes from here.
+public enum SystemEntropy {
+    /// `count` bytes from getrandom(2), which can't fail once a machine has started.
+    public static func bytes(_ count: Int) -> [UInt8] {
+        var bytes = [UInt8](repeating: 0, count: count)
+        // The count is passed beside the array.
+        let status = unsafe bored_entropy(&bytes, CInt(count))
+        guard status == CInt(count) else { fatalError("getrandom: errno \(-status)") }
+        return bytes
+    }
+
+    public static func seed() -> UInt64 {
+        bytes(8).reduce(0) { $0 << 8 | UInt64($1) }
+    }
+}
+
+/// A time of the wall clock in the local time zone.
+public struct WallTime: Hashable, Sendable {
+    /// Since 1970, UTC.
+    public var seconds: UInt64
+    /// Local days since 1970.
+    public var day: Int
+    public var minuteOfDay: Int
+
+    public init(seconds: UInt64, day: Int, minuteOfDay: Int) {
+        self.seconds = seconds
+        self.day = day
+        self.minuteOfDay = minuteOfDay
+    }
+
+    public static func now() -> WallTime {
+        var seconds = time(nil)
+        var parts = unsafe tm()
+        // Both structures are this function's own.
+        unsafe localtime_r(&seconds, &parts)
+        let local = unsafe seconds + parts.tm_gmtoff
+        return WallTime(
+            seconds: UInt64(max(0, seconds)), day: local / 86_400,
+            minuteOfDay: unsafe min(1_439, Int(parts.tm_hour * 60 + parts.tm_min)))
+    }
+}
+
+/// The memory that this process may use.
+public enum MachineMemory {
+    /// The machine's memory in bytes, or the limit of this process's control groups if that is
+    /// less.
+    public static var byteCount: UInt64 {
+        let pages = UInt64(max(0, sysconf(Int32(_SC_PHYS_PAGES))))
+        let whole = pages * UInt64(max(0, sysconf(Int32(_SC_PAGESIZE))))
+        return min(whole, allowedByteCount(root: "") ?? whole)
+    }
+
+    /// The lowest limit of this process's control groups and their parents, in both versions
+    /// (cgroups(7): `memory.max` and `memory.high`, `memory.limit_in_bytes`); nil if there is none.
+    ///
+    /// - Parameter root: stands before `/proc` and `/sys`; empty on a real machine.
+    public static func allowedByteCount(root: String) -> UInt64? {
+        var least: UInt64?
+        ControlGroups.forEach(root: root, controller: "memory") { folder, isSecond in
+            for name in isSecond ? ["memory.max", "memory.high"] : ["memory.limit_in_bytes"] {
+                guard let limit = Files.text(folder + "/" + name).flatMap({ UInt64($0) }) else {
+                    continue
+                }
+                least = min(least ?? limit, limit)
+            }
+        }
+        return least
+    }
+}

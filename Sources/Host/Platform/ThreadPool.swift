@@ -1,0 +1,374 @@
+public import Primitives
+import Synchronization
+public import Tensors
+
+/// Persistent threads that run the parts of a loop together with the caller. All of them, the
+/// caller included, are the pool's members.
+///
+/// Members claim parts from one atomic counter, so one whose core is busy elsewhere delays nobody:
+/// it finds no parts left. In a loop with `isLocal` each member has a counter and a range of parts
+/// of its own, and helps with the other ranges afterwards. Members spin briefly and then sleep: a
+/// caller that went on spinning would keep a preempted member off its core. `ThreadThrottle` pauses
+/// members that cost more time than they save.
+public final class ThreadPool: ParallelFor {
+    public let threadCount: Int
+    private let work: PoolWork
+    private let threads: Mutex<[PlainThread]>
+
+    /// The caller and `threadCount - 1` threads, at most `Limits.poolThreadCount` in all.
+    public init(threadCount: Int, isBackground: Bool = false) throws(SystemError) {
+        let count = min(max(1, threadCount), Limits.poolThreadCount)
+        self.threadCount = count
+        var started: [PlainThread] = []
+        let work = PoolWork(threadCount: count)
+        self.work = work
+        do {
+            for member in 1..<max(1, count) {
+                started.append(
+                    try PlainThread(name: "bored-pool", isBackground: isBackground) {
+                        work.serve(member)
+                    })
+            }
+        } catch {
+            work.stop(started)
+            throw error
+        }
+        threads = Mutex(started)
+    }
+
+    /// Skips all remaining parts, of every caller, until `resume`: the machine's owner is back.
+    /// May be called from any thread.
+    public func abandon() { abandon(at: .origin) }
+
+    /// As above, from a moment on that may lie in the future.
+    public func abandon(at moment: Instant) {
+        work.abandonAt.store(moment.nanoseconds, ordering: .releasing)
+    }
+
+    /// Runs parts again. Called after an abandoned step, before the next one.
+    public func resume() { abandon(at: .never) }
+
+    public var isAbandoned: Bool { work.isAbandoned }
+
+    /// Whether parts are skipped now or will be from some moment on.
+    package var isToBeAbandoned: Bool { work.abandonAt.load(ordering: .acquiring) != .max }
+
+    deinit { work.stop(threads.withLock { $0 }) }
+
+    /// Runs `part` for each index in `0..<partCount`; on the calling thread alone if there is only
+    /// one part or if the pool is already in use.
+    public func run(
+        partCount: Int, work loopWork: Int, isLocal: Bool, _ part: @Sendable (Int) -> Void
+    ) {
+        guard threadCount > 1, partCount > 1, work.claim() else {
+            for index in 0..<partCount where !isAbandoned { part(index) }
+            return
+        }
+        withoutActuallyEscaping(part) { part in
+            work.run(
+                PoolWork.Job(
+                    partCount: partCount, work: loopWork, isLocal: isLocal, part: part))
+        }
+        work.release()
+    }
+}
+
+/// The state that a pool's threads share.
+///
+/// `entrants` counts the threads inside the current job; its top bit says that the job is open.
+/// Threads enter only while it is open, and the caller goes on once it is closed and the count is
+/// zero: no thread ever sees a job that has ended, or a half-written next one.
+private final class PoolWork: Sendable {
+    private static let isOpen: UInt32 = 1 << 31
+
+    struct Job: Sendable {
+        var partCount: Int
+        var work: Int
+        var isLocal: Bool
+        var part: @Sendable (Int) -> Void
+        /// Equal ranges of parts, each with its own counter.
+        var shareCount = 1
+    }
+
+    /// How many parts of a share have been claimed. Padded to a cache line of its own.
+    private final class Counter: Sendable {
+        let taken = Atomic(0)
+        private let line = (0, 0, 0, 0, 0, 0, 0)
+    }
+
+    private let entrants = Atomic<UInt32>(0)
+    private let counters: [Counter]
+    private let isClaimed = Atomic(false)
+    private let isStopped = Atomic(false)
+    /// Nanoseconds of the monotonic clock from which on parts are skipped.
+    let abandonAt = Atomic(UInt64.max)
+
+    var isAbandoned: Bool {
+        let moment = abandonAt.load(ordering: .acquiring)
+        return moment != .max && SystemClock.now().nanoseconds >= moment
+    }
+    private let begin = EventCount()
+    private let end = EventCount()
+    /// Paused members wait on it.
+    private let resumed = EventCount()
+    private let activeCount: Atomic<Int>
+    /// When the first member that ran parts found none left, in nanoseconds of the clock.
+    private let firstDone = Atomic(UInt64.max)
+    // Written only while the job is closed and no thread is inside; read only inside.
+    nonisolated(unsafe) private var job: Job?
+    // Used only by the caller that has claimed the pool.
+    nonisolated(unsafe) private var throttle: ThreadThrottle
+
+    init(threadCount: Int) {
+        counters = (0..<threadCount).map { _ in Counter() }
+        activeCount = Atomic(threadCount)
+        unsafe throttle = ThreadThrottle(threadCount: threadCount)
+    }
+
+    func claim() -> Bool {
+        isClaimed.compareExchange(expected: false, desired: true, ordering: .acquiring).exchanged
+    }
+
+    func release() { isClaimed.store(false, ordering: .releasing) }
+
+    /// Runs a job on the calling thread and all active members.
+    func run(_ newJob: Job) {
+        let start = SystemClock.now()
+        let threadCount = updateActiveCount(at: start)
+        var newJob = newJob
+        newJob.shareCount = newJob.isLocal ? threadCount : 1
+        for share in 0..<newJob.shareCount { counters[share].taken.store(0, ordering: .relaxed) }
+        guard threadCount > 1 else {
+            return note(newJob, from: start, ownPartCount: takeParts(of: newJob, as: 0))
+        }
+        // No thread is inside: see the type's description.
+        unsafe job = newJob
+        firstDone.store(.max, ordering: .relaxed)
+        entrants.store(Self.isOpen, ordering: .sequentiallyConsistent)
+        begin.advance()
+        let ownPartCount = takeParts(of: newJob, as: 0)
+        var mark = end.value
+        var inside = entrants.bitwiseAnd(~Self.isOpen, ordering: .sequentiallyConsistent).newValue
+        while inside > 0 {
+            end.wait(whileAt: mark, spinCount: PlatformSettings.poolSpinCount)
+            mark = end.value
+            inside = entrants.load(ordering: .sequentiallyConsistent)
+        }
+        unsafe job = nil
+        note(newJob, from: start, ownPartCount: ownPartCount)
+    }
+
+    private func note(_ job: Job, from begin: Instant, ownPartCount: Int) {
+        if isAbandoned { return }
+        let end = SystemClock.now()
+        let firstDone = Instant(nanoseconds: firstDone.load(ordering: .relaxed))
+        unsafe throttle.note(
+            ThreadThrottle.JobTimes(
+                begin: begin, firstDone: min(firstDone, end), end: end, work: job.work,
+                partCount: job.partCount, ownPartCount: ownPartCount))
+    }
+
+    /// How many members take part in the next job; wakes those that were paused until now.
+    private func updateActiveCount(at now: Instant) -> Int {
+        unsafe throttle.resumeMember(at: now)
+        let count = unsafe throttle.activeCount
+        let before = activeCount.exchange(count, ordering: .acquiringAndReleasing)
+        if before < count { resumed.advance() }
+        return count
+    }
+
+    /// The loop of a member's thread.
+    func serve(_ member: Int) {
+        var seen: UInt32 = 0
+        while true {
+            let mark = resumed.value
+            if isStopped.load(ordering: .acquiring) { return }
+            if member >= activeCount.load(ordering: .acquiring) {
+                resumed.wait(whileAt: mark, spinCount: 0)
+                continue
+            }
+            begin.wait(whileAt: seen, spinCount: PlatformSettings.poolSpinCount)
+            seen = begin.value
+            guard enter() else { continue }
+            // Inside, the job is there and does not change.
+            if let job = unsafe job { _ = takeParts(of: job, as: member) }
+            let left = entrants.subtract(1, ordering: .sequentiallyConsistent).newValue
+            if left == 0 { end.advance() }
+        }
+    }
+
+    /// Ends the threads and waits for them.
+    func stop(_ threads: [PlainThread]) {
+        isStopped.store(true, ordering: .releasing)
+        begin.advance()
+        resumed.advance()
+        for thread in threads { thread.join() }
+    }
+
+    private func enter() -> Bool {
+        var value = entrants.load(ordering: .sequentiallyConsistent)
+        while value & Self.isOpen != 0 {
+            let (exchanged, original) = entrants.compareExchange(
+                expected: value, desired: value + 1, ordering: .sequentiallyConsistent)
+            if exchanged { return true }
+            value = original
+        }
+        return false
+    }
+
+    /// Runs parts of the member's own share, then of the others'. Returns how many it ran.
+    private func takeParts(of job: Job, as member: Int) -> Int {
+        var count = 0
+        for step in 0..<job.shareCount {
+            let share = (member + step) % job.shareCount
+            let begin = job.partCount * share / job.shareCount
+            let end = job.partCount * (share + 1) / job.shareCount
+            while true {
+                let index = begin + counters[share].taken.add(1, ordering: .relaxed).oldValue
+                guard index < end else { break }
+                if isAbandoned { return count }
+                job.part(index)
+                count += 1
+            }
+        }
+        if count > 0 {
+            // Only the first member sets it.
+            _ = firstDone.compareExchange(
+                expected: .max, desired: SystemClock.now().nanoseconds, ordering: .relaxed)
+        }
+        return count
+    }
+}
+
+/// Decides how many of a pool's members take part in its jobs.
+///
+/// When another program wants a member's core, the scheduler preempts the member, mostly in the
+/// middle of a part, and the whole job waits for that part: some milliseconds, in which one thread
+/// alone would have run several jobs. So a pool keeps a balance of the time that its members save
+/// and cost. When the balance is spent, one member is paused for a while and then tried again, with
+/// pauses that double as long as trials fail.
+///
+/// What a job takes the caller alone is known from similar jobs that it ran alone: while others
+/// were paused, or came too late for a part. Until there is such a job, members are assumed to save
+/// half of the time that their parts take.
+public struct ThreadThrottle: Sendable {
+    /// The timing of one job.
+    public struct JobTimes: Sendable {
+        /// The caller began.
+        public var begin: Instant
+        /// The first member that ran parts found none left: from here on members waited.
+        public var firstDone: Instant
+        /// The last part was done.
+        public var end: Instant
+        /// As given to `ThreadPool.run`; 0 if unknown.
+        public var work: Int
+        public var partCount: Int
+        /// Those of them that the caller ran.
+        public var ownPartCount: Int
+
+        public init(
+            begin: Instant, firstDone: Instant, end: Instant, work: Int, partCount: Int,
+            ownPartCount: Int
+        ) {
+            self.begin = begin
+            self.firstDone = firstDone
+            self.end = end
+            self.work = work
+            self.partCount = partCount
+            self.ownPartCount = ownPartCount
+        }
+    }
+
+    /// How long jobs of this size take the caller alone: a moving average.
+    private struct AloneTime {
+        var work = 0
+        var partCount = 0
+        var time = Interval.zero
+
+        func isOf(_ job: JobTimes) -> Bool { work == job.work && partCount == job.partCount }
+
+        mutating func note(_ job: JobTimes) {
+            let taken = job.end.since(job.begin)
+            guard isOf(job) else {
+                self = AloneTime(work: job.work, partCount: job.partCount, time: taken)
+                return
+            }
+            // One that was preempted says nothing about the others.
+            time = (time * 7 + min(taken, time * 2)) / 8
+        }
+    }
+
+    public let threadCount: Int
+    /// Members that take part, the caller included: those with the lowest numbers.
+    public private(set) var activeCount: Int
+    /// Time that members saved beyond what they cost, at most `PlatformSettings.poolCredit`.
+    private var saved = PlatformSettings.poolCredit
+    /// What they saved and cost since a member was last resumed.
+    private var (gains, costs) = (Interval.zero, Interval.zero)
+    private var pauseTime = PlatformSettings.poolRestMinimum
+    /// When a paused member is tried again.
+    private var trialAt = Instant.never
+    /// A hash table by work and part count; a new entry replaces the one in its slot.
+    private var aloneTimes = [AloneTime](repeating: AloneTime(), count: Limits.poolAloneTimeCount)
+
+    public init(threadCount: Int) {
+        precondition(threadCount >= 1, "a pool has its caller")
+        self.threadCount = threadCount
+        activeCount = threadCount
+    }
+
+    /// Resumes a member that was paused long enough. Called before each job.
+    public mutating func resumeMember(at now: Instant) {
+        guard now >= trialAt else { return }
+        activeCount += 1
+        saved = .zero
+        (gains, costs) = (.zero, .zero)
+        trialAt = activeCount < threadCount ? now + pauseTime : .never
+    }
+
+    /// Counts what members saved and cost in a job, and pauses one if the balance is spent.
+    public mutating func note(_ job: JobTimes) {
+        let slot = Self.slot(of: job, among: aloneTimes.count)
+        guard job.ownPartCount < job.partCount else {
+            if job.work > 0 { aloneTimes[slot].note(job) }
+            return
+        }
+        // A caller alone that did not run all parts gave the job up.
+        guard activeCount > 1 else { return }
+        if job.work > 0, aloneTimes[slot].isOf(job) {
+            count(saved: aloneTimes[slot].time, cost: job.end.since(job.begin), at: job.end)
+        } else {
+            let together = job.firstDone.since(job.begin)
+            let others = job.partCount - job.ownPartCount
+            // The caller's own pace tells how long the other parts would have taken it.
+            let equal = together * (activeCount - 1)
+            let atOwnPace = job.ownPartCount > 0 ? together * others / job.ownPartCount : equal
+            let waited = job.end.since(job.firstDone)
+            count(
+                saved: min(equal, atOwnPace) / 2,
+                cost: waited >= PlatformSettings.poolStallTime ? waited : .zero, at: job.end)
+        }
+    }
+
+    /// Fibonacci hashing.
+    private static func slot(of job: JobTimes, among count: Int) -> Int {
+        let key = UInt64(truncatingIfNeeded: job.work &+ job.partCount)
+        return Int((key &* 0x9E37_79B9_7F4A_7C15) >> 32) % count
+    }
+
+    /// What members saved and cost in one job.
+    private mutating func count(saved gain: Interval, cost: Interval, at now: Instant) {
+        (gains, costs) = (gains + gain, costs + cost)
+        saved = min(saved + gain, PlatformSettings.poolCredit + cost)
+        guard saved < cost else { return saved = saved - cost }
+        let wasWorthIt = gains > costs
+        pauseTime =
+            wasWorthIt
+            ? PlatformSettings.poolRestMinimum
+            : min(pauseTime * 2, PlatformSettings.poolRestMaximum)
+        activeCount -= 1
+        saved = .zero
+        (gains, costs) = (.zero, .zero)
+        trialAt = now + pauseTime
+    }
+}

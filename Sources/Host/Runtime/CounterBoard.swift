@@ -1,0 +1,82 @@
+import Engine
+import Identity
+import JSON
+import MeshNode
+import Networking
+public import Primitives
+import Synchronization
+
+/// A copy of the loop's counters for the thread that serves the owner's socket.
+public final class CounterBoard: Sendable {
+    private struct Latest {
+        var node: NodeMetrics?
+        var reach: Reach?
+        var isCutOff = false
+        var socket = DatagramSocket.Counters()
+        var engine = EngineCounters()
+        var next = Instant.origin
+    }
+
+    private let latest = Mutex(Latest())
+
+    public init() {}
+
+    /// Copies the counters, at most once in `RuntimeSettings.metricsInterval`.
+    func update(
+        _ node: borrowing Node, _ socket: DatagramSocket.Counters, _ engine: StageEngine,
+        at now: Instant
+    ) {
+        latest.withLock { latest in
+            guard latest.next <= now else { return }
+            latest = Latest(
+                node: node.metrics, reach: node.record.reach, isCutOff: node.isCutOffFromInternet,
+                socket: socket, engine: engine.counters,
+                next: now + RuntimeSettings.metricsInterval)
+        }
+    }
+
+    /// How others reach the node.
+    var reach: Reach? { latest.withLock { $0.reach } }
+
+    /// Whether no peer on the internet responds to the node.
+    var isCutOff: Bool { latest.withLock { $0.isCutOff } }
+
+    /// Positions that went through the layers loaded here.
+    var positions: UInt64 { latest.withLock { $0.engine.rowsRun } }
+
+    /// The socket's, those of each module, and the engine's; empty before the loop's first turn.
+    var modules: [ModuleCounters] {
+        let latest = latest.withLock { $0 }
+        guard let node = latest.node else { return [] }
+        return [ModuleCounters("socket", latest.socket)] + node.modules
+            + [ModuleCounters("engine", latest.engine)]
+    }
+}
+
+/// Counters as one line of JSON: `{"sessions":{"packetsReceived":12,...},...}`.
+public enum CounterText {
+    public static func json(_ modules: [ModuleCounters]) -> String {
+        let members = modules.map { module in
+            let counts = module.counts.map { "\(JSONText.quoted($0.name)):\($0.value)" }
+            return "\(JSONText.quoted(module.name)):{\(counts.joined(separator: ","))}"
+        }
+        return "{\(members.joined(separator: ","))}"
+    }
+
+    /// Nil if it is no such line.
+    static func modules(json bytes: [UInt8]) -> [ModuleCounters]? {
+        guard let value = try? JSONValue(parsing: bytes),
+            let members = value.object
+        else { return nil }
+        return zip(members.keys, members.values).map { name, module in
+            let counts = module.object.map { Array(zip($0.keys, $0.values)) } ?? []
+            return ModuleCounters(
+                name: name,
+                counts: counts.compactMap { name, value in
+                    value.integer.map {
+                        ModuleCounters.Count(name: name, value: UInt64(max(0, $0)))
+                    }
+                })
+        }
+    }
+}

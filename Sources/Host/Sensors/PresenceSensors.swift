@@ -1,0 +1,168 @@
+import Glibc
+public import Platform
+public import Presence
+public import Primitives
+public import Store
+
+/// When a node may work for others, and which sensors tell.
+public struct PresenceSettings: Sendable {
+    public var policy: PresencePolicy
+    /// Network interfaces that are metered, beside cellular modems.
+    public var meteredInterfaces: [String]
+    /// A file with a vehicle's signals, read again when it changes.
+    public var signalFile: String?
+    /// Stands before `/proc`, `/sys` and `/dev`; empty on a real machine.
+    public var root: String
+    /// The machine's power at full load, for one that doesn't measure its energy.
+    public var watts: Double?
+    /// Threads that the node computes with.
+    public var threadCount = 1
+    /// Members of this group may pause the node and ask how it is, as its owner may.
+    public var group: UserGroup?
+    /// Of a node that lends a graphics card.
+    public var card: (any GPUSensor)?
+
+    /// The load of other programs up to which the node works.
+    public var loadPercentMaximum: Int? { policy.foreignLoadPercentMaximum }
+
+    public init(
+        policy: PresencePolicy = PresencePolicy(), meteredInterfaces: [String] = [],
+        signalFile: String? = nil, root: String = ""
+    ) {
+        self.policy = policy
+        self.meteredInterfaces = meteredInterfaces
+        self.signalFile = signalFile
+        self.root = root
+    }
+}
+
+/// All sensors of this machine.
+public struct PresenceSensors: ~Copyable {
+    let settings: PresenceSettings
+    private let directory: DataDirectory?
+    private let machine: MachineSensors
+    private var load: LoadSensor
+    private var signalFileStamp: Files.Stamp?
+    private var nextSlowLook = Instant.origin
+    private var slow = SlowReadings()
+    private var processorPercent: Int?
+    private var card: GPUReading?
+    public private(set) var signals = Signals()
+    /// A vehicle's signals, from the file or the owner's socket.
+    public package(set) var vehicle = VehicleSignals()
+
+    /// Sensors that change slowly, and are read less often: some drivers take long.
+    private struct SlowReadings {
+        var power = MachineSensors.Power()
+        var zone: MachineSensors.Reading<Int>?
+        var metered: MachineSensors.Reading<Bool>?
+        var userIdle: MachineSensors.Reading<Int>?
+    }
+
+    public init(settings: PresenceSettings, directory: DataDirectory?) {
+        self.settings = settings
+        self.directory = directory
+        machine = MachineSensors(
+            root: settings.root, meteredInterfaces: settings.meteredInterfaces)
+        load = LoadSensor(root: settings.root)
+    }
+
+    /// Reads the sensors.
+    ///
+    /// - Parameter trafficByteCount: what the node sent and received today.
+    public mutating func read(at now: Instant, wall: WallTime, trafficByteCount: UInt64) -> Signals
+    {
+        if nextSlowLook <= now {
+            nextSlowLook = now + SensorSettings.slowSensorInterval
+            slow = SlowReadings(
+                power: machine.power(), zone: machine.hottestZone(), metered: machine.metered(),
+                userIdle: machine.userIdle(wallSeconds: wall.seconds))
+        }
+        readSignalFile()
+        (processorPercent, card) = (load.read(at: now), settings.card?.read(at: now))
+        signals.foreignLoadPercent = greater(processorPercent, card?.usePercent)
+        signals.userIdleSeconds = slow.userIdle?.value
+        signals.batteryPercent = slow.power.percent?.value
+        signals.isCharging = slow.power.isCharging?.value
+        signals.isBatteryFull = slow.power.isFull?.value
+        signals.batteryCelsius = slow.power.celsius?.value
+        signals.zoneCelsius = greater(slow.zone?.value, card?.celsius)
+        signals.isMetered = slow.metered?.value
+        signals.trafficByteCount = trafficByteCount
+        signals.minuteOfDay = wall.minuteOfDay
+        signals.pause = directory?.pause(at: wall.seconds)
+        vehicle.write(into: &signals)
+        return signals
+    }
+
+    /// Reads the signal file if it has changed; only its end if it is long.
+    private mutating func readSignalFile() {
+        guard let path = settings.signalFile, let stamp = Files.stamp(path),
+            stamp != signalFileStamp
+        else { return }
+        signalFileStamp = stamp
+        let limit = Limits.signalFileByteCount
+        let start = max(0, stamp.byteCount - limit)
+        guard let file = try? File(path, O_RDONLY | O_NONBLOCK),
+            let bytes = try? file.read(at: start, count: limit)
+        else { return }
+        var lines = bytes.split(separator: 0x0A)[...]
+        // The first line is cut.
+        if start > 0 { lines = lines.dropFirst() }
+        for line in lines { SignalLine.read(Array(line), into: &vehicle) }
+    }
+
+    // MARK: for people
+
+    /// Every signal with its value and source; `-` if there is none.
+    public var readings: [SignalReading] {
+        let fromVehicle = "vehicle"
+        func reading(_ name: String, _ value: String?, _ source: String?) -> SignalReading {
+            SignalReading(
+                name: name, value: value ?? "-", source: value == nil ? "-" : source ?? "-")
+        }
+        func percent(_ value: Int?) -> String? { value.map { "\($0) %" } }
+        func celsius(_ value: Int?) -> String? { value.map { "\($0) C" } }
+        func yes(_ value: Bool?) -> String? { value.map { $0 ? "yes" : "no" } }
+        let pause: String? =
+            switch signals.pause {
+            case .untilResumed: "until resumed"
+            case .secondsLeft(let seconds): "for \(durationText(seconds: seconds))"
+            case nil: "no"
+            }
+        let ofCard = [
+            reading("card's load", percent(card?.usePercent), card?.source),
+            reading("card's warmth", celsius(card?.celsius), card?.source),
+        ]
+        return [
+            reading("foreign load", percent(processorPercent), settings.root + "/proc/stat"),
+            reading(
+                "user idle", signals.userIdleSeconds.map { durationText(seconds: $0) },
+                slow.userIdle?.source),
+            reading(
+                "battery", percent(signals.batteryPercent),
+                vehicle.batteryPercent == nil ? slow.power.percent?.source : fromVehicle),
+            reading(
+                "charging", yes(signals.isCharging),
+                vehicle.isCharging == nil ? slow.power.isCharging?.source : fromVehicle),
+            reading(
+                "battery full", yes(signals.isBatteryFull),
+                vehicle.isCharging == nil ? slow.power.isFull?.source : fromVehicle),
+            reading(
+                "battery warmth", celsius(signals.batteryCelsius),
+                vehicle.batteryCelsius == nil ? slow.power.celsius?.source : fromVehicle),
+            reading("hottest zone", celsius(slow.zone?.value), slow.zone?.source),
+            reading("metered line", yes(signals.isMetered), slow.metered?.source),
+            reading(
+                "traffic today", signals.trafficByteCount.map { "\($0) bytes" },
+                directory?.file("traffic")),
+            reading("time of day", signals.minuteOfDay.map { Hours.clock($0) }, "local time"),
+            reading("moving", yes(signals.isMoving), fromVehicle),
+            reading("paused", pause, directory?.file("pause")),
+            reading(
+                "vehicle lines",
+                "\(vehicle.takenCount) taken, \(vehicle.unknownCount) unknown, "
+                    + "\(vehicle.malformedCount) malformed", settings.signalFile ?? "socket"),
+        ] + (settings.card == nil ? [] : ofCard)
+    }
+}

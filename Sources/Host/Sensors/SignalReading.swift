@@ -1,0 +1,12 @@
+/// One signal as people see it.
+public struct SignalReading: Hashable, Sendable {
+    public var name: String
+    public var value: String
+    public var source: String
+
+    package init(name: String, value: String, source: String) {
+        self.name = name
+        self.value = value
+        self.source = source
+    }
+}

@@ -1,0 +1,399 @@
+import Glibc
+public import Identity
+import JSON
+import Networking
+public import Platform
+public import Presence
+public import Primitives
+
+/// The directory with everything that a node keeps between runs.
+///
+///     key            secrets, mode 0600, made at the first start
+///     sequence       above every sequence number that an earlier run signed
+///     peers          records of peers, for joining the mesh again
+///     joined         the invitation by which its node joined a swarm
+///     node.json      how to reach the running node; absent if none runs
+///     lock           locked by the running node
+///     presence.sock  the running node's socket: see ControlSocket
+///     pause          `until resumed`, or `until SECONDS` since 1970; absent if not paused
+///     traffic        `DAY BYTES`: the local day since 1970, and the bytes sent and received in it
+///     models/        see ModelStore
+///     prompters/     a directory with a key for each `bored prompt --as NAME`
+public struct DataDirectory: Sendable {
+    public let path: String
+    private let reservation: NumberedFolder.Reservation?
+
+    /// Makes the directory (mode 0700) where it is absent. In a path such as `/data/node-#` the
+    /// last character stands for a number: see NumberedFolder.
+    public init(_ path: String) throws(DataError) {
+        guard !path.isEmpty else {
+            throw DataError(
+                "This user has no home folder for keys and models: name a folder by --data or "
+                    + "BORED_DATA.")
+        }
+        let numbered = try NumberedFolder(path)
+        let path = numbered?.path ?? path
+        self.path = path.count > 1 && path.hasSuffix("/") ? String(path.dropLast()) : path
+        reservation = numbered?.reservation
+        do {
+            try Files.makeDirectory(self.path, mode: 0o700)
+        } catch {
+            throw DataError("The data directory \(path) can't be made: \(error.reason).")
+        }
+        guard Files.isDirectory(self.path) else {
+            throw DataError("\(path) is a file: a data directory is wanted.")
+        }
+        guard unsafe access(self.path, R_OK | W_OK | X_OK) == 0 else {
+            let reason = SystemError.last("access").reason
+            let remedy = UserAccount.remedy(for: self.path).map { " (\($0))" } ?? ""
+            throw DataError("The data directory \(path) can't be used: \(reason)\(remedy).")
+        }
+    }
+
+    /// `BORED_DATA`, or `.bored` in the home directory: that of `HOME`, or of the user database
+    /// where a service manager sets none. Empty if there is no home either.
+    public static func defaultPath(environment: (String) -> String?) -> String {
+        if let path = environment("BORED_DATA"), !path.isEmpty { return path }
+        if let home = environment("HOME"), !home.isEmpty { return home + "/.bored" }
+        let home = UserAccount.current.home
+        return !home.isEmpty && home != "/" && Files.isDirectory(home) ? home + "/.bored" : ""
+    }
+
+    package func file(_ name: String) -> String { path + "/" + name }
+}
+
+// MARK: one node at a time
+
+/// The lock of the process that uses a data directory; released when it ends, however it ends.
+public struct DataLock: ~Copyable, Sendable {
+    private let lock: FileLock
+    fileprivate init(_ lock: consuming FileLock) { self.lock = lock }
+}
+
+extension DataDirectory {
+    /// Locks the directory for this process. Throws `sentence` if another process has the lock.
+    public func lock(otherwise sentence: String? = nil) throws(DataError) -> DataLock {
+        if let lock = reservation?.take() { return DataLock(lock) }
+        // `runningNode` of another process may hold the lock for microseconds.
+        for attempt in 0..<6 {
+            if attempt > 0 { usleep(10_000) }
+            do {
+                let file = try File(self.file("lock"), O_RDWR | O_CREAT, mode: 0o600)
+                if let lock = FileLock(file) {
+                    // That of a node that was killed.
+                    try Files.remove(self.file("node.json"))
+                    return DataLock(lock)
+                }
+            } catch {
+                throw DataError(error)
+            }
+        }
+        throw DataError(
+            sentence
+                ?? "Another node uses the data directory \(path): stop it, or give this one "
+                + "another by --data.")
+    }
+
+    /// The directory with the key of a named client identity. Traps if the name is not one.
+    public func clientIdentity(named name: String) throws(DataError) -> DataDirectory {
+        precondition(Self.isIdentityName(name))
+        return try DataDirectory(DataDirectory(file("prompters")).file(name))
+    }
+
+    /// Up to 64 letters, digits, - and _.
+    public static func isIdentityName(_ name: String) -> Bool {
+        (1...Limits.clientNameByteCount).contains(name.utf8.count)
+            && name.utf8.allSatisfy { byte in
+                switch byte {
+                case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"),
+                    UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "-"), UInt8(ascii: "_"):
+                    true
+                default: false
+                }
+            }
+    }
+}
+
+// MARK: peers
+
+extension DataDirectory {
+    /// Saves records of peers for the next start, at most `Limits.keptPeerCount` of them.
+    public func keep(peers: [NodeRecord]) throws(DataError) {
+        var writer = ByteWriter(reserving: 4_096)
+        writer.write(Self.peersVersion)
+        let kept = peers.prefix(Limits.keptPeerCount)
+        writer.writeVarint(kept.count)
+        for record in kept { writer.write(record) }
+        do { try Files.write(writer.bytes, to: file("peers"), mode: 0o600, isDurable: false) } catch
+        {
+            throw DataError(error)
+        }
+    }
+
+    /// The saved records; none if the file is absent or damaged, since peers can be found
+    /// otherwise. The node checks the signature of each before it uses it.
+    public func keptPeers() -> [NodeRecord] {
+        let limit = Limits.keptPeerCount * (Limits.recordByteCount + 2) + 16
+        guard let bytes = try? Files.read(file("peers"), limit: limit) else { return [] }
+        return (try? Self.decodePeers(bytes)) ?? []
+    }
+
+    private static let peersVersion: UInt8 = 1
+
+    private static func decodePeers(_ bytes: [UInt8]) throws(WireError) -> [NodeRecord] {
+        var reader = ByteReader(bytes)
+        guard try reader.readUInt8() == peersVersion else { throw .invalid }
+        var records: [NodeRecord] = []
+        for _ in 0..<(try reader.readCount(limit: Limits.keptPeerCount)) {
+            records.append(try reader.readRecord())
+        }
+        try reader.finish()
+        return records
+    }
+}
+
+// MARK: the key
+
+/// A node's secrets on disk.
+///
+///     0   8  "boredkey"
+///     8   1  version, 1
+///     9  32  Ed25519 seed
+///     41 32  X25519 secret
+///     73  8  puzzle nonce
+///     81 32  checksum: BLAKE2b-256 of the 81 bytes before
+enum KeyFile {
+    private static let magic = Array("boredkey".utf8)
+    private static let version: UInt8 = 1
+    static let byteCount = 113
+
+    static func encode(_ keys: NodeKeys) -> [UInt8] {
+        var writer = ByteWriter(reserving: byteCount)
+        writer.write(magic)
+        writer.write(version)
+        writer.write(keys.signingSeed.bytes)
+        writer.write(keys.agreementSecret.bytes)
+        writer.write(keys.puzzleNonce)
+        writer.write(Digest.of(writer.bytes, for: .token))
+        return writer.bytes
+    }
+
+    /// The keys, or what is wrong with the bytes.
+    static func decode(_ bytes: [UInt8]) throws(DataError) -> NodeKeys {
+        guard bytes.starts(with: magic), bytes.count > magic.count else {
+            throw DataError("it is not a key file")
+        }
+        guard bytes[magic.count] == version else {
+            throw DataError("its version \(bytes[magic.count]) is not \(version)")
+        }
+        guard bytes.count == byteCount,
+            Digest.of(Array(bytes.dropLast(32)), for: .token).bytes == Array(bytes.suffix(32))
+        else { throw DataError("it is damaged") }
+        var reader = ByteReader(bytes[9..<81])
+        guard let seed = try? reader.readBytes(32), let secret = try? reader.readBytes(32),
+            let nonce = try? reader.readUInt64()
+        else { throw DataError("it is damaged") }
+        return NodeKeys(
+            signingSeed: Bytes32(seed), agreementSecret: Bytes32(secret), puzzleNonce: nonce)
+    }
+}
+
+extension DataDirectory {
+    /// This node's keys, generated at its first start.
+    ///
+    /// Throws if other users may read the file, or if it is damaged: a node never takes a new
+    /// identity silently.
+    public func keys(puzzleBitCount: Int = Limits.puzzleBitCount) throws(DataError) -> NodeKeys {
+        let path = file("key")
+        do {
+            if let bytes = try Files.read(path, limit: 4_096) { return try read(bytes, at: path) }
+            let keys = NodeKeys.make(
+                entropy: SystemEntropy.bytes(64), puzzleBitCount: puzzleBitCount)
+            if try Files.create(KeyFile.encode(keys), at: path, mode: 0o600) { return keys }
+            // Another process has made the keys in the same moment.
+            guard let bytes = try Files.read(path, limit: 4_096) else {
+                throw DataError("The key file \(path) is gone again.")
+            }
+            return try read(bytes, at: path)
+        } catch let error as SystemError {
+            throw DataError("The key file can't be used: \(error).")
+        } catch let error as DataError {
+            throw error
+        } catch {
+            throw DataError("\(error)")
+        }
+    }
+
+    private func read(_ bytes: [UInt8], at path: String) throws(DataError) -> NodeKeys {
+        if let (mode, _) = Files.permissions(path), mode & 0o077 != 0,
+            Files.keepsPermissions(in: self.path)
+        {
+            throw DataError(
+                "The key file \(path) may be read by others (mode \(String(mode, radix: 8))): "
+                    + "run chmod 600 \(path), and think about whether the key is still a secret.")
+        }
+        do { return try KeyFile.decode(bytes) } catch {
+            throw DataError(
+                "The key file \(path) can't be used, \(error): restore it, or move it away to "
+                    + "start with a new identity.")
+        }
+    }
+}
+
+// MARK: sequences
+
+/// Sequence numbers of signed records. They begin at the wall clock's milliseconds and grow more
+/// slowly than the clock, so a restarted node's records are newer than its earlier ones. The file
+/// `sequence` keeps that true if the clock is set back.
+extension DataDirectory {
+    /// Numbers that may be used until the next call of `noteSequence`: a node makes two a minute.
+    private static let marginMilliseconds: UInt64 = 120_000
+
+    /// The first sequence number of a node that starts now.
+    public func firstSequence(wallMilliseconds: UInt64) -> UInt64 {
+        let limit = 32
+        guard let bytes = try? Files.read(file("sequence"), limit: limit),
+            let noted = UInt64(String(decoding: bytes, as: UTF8.self)), noted < .max / 4
+        else { return wallMilliseconds }
+        return max(wallMilliseconds, noted + 1)
+    }
+
+    /// Records that numbers up to this one, and soon some above it, are used.
+    public func noteSequence(_ sequence: UInt64) throws(DataError) {
+        let text = String(sequence + Self.marginMilliseconds)
+        do {
+            try Files.write(Array(text.utf8), to: file("sequence"), mode: 0o600, isDurable: false)
+        } catch {
+            // The clock alone makes the next numbers higher: a full disk stops no node.
+            if !error.isOfFullDisk { throw DataError(error) }
+        }
+    }
+}
+
+// MARK: the node that runs here
+
+/// How to reach the running node of a data directory: the contents of `node.json`.
+public struct RunningNode: Hashable, Sendable {
+    public var address: PeerAddress
+    public var processID: Int
+    public var swarm: String
+    public var id: NodeID
+    /// The names of what it serves, in its owner's order.
+    public var models: [String]
+
+    public init(
+        address: PeerAddress, processID: Int, swarm: String, id: NodeID, models: [String] = []
+    ) {
+        self.address = address
+        self.processID = processID
+        self.swarm = swarm
+        self.id = id
+        self.models = models
+    }
+
+    /// One line of JSON. Programs in other containers of this machine have no way to a node by
+    /// loopback, so it names the network that the node is in, and its addresses for others.
+    public var json: String {
+        let outside = reachableAddresses(of: address).filter { !$0.isLoopback }
+        return "{\"address\":\(JSONText.quoted(address.description)),\"pid\":\(processID),"
+            + "\"swarm\":\(JSONText.quoted(swarm)),\"id\":\(JSONText.quoted(id.description)),"
+            + "\"models\":[\(models.map(JSONText.quoted).joined(separator: ","))],"
+            + "\"network\":\(JSONText.quoted(Files.linkTarget(Self.networkLink) ?? "")),"
+            + "\"outside\":\(JSONText.quoted(outside.first?.description ?? ""))}\n"
+    }
+
+    package init?(json bytes: [UInt8]) {
+        guard let value = try? JSONValue(parsing: bytes),
+            let bound = value["address"]?.string.flatMap({ PeerAddress($0) }),
+            let processID = value["pid"]?.integer, let swarm = value["swarm"]?.string,
+            let id = value["id"]?.string.flatMap({ Bytes32(hexadecimal: $0) })
+        else { return nil }
+        let network = value["network"]?.string ?? ""
+        let isNear = network.isEmpty || network == Files.linkTarget(Self.networkLink)
+        let outside = value["outside"]?.string.flatMap { PeerAddress($0) }
+        self.init(
+            address: isNear ? bound : outside ?? bound, processID: processID, swarm: swarm,
+            id: NodeID(id), models: value["models"]?.array?.compactMap(\.string) ?? [])
+    }
+
+    /// Names the network namespace of this process (namespaces(7)).
+    private static let networkLink = "/proc/self/ns/net"
+}
+
+extension DataDirectory {
+    /// Writes `node.json`. Only the process that holds the lock can. On a full disk the node runs
+    /// without, and other commands need its address.
+    public func announce(_ node: RunningNode, holding lock: borrowing DataLock) throws(DataError) {
+        do {
+            try Files.write(Array(node.json.utf8), to: file("node.json"), isDurable: false)
+        } catch {
+            if !error.isOfFullDisk { throw DataError(error) }
+        }
+    }
+
+    /// Removes `node.json`.
+    public func withdraw(holding lock: borrowing DataLock) {
+        // A file that stays is recognised as stale, because nobody holds the lock.
+        try? Files.remove(file("node.json"))
+    }
+
+    /// The node that runs with this directory, also in another container; nil if there is none.
+    public func runningNode() -> RunningNode? {
+        guard let bytes = try? Files.read(file("node.json"), limit: 4_096),
+            let node = RunningNode(json: bytes), let lock = try? File(file("lock"), O_RDWR),
+            lock.isLocked
+        else { return nil }
+        return node
+    }
+}
+
+// MARK: the owner's pause and the day's traffic
+
+extension DataDirectory {
+    /// Pauses the node of this directory, whether it runs now or starts later.
+    ///
+    /// - Parameter end: seconds since 1970; nil for a pause until `resume`.
+    public func pause(until end: UInt64?) throws(DataError) {
+        let text = "until " + (end.map(String.init) ?? "resumed") + "\n"
+        do { try Files.write(Array(text.utf8), to: file("pause")) } catch {
+            // An empty file needs no room, and is a pause as well.
+            if end == nil, (try? File(file("pause"), O_WRONLY | O_CREAT)) != nil { return }
+            let hint = end == nil ? "" : " Without --for there is room for it."
+            throw DataError("The pause can't be kept: \(DataError(error))\(hint)")
+        }
+    }
+
+    public func resume() throws(DataError) {
+        do { try Files.remove(file("pause")) } catch {
+            throw DataError("The pause can't be ended: \(error).")
+        }
+    }
+
+    /// The pause at this time of the wall clock. A file that can't be read counts as one: somebody
+    /// wanted it.
+    public func pause(at wallSeconds: UInt64) -> Pause? {
+        guard let bytes = try? Files.read(file("pause"), limit: 64) else {
+            return Files.byteCount(file("pause")) == nil ? nil : .untilResumed
+        }
+        let words = String(decoding: bytes, as: UTF8.self).split { $0.isWhitespace }
+        guard words.count == 2, words[0] == "until", let end = UInt64(words[1]) else {
+            return .untilResumed
+        }
+        return end > wallSeconds
+            ? .secondsLeft(Int(min(end - wallSeconds, 1 << 40))) : nil
+    }
+
+    /// The saved traffic of this local day.
+    package func traffic(onDay day: Int) -> UInt64 {
+        guard let bytes = try? Files.read(file("traffic"), limit: 64) else { return 0 }
+        let words = String(decoding: bytes, as: UTF8.self).split { $0.isWhitespace }
+        guard words.count == 2, Int(words[0]) == day, let count = UInt64(words[1]) else { return 0 }
+        return count
+    }
+
+    /// Saves the traffic of this local day.
+    package func keep(traffic count: UInt64, onDay day: Int) throws(SystemError) {
+        try Files.write(
+            Array("\(day) \(count)\n".utf8), to: file("traffic"), mode: 0o600, isDurable: false)
+    }
+}

@@ -1,0 +1,183 @@
+public import Checkpoints
+public import Platform
+import Primitives
+import Wire
+
+/// Opens model files by their path.
+public enum ModelFiles {
+    /// Whether there is a file or a folder at this path.
+    public static func isThere(_ path: String) -> Bool {
+        Files.isDirectory(path) || Files.byteCount(path) != nil
+    }
+
+    /// Opens a GGUF file (any part of a split one opens all of them, and a folder with one model
+    /// that one), a Hugging Face directory (also by one of its safetensors files), or a tokenizer
+    /// alone: a directory without weights, or a `.json` or `.model` file. A file called
+    /// `tokenizer.json` or `tokenizer.model` is read with the other files of its directory.
+    ///
+    /// Files are mapped into memory, not loaded. The error names the file and the place in it.
+    public static func open(_ path: String) throws(DataError) -> Checkpoint {
+        do {
+            if Files.isDirectory(path) { return try openDirectory(path) }
+            if path.hasSuffix(".safetensors") { return try openDirectory(Files.parent(of: path)) }
+            if path.hasSuffix(".json") || path.hasSuffix(".model") {
+                return try openTokenizer(path)
+            }
+            return try openGGUF(path)
+        } catch let error as CheckpointError {
+            throw DataError("\(path) can't be read as a model. \(explained(error, at: path))")
+        } catch let error as DataError {
+            throw error
+        } catch let error as SystemError {
+            throw DataError("\(path) can't be read: \(error.reason).")
+        } catch {
+            throw DataError("\(path): \(error)")
+        }
+    }
+
+    /// The error, with what else at the path tells about it.
+    private static func explained(_ error: CheckpointError, at path: String) -> String {
+        let isFolder = Files.isDirectory(path)
+        switch error {
+        case .missingFile(let name, _):
+            let names = Files.list(isFolder ? path : Files.parent(of: path))
+            let hint = OtherFiles.hint(names, missing: name) ?? OtherFiles.hint(names)
+            return "\(error)" + (hint.map { " " + $0 } ?? "")
+        case .malformed(_, offset: 0, _, _) where !isFolder:
+            return "\(OtherFiles.error(forNamed: Files.name(of: path)) ?? error)"
+        default: return "\(error)"
+        }
+    }
+
+    private static func isGGUF(_ name: String) -> Bool { name.lowercased().hasSuffix(".gguf") }
+
+    /// The names of a folder's files, without companions of others.
+    private static func modelFiles(in folder: String) -> [String] {
+        Files.list(folder).filter { !$0.hasPrefix(SafetensorsDirectory.companionStart) }
+    }
+
+    /// The files of the model at this path, as far as they are there.
+    static func parts(of path: String) -> [String] {
+        guard Files.isDirectory(path) else {
+            return ((try? parts(ofGGUF: path)) ?? [path]).filter { Files.byteCount($0) != nil }
+        }
+        return modelFiles(in: path).filter { name in
+            SafetensorsDirectory.isWanted(name) || isGGUF(name)
+        }.map { path + "/" + $0 }
+    }
+
+    private static func openDirectory(_ path: String) throws -> Checkpoint {
+        let folder = path.hasSuffix("/") ? String(path.dropLast()) : path
+        let ownName = folderName(path)
+        var regions: [NamedRegion] = []
+        for name in modelFiles(in: folder) where SafetensorsDirectory.isWanted(name) {
+            // A hub's cache may have links to files that were never fetched.
+            guard Files.byteCount(folder + "/" + name) != nil else { continue }
+            regions.append(
+                NamedRegion(name: name, region: try MappedFile.open(folder + "/" + name)))
+        }
+        if !regions.contains(where: { $0.name.hasSuffix(".safetensors") }),
+            let file = try onlyGGUF(in: folder)
+        {
+            return try openGGUF(file)
+        }
+        // Weights in another format are named, should anybody want them.
+        regions += modelFiles(in: folder).filter { OtherFiles.isWeights($0) }.map {
+            NamedRegion(name: $0, region: Region([]))
+        }
+        func addFile(_ name: String) throws {
+            guard Files.byteCount(folder + "/" + name) != nil else { return }
+            regions.append(
+                NamedRegion(name: name, region: try MappedFile.open(folder + "/" + name)))
+        }
+        try addFile(SafetensorsDirectory.toolTemplateFile)
+        let names = regions.map(\.name)
+        if !names.contains(where: { $0.hasSuffix(".safetensors") }),
+            names.contains(where: { SafetensorsDirectory.isVocabulary($0) })
+        {
+            return try SafetensorsDirectory.openVocabulary(regions, name: ownName)
+        }
+        let others = try SafetensorsDirectory.moduleFiles { name throws(CheckpointError) in
+            try regions.first { $0.name == name }?.json()
+        }
+        for name in others { try addFile(name) }
+        return try SafetensorsDirectory.open(regions, name: ownName)
+    }
+
+    /// The GGUF file of a folder, or the first part of one in several; nil where there is none.
+    /// Throws where there are several models.
+    private static func onlyGGUF(in folder: String) throws -> String? {
+        let files = modelFiles(in: folder).filter { name in
+            // What reads images beside a model has a file of its own, by this name.
+            isGGUF(name) && !name.contains("mmproj")
+                && (PartName(name).map { $0.number == 1 } ?? true)
+        }
+        guard files.count > 1 else { return files.first.map { folder + "/" + $0 } }
+        throw DataError(
+            "\(folder) has \(files.count) models: name one, such as \(folder)/\(files[0]).")
+    }
+
+    private static func openTokenizer(_ path: String) throws -> Checkpoint {
+        let name = Files.name(of: path)
+        let usual = path.hasSuffix(".json") ? "tokenizer.json" : "tokenizer.model"
+        var regions = [NamedRegion(name: usual, region: try MappedFile.open(path))]
+        if name == usual {
+            let folder = path.contains("/") ? String(path.dropLast(name.utf8.count + 1)) : "."
+            let others = modelFiles(in: folder.isEmpty ? "/" : folder)
+            for other in others where SafetensorsDirectory.isWanted(other) {
+                guard other != usual, !other.hasSuffix(".safetensors") else { continue }
+                regions.append(
+                    NamedRegion(name: other, region: try MappedFile.open(folder + "/" + other)))
+            }
+        }
+        return try SafetensorsDirectory.openVocabulary(regions, name: name)
+    }
+
+    private static func openGGUF(_ path: String) throws -> Checkpoint {
+        let regions = try parts(ofGGUF: path).map { part in
+            NamedRegion(name: Files.name(of: part), region: try MappedFile.open(part))
+        }
+        return try GGUF.open(regions)
+    }
+
+    /// The files of the model that a GGUF file belongs to, in their order. How many there are says
+    /// the file: a name such as `model-00001-of-00002.gguf` may be left from before they were
+    /// joined.
+    private static func parts(ofGGUF path: String) throws -> [String] {
+        let file = NamedRegion(name: Files.name(of: path), region: try MappedFile.open(path))
+        let (index, count) = try GGUF.part(file)
+        guard count > 1 else { return [path] }
+        let folder = path.hasSuffix("/" + file.name) ? path.dropLast(file.name.utf8.count) : ""
+        guard let name = PartName(file.name), name.count == count, name.number == index + 1 else {
+            return try renamedParts(of: file, count: count, in: String(folder))
+        }
+        return try (1...count).map { number in
+            let part = name.name(ofPart: number)
+            guard Files.byteCount(folder + part) != nil else {
+                throw CheckpointError.missingFile(name: part, wantedBy: file.name)
+            }
+            return folder + part
+        }
+    }
+
+    /// The other parts of a file whose name doesn't tell theirs: those of its folder that say they
+    /// are parts of as many. Throws where one is missing or there are two of it.
+    private static func renamedParts(
+        of file: NamedRegion, count: Int, in folder: String
+    ) throws -> [String] {
+        var paths: [Int: [String]] = [:]
+        for name in modelFiles(in: folder.isEmpty ? "." : folder) where isGGUF(name) {
+            let other = NamedRegion(name: name, region: try MappedFile.open(folder + name))
+            guard let part = try? GGUF.part(other), part.count == count else { continue }
+            paths[part.index, default: []].append(folder + name)
+        }
+        return try (0..<count).map { index in
+            guard let found = paths[index], found.count == 1 else {
+                throw CheckpointError.missingFile(
+                    name: "part \(index + 1) of \(count), under the name that it had,",
+                    wantedBy: file.name)
+            }
+            return found[0]
+        }
+    }
+}

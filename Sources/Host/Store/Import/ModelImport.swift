@@ -1,0 +1,309 @@
+public import Checkpoints
+import Glibc
+public import Identity
+public import Platform
+import Primitives
+import Synchronization
+import Tokenizers
+public import Transformers
+public import Wire
+
+/// The progress of an import.
+public struct ImportProgress: Hashable, Sendable {
+    public var pieceCount: Int
+    public var finishedPieceCount: Int
+    /// Tensors of the checkpoint in finished pieces, and in all pieces.
+    public var finishedTensorCount: Int
+    public var tensorCount: Int
+    /// Bytes of finished pieces, and of all.
+    public var byteCount: UInt64
+    public var totalByteCount: UInt64
+}
+
+extension ModelStore {
+    /// Converts a checkpoint into pieces and a manifest, stores them, and returns the manifest.
+    ///
+    /// The digest depends only on the checkpoint and the name. It takes the memory of a few blocks
+    /// (`Limits.importBlockByteCount`), however large the model is. The manifest is written last.
+    /// An import that throws takes its pieces away again; what a crash leaves, the next import by
+    /// hand takes away.
+    ///
+    /// - Parameters:
+    ///   - isDurable: waits until the disk has everything; not needed for what can be imported
+    ///     again.
+    ///   - isNameUnique: throws if another model has the name, before the work if sizes tell.
+    ///   - source: where the files are, by which the model can be found again.
+    ///   - progress: called after each block and each piece.
+    public func importModel(
+        _ checkpoint: Checkpoint, name: String? = nil, keys: NodeKeys, isDurable: Bool = true,
+        isNameUnique: Bool = false, source: ModelFiles.Source? = nil,
+        progress: (ImportProgress) -> Void = { _ in }
+    ) throws(DataError) -> SignedManifest {
+        let builder = try Self.builder(of: checkpoint)
+        let planned = try Self.manifest(
+            of: checkpoint, name: name, shape: builder.shape,
+            pieces: (0..<builder.pieceCount).map { index in
+                PieceEntry(
+                    byteCount: UInt64(builder.layout(of: index).byteCount), root: Digest(.zero))
+            })
+        let lock = try lockForChange()
+        var namesakes = Namesakes(of: planned, in: isNameUnique ? models() : [])
+        try namesakes.requireOne()
+        if isNameUnique { try removeUnused() }
+        try attempt { () throws(SystemError) in try Files.makeDirectory(files.path) }
+        if namesakes.isEmpty { try requireRoom(for: planned) }
+        var made: [PieceEntry] = []
+        do {
+            let entries = try makePieces(
+                builder, isDurable: isDurable, &namesakes, made: &made, progress)
+            let manifest = try Self.manifest(
+                of: checkpoint, name: name, shape: builder.shape, pieces: entries)
+            let signed = SignedManifest(manifest, keys: keys)
+            try add(signed, isDurable: isDurable)
+            try keep(SamplingDefaults(checkpoint), of: manifest.digest)
+            try markKept(manifest.digest, source)
+            _ = consume lock
+            return signed
+        } catch {
+            if !made.isEmpty { try? removeUnused(among: made.map(\.root)) }
+            throw error
+        }
+    }
+
+    /// The pieces of a model, in memory.
+    public static func pieces(of checkpoint: Checkpoint) throws(DataError) -> [[UInt8]] {
+        let builder = try builder(of: checkpoint)
+        var pieces: [[UInt8]] = []
+        for index in 0..<builder.pieceCount {
+            pieces.append(
+                try explained { () throws(ModelError) in try builder.build(index) })
+        }
+        return pieces
+    }
+
+    /// A whole model in memory, from the same pieces as an import makes. A checkpoint without a
+    /// tokenizer gives one that knows ids but no texts.
+    public static func localModel(of checkpoint: Checkpoint) throws(DataError) -> LocalModel {
+        do {
+            return try LocalModel(try builder(of: checkpoint, mayHaveNoTokenizer: true))
+        } catch let error as DataError {
+            throw error
+        } catch {
+            throw DataError("The model can't be used: \(sentence(of: error)).")
+        }
+    }
+
+    /// The manifest that an import of these pieces would make.
+    public static func manifest(
+        of checkpoint: Checkpoint, name: String? = nil, pieces: [[UInt8]]
+    ) throws(DataError) -> ModelManifest {
+        let shape = try builder(of: checkpoint).shape
+        return try manifest(
+            of: checkpoint, name: name, shape: shape,
+            pieces: pieces.map { PieceEntry.digests(of: $0).entry })
+    }
+}
+
+// MARK: steps
+
+/// Other models that have the name which an import wants. Only one that turns out to be the same
+/// may have it.
+private struct Namesakes {
+    private let name: String
+    /// The one that is told of.
+    private let first: ModelManifest?
+    /// Those that are like the imported model as far as it is known.
+    private var alike: [ModelManifest]
+
+    /// `planned` has all that is known before the work: everything but the hashes of the pieces.
+    init(of planned: ModelManifest, in models: [StoredModel]) {
+        name = planned.name
+        let all = models.map(\.manifest).filter { $0.name == planned.name }
+        first = all.first
+        alike = all.filter { other in
+            other.license == planned.license && other.shape == planned.shape
+                && other.pieces.map(\.byteCount) == planned.pieces.map(\.byteCount)
+        }
+    }
+
+    var isEmpty: Bool { first == nil }
+
+    mutating func compare(_ entry: PieceEntry, at index: Int) throws(DataError) {
+        alike.removeAll { $0.pieces[index] != entry }
+        try requireOne()
+    }
+
+    /// Throws if there are models of the name, and the imported one is none of them.
+    func requireOne() throws(DataError) {
+        guard let first, alike.isEmpty else { return }
+        throw DataError(
+            "The store has another model '\(name)', \(first.digest.short): give this one another "
+                + "name with --name, or take that one out with bored model remove.")
+    }
+}
+
+extension ModelStore {
+    private func makePieces(
+        _ builder: PieceBuilder, isDurable: Bool, _ namesakes: inout Namesakes,
+        made: inout [PieceEntry], _ progress: (ImportProgress) -> Void
+    ) throws(DataError) -> [PieceEntry] {
+        var entries: [PieceEntry] = []
+        var state = ImportProgress(builder)
+        let maker = try attempt { () throws(SystemError) in try PieceMaker(builder) }
+        defer { maker.finish() }
+        for index in 0..<builder.pieceCount {
+            let (entry, isNew) = try keepNext(of: maker, isDurable: isDurable) { byteCount in
+                var part = state
+                part.byteCount += UInt64(byteCount)
+                progress(part)
+            }
+            if isNew { made.append(entry) }
+            try namesakes.compare(entry, at: index)
+            entries.append(entry)
+            state.finishedPieceCount += 1
+            state.finishedTensorCount += builder.layout(of: index).tensorCount
+            state.byteCount += entry.byteCount
+            progress(state)
+        }
+        return entries
+    }
+
+    /// Throws if the disk has no room for the model's pieces.
+    private func requireRoom(for planned: ModelManifest) throws(DataError) {
+        let byteCount = planned.pieces.reduce(UInt64(0)) { $0 + $1.byteCount }
+        guard let free = Files.diskRoom(at: files.path)?.free, free < byteCount else { return }
+        let unit = UInt64(1 << 20)
+        throw DataError(
+            "The model takes \(byteCount / unit + 1) MiB, and \(files.path) has room for "
+                + "\(free / unit): make room, or name a folder on another disk with --data.")
+    }
+
+    /// Reads the checkpoint's parameters and tokenizer. Throws if the model can't be run.
+    public static func builder(
+        of checkpoint: Checkpoint, mayHaveNoTokenizer: Bool = false
+    ) throws(DataError) -> PieceBuilder {
+        do {
+            try checkpoint.requireTextModel()
+            let tokenizer: TokenizerModel
+            if mayHaveNoTokenizer, try TokenizerModel.isAbsent(in: checkpoint) {
+                let count: Int
+                do {
+                    count = try ModelShape(checkpoint).vocabularySize
+                } catch ModelError.checkpoint(let error) {
+                    throw error
+                }
+                tokenizer = TokenizerModel(
+                    withoutTexts: count,
+                    eosIDs: try checkpoint.endTokenIDs(vocabularySize: count))
+            } else {
+                tokenizer = try TokenizerModel(checkpoint)
+            }
+            return try PieceBuilder(checkpoint, tokenizerBytes: tokenizer.encode())
+        } catch let error as CheckpointError {
+            throw DataError("\(error)")
+        } catch {
+            throw DataError("The model can't be imported: \(sentence(of: error)).")
+        }
+    }
+
+    /// Runs a step of an import; an error becomes a sentence for people.
+    private static func explained<Result>(
+        _ step: () throws(ModelError) -> Result
+    ) throws(DataError) -> Result {
+        do { return try step() } catch {
+            throw DataError("The model can't be imported: \(sentence(of: error)).")
+        }
+    }
+
+    /// An error in words for people, to end a sentence with.
+    public static func sentence(of error: any Error) -> String {
+        let words =
+            switch error as? ModelError {
+            case .checkpoint(let error): "\(error)"
+            case .malformedShape:
+                "another version of bored imported it; take it out by its digest with bored model "
+                    + "remove, and import it again"
+            case .unsupported(let words): words
+            case .invalidShape(let words): "its shape can't be run: \(words)"
+            case .wrongPieceSize, .wrongPieceHeader:
+                "a piece is another than its shape says; take it out with bored model remove, and "
+                    + "import it again"
+            case .tokenizer(let error): "\(error)"
+            case nil: "\(error)"
+            }
+        return words.hasSuffix(".") ? String(words.dropLast()) : words
+    }
+
+    private static func manifest(
+        of checkpoint: Checkpoint, name: String?, shape: ModelShape, pieces: [PieceEntry]
+    ) throws(DataError) -> ModelManifest {
+        let metadata = checkpoint.metadata
+        let given = (try? metadata.string("general.name")) ?? nil
+        let license = (try? metadata.string("general.license")) ?? nil
+        let name = name ?? usableName(given ?? "unnamed")
+        guard isUsableName(name) else {
+            throw DataError("A model needs a name: give one by --name.")
+        }
+        let manifest = ModelManifest(
+            version: shape.codingVersion, name: name, license: cut(plain(license ?? "")),
+            layerCount: shape.layerCount,
+            hiddenSize: shape.rowSize, shape: shape.encoded, pieces: pieces)
+        guard manifest.encoded.count <= Limits.manifestByteCount else {
+            throw DataError("The model has too many layers for a manifest.")
+        }
+        return manifest
+    }
+
+    /// Writes the next piece, and tells how many bytes there are after each block but the last.
+    /// Whether the store has the piece already is known only by its hash, at the end.
+    private func keepNext(
+        of maker: PieceMaker, isDurable: Bool, tell: (Int) -> Void
+    ) throws(DataError) -> (entry: PieceEntry, isNew: Bool) {
+        var file: NewFile
+        do { file = try NewFile(at: files.imported, isDurable: isDurable) } catch {
+            throw DataError(error)
+        }
+        var digests: [Digest] = []
+        var isWhole = false
+        while !isWhole {
+            let part = try Self.explained { () throws(ModelError) in try maker.next() }
+            do { try file.append(part.block, count: part.byteCount) } catch {
+                throw DataError(error)
+            }
+            digests += part.chunkDigests
+            isWhole = part.isLast
+            maker.reuse(part.block)
+            if !isWhole { tell(file.byteCount) }
+        }
+        let entry = PieceEntry(
+            byteCount: UInt64(file.byteCount), root: PieceEntry.root(of: digests))
+        do {
+            try files.keep(chunkDigests: digests, of: entry, isDurable: isDurable)
+            guard !files.isComplete(entry) else { return (entry, false) }
+            try file.name(files.complete(entry.root))
+            files.noteChecked(entry.root)
+            try Files.remove(files.part(entry.root))
+        } catch {
+            throw DataError(error)
+        }
+        return (entry, true)
+    }
+}
+
+extension ImportProgress {
+    /// Nothing is done yet.
+    fileprivate init(_ builder: PieceBuilder) {
+        let layouts = (0..<builder.pieceCount).map { builder.layout(of: $0) }
+        pieceCount = layouts.count
+        tensorCount = layouts.reduce(0) { $0 + $1.tensorCount }
+        totalByteCount = layouts.reduce(0) { $0 + UInt64($1.byteCount) }
+        finishedPieceCount = 0
+        finishedTensorCount = 0
+        byteCount = 0
+    }
+}
+
+extension PieceLayout {
+    /// Sections that hold numbers.
+    fileprivate var tensorCount: Int { sections.count { $0.format != .bytes } }
+}

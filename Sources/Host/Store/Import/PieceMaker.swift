@@ -1,0 +1,219 @@
+import Identity
+import Platform
+import Primitives
+import Synchronization
+import Transformers
+import Wire
+
+/// A pipeline of threads that makes a model's pieces in order, one block at a time: while one block
+/// is written to the disk, others are hashed and the next one is converted. The hashing threads
+/// take turns; each has one block in work, and at most one waiting on either side.
+final class PieceMaker: Sendable {
+    /// The next bytes of a piece: a full block, except for the last one.
+    struct Part: Sendable {
+        let block: Block
+        let byteCount: Int
+        let isLast: Bool
+        /// Hashes of its chunks, once it is hashed.
+        var chunkDigests: [Digest] = []
+
+        fileprivate var hashed: Part {
+            var part = self
+            part.chunkDigests = block.withBytes(byteCount) { PieceEntry.chunkDigests(of: $0) }
+            return part
+        }
+    }
+
+    /// Input and output of one hashing thread.
+    private struct Lane: Sendable {
+        let made = SingleSlotChannel<Result<Part, ModelError>>()
+        let hashed = SingleSlotChannel<Result<Part, ModelError>>()
+
+        func serve() {
+            while let part = made.take()?.map(\.hashed), hashed.waitForRoom() {
+                hashed.put(part)
+            }
+        }
+
+        func close() {
+            made.close()
+            hashed.close()
+        }
+    }
+
+    private let lanes: [Lane]
+    private let pool = BlockPool()
+    private let threads: [PlainThread]
+    private let takenCount = Atomic(0)
+
+    /// Starts the threads, which begin with the first piece.
+    init(_ builder: PieceBuilder) throws(SystemError) {
+        let (lanes, pool) = ((0..<Limits.importHashThreadCount).map { _ in Lane() }, pool)
+        var threads: [PlainThread] = []
+        do throws(SystemError) {
+            for lane in lanes { threads.append(try PlainThread(name: "bored-hashes", lane.serve)) }
+            let line = BlockFiller(lanes: lanes.map(\.made), pool: pool)
+            threads.append(
+                try PlainThread(name: "bored-pieces") {
+                    var line = line
+                    line.make(builder)
+                })
+        } catch {
+            for lane in lanes { lane.close() }
+            for thread in threads { thread.join() }
+            throw error
+        }
+        self.lanes = lanes
+        self.threads = threads
+    }
+
+    /// The next part. Throws if the model has numbers that pieces can't hold. Called by one thread,
+    /// at most once for each part, and not after an error or `finish`.
+    func next() throws(ModelError) -> Part {
+        let (turn, _) = takenCount.wrappingAdd(1, ordering: .relaxed)
+        guard let part = lanes[turn % lanes.count].hashed.take() else {
+            preconditionFailure("it has been finished")
+        }
+        return try part.get()
+    }
+
+    /// Takes back a block that was written.
+    func reuse(_ block: Block) { pool.put(block) }
+
+    /// Stops the threads. Called once.
+    func finish() {
+        for lane in lanes { lane.close() }
+        for thread in threads { thread.join() }
+    }
+}
+
+/// What the converting thread does: fills blocks and gives them to the hashing threads in turn.
+private struct BlockFiller: Sendable {
+    private let lanes: [SingleSlotChannel<Result<PieceMaker.Part, ModelError>>]
+    private let pool: BlockPool
+    private var block: Block?
+    private var byteCount = 0
+    private var partCount = 0
+    /// Bytes of the current piece that are still to come.
+    private var leftByteCount = 0
+    private var isClosed = false
+
+    init(lanes: [SingleSlotChannel<Result<PieceMaker.Part, ModelError>>], pool: BlockPool) {
+        self.lanes = lanes
+        self.pool = pool
+    }
+
+    mutating func make(_ builder: PieceBuilder) {
+        for index in 0..<builder.pieceCount where !isClosed {
+            leftByteCount = builder.layout(of: index).byteCount
+            do throws(ModelError) {
+                try builder.build(index) { take($0) }
+            } catch {
+                send(.failure(error))
+                return
+            }
+        }
+    }
+
+    private mutating func take(_ bytes: [UInt8]) {
+        var rest = bytes[...]
+        while !rest.isEmpty, !isClosed {
+            let block = block ?? pool.take()
+            self.block = block
+            let part = rest.prefix(Block.byteCount - byteCount)
+            block.write(part, at: byteCount)
+            rest = rest.dropFirst(part.count)
+            byteCount += part.count
+            leftByteCount -= part.count
+            guard byteCount == Block.byteCount || leftByteCount == 0 else { continue }
+            send(
+                .success(
+                    PieceMaker.Part(
+                        block: block, byteCount: byteCount, isLast: leftByteCount == 0)))
+            self.block = nil
+            byteCount = 0
+        }
+    }
+
+    private mutating func send(_ part: Result<PieceMaker.Part, ModelError>) {
+        let lane = lanes[partCount % lanes.count]
+        partCount += 1
+        guard lane.waitForRoom() else {
+            isClosed = true
+            return
+        }
+        lane.put(part)
+    }
+}
+
+/// Free blocks.
+private final class BlockPool: Sendable {
+    private let free = Mutex<[Block]>([])
+
+    func take() -> Block { free.withLock { $0.popLast() } ?? Block() }
+    func put(_ block: Block) { free.withLock { $0.append(block) } }
+}
+
+/// A channel of capacity one between two threads: the sender waits for room, the receiver for an
+/// element.
+final class SingleSlotChannel<Element: Sendable>: Sendable {
+    private struct Slot {
+        var element: Element?
+        var isClosed = false
+    }
+
+    private let slot = Mutex(Slot())
+    private let changes = EventCount()
+
+    /// Waits until the slot is empty; false if the channel is closed.
+    func waitForRoom() -> Bool {
+        while true {
+            let seen = changes.value
+            let (isFull, isClosed) = slot.withLock { ($0.element != nil, $0.isClosed) }
+            if isClosed { return false }
+            if !isFull { return true }
+            changes.wait(whileAt: seen, spinCount: 0)
+        }
+    }
+
+    func put(_ element: Element) {
+        slot.withLock { $0.element = element }
+        changes.advance()
+    }
+
+    /// Waits for an element; nil if the channel is closed.
+    func take() -> Element? {
+        while true {
+            let seen = changes.value
+            let (element, isClosed) = slot.withLock { ($0.element.take(), $0.isClosed) }
+            if isClosed { return nil }
+            if let element {
+                changes.advance()
+                return element
+            }
+            changes.wait(whileAt: seen, spinCount: 0)
+        }
+    }
+
+    func close() {
+        slot.withLock { $0.isClosed = true }
+        changes.advance()
+    }
+}
+
+extension PieceEntry {
+    /// The entry of a piece and the digests of its chunks.
+    static func digests(of bytes: [UInt8]) -> (entry: PieceEntry, digests: [Digest]) {
+        let digests = chunkDigests(of: bytes.span)
+        let entry = PieceEntry(byteCount: UInt64(bytes.count), root: root(of: digests))
+        return (entry, digests)
+    }
+
+    /// The digests of the chunks of a piece, or of whole chunks from it and its last one.
+    static func chunkDigests(of bytes: Span<UInt8>) -> [Digest] {
+        stride(from: 0, to: bytes.count, by: Limits.chunkByteCount).map { start in
+            let end = min(start + Limits.chunkByteCount, bytes.count)
+            return Digest.of(bytes.extracting(start..<end), for: .chunk)
+        }
+    }
+}

@@ -1,0 +1,158 @@
+import Glibc
+import Identity
+import Platform
+import Primitives
+import Wire
+
+/// The files of pieces, named by their root hashes.
+///
+///     ROOT         a complete piece
+///     ROOT.part    a piece that is being fetched: chunks at their offsets, the rest zeros
+///     ROOT.chunks  the hashes of all chunks, in order
+///     ROOT.checked what the complete file was like when its hashes were checked
+///     import.new   a piece that is being imported: its root is known when it is complete
+///
+/// Nothing records which chunks a `.part` file has: after a restart they are hashed again.
+struct PieceFiles: Sendable {
+    let path: String
+
+    func complete(_ root: Digest) -> String { "\(path)/\(root)" }
+    func part(_ root: Digest) -> String { "\(path)/\(root).part" }
+    func chunks(_ root: Digest) -> String { "\(path)/\(root).chunks" }
+    var imported: String { "\(path)/import.new" }
+
+    func isComplete(_ entry: PieceEntry) -> Bool {
+        Files.byteCount(complete(entry.root)) == Int(entry.byteCount)
+    }
+
+    /// The stored chunk hashes, if they match the root.
+    func chunkDigests(of entry: PieceEntry) throws(SystemError) -> [Digest]? {
+        let byteCount = entry.chunkCount * 32
+        guard let bytes = try Files.read(chunks(entry.root), limit: byteCount),
+            bytes.count == byteCount
+        else { return nil }
+        let digests = stride(from: 0, to: byteCount, by: 32).map {
+            Digest(Bytes32(bytes[$0..<$0 + 32]))
+        }
+        return entry.matches(chunkDigests: digests) ? digests : nil
+    }
+
+    func keep(
+        chunkDigests: [Digest], of entry: PieceEntry, isDurable: Bool = true
+    ) throws(SystemError) {
+        try Files.write(
+            chunkDigests.flatMap(\.bytes), to: chunks(entry.root), isDurable: isDurable)
+    }
+
+    /// Chunk `index` of an open file of `entry`.
+    static func readChunk(_ index: Int, of entry: PieceEntry, from file: borrowing File)
+        throws(SystemError) -> [UInt8]
+    {
+        try file.read(
+            at: index * Limits.chunkByteCount, count: entry.byteCount(ofChunk: index))
+    }
+
+    /// Removes every file of a piece.
+    func remove(_ root: Digest) throws(SystemError) {
+        try Files.remove(part(root))
+        try Files.remove(complete(root))
+        try Files.remove(chunks(root))
+        try Files.remove(mark(root))
+        // Half-written files of a process that was killed.
+        for path in [complete(root), chunks(root)] { try Files.remove(path + ".new") }
+    }
+
+    /// The roots of all pieces, in order.
+    func roots() -> [Digest] {
+        var roots: [Digest] = []
+        for name in Files.list(path) {
+            guard let root = Bytes32(hexadecimal: name.prefix(64)).map({ Digest($0) }) else {
+                continue
+            }
+            if roots.last != root { roots.append(root) }
+        }
+        return roots
+    }
+
+    // MARK: checked pieces
+
+    private func mark(_ root: Digest) -> String { complete(root) + ".checked" }
+
+    /// Whether the file is as it was when its hashes were checked last.
+    func isChecked(_ root: Digest, _ file: borrowing File) throws(SystemError) -> Bool {
+        let version = Array(try file.version.utf8)
+        return (try? Files.read(mark(root), limit: 256)) == version
+    }
+
+    /// Records that the file has the right bytes. Where that fails it is checked again next time.
+    func noteChecked(_ root: Digest, _ file: borrowing File) {
+        guard let version = try? file.version else { return }
+        try? Files.write(Array(version.utf8), to: mark(root), isDurable: false)
+    }
+
+    func forgetCheck(_ root: Digest) { try? Files.remove(mark(root)) }
+
+    /// Records that a complete piece was checked as it was written.
+    func noteChecked(_ root: Digest) {
+        if let file = try? File(complete(root), O_RDONLY) { noteChecked(root, file) }
+    }
+}
+
+extension File {
+    /// Changes whenever the file's contents do, and when it is copied.
+    fileprivate var version: String {
+        get throws(SystemError) {
+            var status = stat()
+            // The structure lives for the length of the call.
+            guard unsafe fstat(number, &status) == 0 else { throw .last("stat \(path)") }
+            let (written, changed) = (status.st_mtim, status.st_ctim)
+            return "\(status.st_ino) \(status.st_size) \(written.tv_sec).\(written.tv_nsec) "
+                + "\(changed.tv_sec).\(changed.tv_nsec)"
+        }
+    }
+}
+
+/// A piece that is being fetched.
+struct PartialPiece: ~Copyable, Sendable {
+    let entry: PieceEntry
+    let chunkDigests: [Digest]
+    private let file: File
+    private var isPresent: [Bool]
+    private(set) var missingCount: Int
+
+    /// Opens or creates the `.part` file, and hashes the chunks that it has already.
+    init(_ entry: PieceEntry, chunkDigests: [Digest], in files: PieceFiles) throws(SystemError) {
+        let file = try File(files.part(entry.root), O_RDWR | O_CREAT)
+        let isOld = try file.byteCount > 0
+        if try file.byteCount != Int(entry.byteCount) { try file.resize(Int(entry.byteCount)) }
+        var isPresent = [Bool](repeating: false, count: entry.chunkCount)
+        for index in isPresent.indices where isOld {
+            let bytes = try PieceFiles.readChunk(index, of: entry, from: file)
+            isPresent[index] = Digest.of(bytes, for: .chunk) == chunkDigests[index]
+        }
+        missingCount = isPresent.count { !$0 }
+        self.entry = entry
+        self.chunkDigests = chunkDigests
+        self.file = file
+        self.isPresent = isPresent
+    }
+
+    var missingChunks: [Int] { isPresent.indices.filter { !isPresent[$0] } }
+    func has(_ index: Int) -> Bool { isPresent[index] }
+
+    func readChunk(_ index: Int) throws(SystemError) -> [UInt8] {
+        try PieceFiles.readChunk(index, of: entry, from: file)
+    }
+
+    /// Writes a chunk whose hash was checked.
+    mutating func write(_ bytes: [UInt8], chunk index: Int) throws(SystemError) {
+        try file.write(bytes, at: index * Limits.chunkByteCount)
+        isPresent[index] = true
+        missingCount -= 1
+    }
+
+    func synchronize() throws(SystemError) { try file.synchronize() }
+
+    /// What the file will still take of the disk.
+    var unwrittenByteCount: Int { max(0, Int(entry.byteCount) - file.allocatedByteCount) }
+}
