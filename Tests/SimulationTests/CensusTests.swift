@@ -5,14 +5,14 @@ import Simulation
 import TestFigures
 import Testing
 
-/// What visitors say about worlds of production nodes. `BORED_CENSUS_WORLDS` sets how many worlds,
-/// `BORED_CENSUS_NODES` how many nodes each has.
+/// Compares swarm estimates with the true values in simulated worlds. `BORED_CENSUS_WORLDS` sets
+/// the number of worlds, and `BORED_CENSUS_NODES` the number of nodes in each.
 @Suite struct CensusTests {
     private static func number(_ name: String, _ standard: Int) -> Int {
         ProcessInfo.processInfo.environment[name].flatMap { Int($0) } ?? standard
     }
 
-    /// A world in which the owners of two computers in five have come back.
+    /// Returns a world in which two of every five computers are in use by their owners.
     private func world(_ nodeCount: Int, seed: UInt64) -> World {
         var settings = WorldSettings(nodeCount: nodeCount, seed: seed)
         settings.isCalm = true
@@ -25,7 +25,7 @@ import Testing
         return world
     }
 
-    /// Which figures of a report miss the truth.
+    /// Returns the names of the estimates whose interval misses the true value.
     private func misses(_ outcome: CensusOutcome, _ name: String) throws -> [String] {
         let report = try #require(outcome.report)
         let figures: [(String, Estimate?, Double)] = [
@@ -36,7 +36,7 @@ import Testing
         var missed: [String] = []
         for (figure, estimate, truth) in figures {
             let estimate = try #require(estimate)
-            // Sums of the same numbers in another order differ in their last digits.
+            // Allow for rounding differences that depend on the summation order.
             let isRight = estimate.low <= truth * 1.000_001 && truth <= estimate.high * 1.000_001
             if !isRight { missed.append(figure) }
             show(
@@ -47,7 +47,7 @@ import Testing
         return missed
     }
 
-    @Test func `in a small world a visitor counts every node and every holder`() throws {
+    @Test func `in a small world a client counts every node and every holder`() throws {
         let world = world(40, seed: 1)
         let outcome = world.takeCensus()
         #expect(outcome.report?.isCounted == true)
@@ -57,11 +57,11 @@ import Testing
         #expect(world.wrong == nil)
     }
 
-    @Test func `the truth about a world lies within what visitors estimate`() throws {
+    @Test func `confidence intervals contain the true values`() throws {
         let worldCount = Self.number("BORED_CENSUS_WORLDS", 1)
         let nodeCount = Self.number("BORED_CENSUS_NODES", 150)
         var settings = CensusSettings()
-        // So few that they don't see all of the world.
+        // Sample few enough keys that a client doesn't see the whole world.
         while settings.placeCount > 4, settings.placeCount * 16 > nodeCount {
             settings.placeCount /= 2
         }
@@ -79,7 +79,7 @@ import Testing
             #expect(world.wrong == nil)
         }
         show("missed of \(worldCount * visitorCount): \(missed)")
-        // Each of them may miss one time in twenty.
+        // Each interval is expected to miss up to one time in twenty.
         for (name, count) in missed {
             #expect(count <= 1 + worldCount * visitorCount / 10, "\(name)")
         }

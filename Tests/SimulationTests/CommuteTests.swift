@@ -3,7 +3,7 @@ import Simulation
 import TestFigures
 import Testing
 
-/// A day of commuters in a small world, with hours of four seconds.
+/// Runs a day of commuting in a small world, with each hour compressed to four seconds.
 @Suite struct CommuteTests {
     private func settings(seed: UInt64) -> CommuteSettings {
         var settings = CommuteSettings(nodeCount: 14, seed: seed)
@@ -13,7 +13,7 @@ import Testing
     }
 
     @Test(arguments: [1, 2] as [UInt64])
-    func `half of all nodes leave and come back, and no request is wrong, hung or left over`(
+    func `no request is wrong, hung or leaked when half of the nodes commute`(
         seed: UInt64
     ) {
         let report = Commute(settings(seed: seed)).run()
@@ -27,7 +27,7 @@ import Testing
         #expect(report.promptsFinished > 20)
     }
 
-    @Test func `one seed gives one day`() {
+    @Test func `the same seed reproduces the same day`() {
         let (one, again) = (Commute(settings(seed: 3)).run(), Commute(settings(seed: 3)).run())
         #expect(one == again)
     }

@@ -4,9 +4,9 @@ import Simulation
 import TestFigures
 import Testing
 
-/// Homes whose machines share a model that none of them could run, with layers of real sizes.
+/// Simulates home networks that share a model too large for any one machine, with real layer sizes.
 @Suite struct HomeTests {
-    /// Lines of ten gigabits a second: the same as at home, in a tenth of the time.
+    /// Uses 10 Gbit/s links, which behave like a gigabit network but finish ten times as fast.
     private func home(
         _ name: String, gibibytes: [Int], seed: UInt64
     ) throws -> (HomeReport, ModelSize, Comment) {
@@ -29,7 +29,7 @@ import Testing
     }
 
     @Test(arguments: ["glm-4.5-air", "gpt-oss-120b"], [1, 2] as [UInt64])
-    func `four machines answer with a model that needs the memory of all`(
+    func `four machines serve a model that needs their combined memory`(
         name: String, seed: UInt64
     ) throws {
         let (report, _, command) = try home(name, gibibytes: [15, 15, 15, 15], seed: seed)
@@ -38,17 +38,17 @@ import Testing
     }
 
     @Test(arguments: [1, 2, 3] as [UInt64])
-    func `second copies wait until the first answer can come`(seed: UInt64) throws {
+    func `redundant copies wait until the model can serve a request`(seed: UInt64) throws {
         let memory = Array(repeating: 21, count: 8)
         let (report, size, command) = try home("glm-4.5-air", gibibytes: memory, seed: seed)
-        // There is room for three copies, and one line over which they come. Plans overlap.
+        // Three copies would fit, but all come over one link. Allow for overlapping layer ranges.
         #expect(report.answeredAfter != nil, command)
         #expect(report.fetchedByteCount < size.byteCount * 3 / 2, command)
     }
 
-    @Test func `a model that is too large is said to be so, and by how much`() throws {
+    @Test func `an oversized model is reported with the memory it lacks`() throws {
         let (report, size, command) = try home("glm-4.5-air", gibibytes: [14, 14, 14, 14], seed: 1)
-        // All of them lend more than it has; but each has a rest that is less than a layer.
+        // Total memory exceeds the model's size, but each node's remainder is under a layer.
         let shortage = try #require(report.shortage, command)
         #expect(shortage.lentByteCount > size.byteCount)
         #expect(shortage.nodeCount == 4)

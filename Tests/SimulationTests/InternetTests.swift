@@ -3,9 +3,9 @@ import Simulation
 import TestFigures
 import Testing
 
-/// Swarms around the earth, most of whose nodes are behind routers.
+/// Simulates global swarms in which most nodes are behind NAT.
 @Suite struct InternetTests {
-    @Test func `nodes behind routers find and serve each other, also while a city is dark`() {
+    @Test func `nodes behind NAT find and serve each other, even during a power outage`() {
         var settings = WorldSettings(nodeCount: 50, seed: 1)
         settings.promptInterval = .seconds(2)
         let report = Internet(settings).run()
@@ -17,7 +17,7 @@ import Testing
         #expect(report.falselyOpenCount == 0)
     }
 
-    @Test func `routers keep nobody busy at rest`() {
+    @Test func `background traffic stays low behind NAT`() {
         var settings = IdleSettings(nodeCount: 24, seed: 1)
         settings.world.isInternet = true
         settings.measureFor = .minutes(20)
@@ -27,7 +27,7 @@ import Testing
         #expect(report.statesLost == 0)
     }
 
-    @Test func `a hundred times the nodes cost a lookup less than two more hops`() {
+    @Test func `a hundred times as many nodes add at most two hops to a lookup`() {
         let figures = [1_000, 100_000].map { nodeCount in
             var settings = CoarseWorld.Settings(nodeCount: nodeCount, seed: 1)
             settings.lookupCount = 100

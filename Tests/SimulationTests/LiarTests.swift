@@ -4,7 +4,7 @@ import TestFigures
 import Testing
 import Trust
 
-/// Worlds in which a fifth of all nodes falsify a tenth of their steps.
+/// Simulates worlds in which a fifth of all nodes falsify a tenth of their steps.
 @Suite struct LiarTests {
     private func report(_ check: TrustSettings.Check, seed: UInt64, isCalm: Bool = true)
         -> LiarReport
@@ -17,14 +17,14 @@ import Trust
         return report
     }
 
-    @Test func `spot checks leave few of the wrong texts that there are without them`() {
+    @Test func `spot checks prevent most wrong responses`() {
         let (none, spot) = (report(.none, seed: 1), report(.spot, seed: 1))
         #expect(none.wrongTextCount > 10 && spot.wrongTextCount * 5 < none.wrongTextCount)
         #expect(spot.convictionCount > 0 && spot.textCount > 80)
     }
 
     @Test(arguments: 1...UInt64(3))
-    func `no text is wrong that was computed twice, whatever else goes wrong`(seed: UInt64) {
+    func `a response computed twice is never wrong, even under faults`(seed: UInt64) {
         let report = report(.twice, seed: seed, isCalm: false)
         #expect(report.wrongTextCount == 0 && report.textCount > 20 && report.convictionCount > 0)
     }

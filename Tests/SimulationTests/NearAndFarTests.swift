@@ -3,10 +3,10 @@ import Simulation
 import TestFigures
 import Testing
 
-/// A model far larger than what anybody's neighbourhood holds.
+/// Simulates a model that is far larger than any one neighborhood can hold.
 @Suite struct NearAndFarTests {
     @Test(arguments: [5, 6, 7] as [UInt64])
-    func `holders are found by gossip when near and in the DHT when not`(seed: UInt64) {
+    func `nearby holders are found by gossip and distant ones in the DHT`(seed: UInt64) {
         var settings = WorldSettings(nodeCount: 48, seed: seed)
         settings.isCalm = true
         settings.layerCount = 24
@@ -16,7 +16,7 @@ import Testing
         settings.promptInterval = .seconds(1)
         let world = World(settings)
         world.run(for: .seconds(45))
-        // Nobody sees all layers, and yet every prompt is answered.
+        // No node sees a holder for every layer, yet every request completes.
         #expect(world.gapViewCount == 48)
         #expect(world.isCovered(times: 1))
         var failures: [String] = []

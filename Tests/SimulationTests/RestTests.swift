@@ -3,9 +3,9 @@ import Simulation
 import TestFigures
 import Testing
 
-/// Whole nodes, with everything on, to which nothing happens.
+/// Measures the background traffic of complete nodes in an idle swarm.
 @Suite struct RestTests {
-    @Test func `a node at rest says and hears little, and less where each byte costs`() {
+    @Test func `background traffic is low, and lower still on metered connections`() {
         var settings = IdleSettings(nodeCount: 12, seed: 1)
         settings.measureFor = .minutes(30)
         let report = World.rest(settings)

@@ -3,7 +3,7 @@ import Simulation
 import TestFigures
 import Testing
 
-/// Whole nodes that leave, die, stand still and come back: what the others believe of them.
+/// Checks that peers' views stay accurate when nodes leave, crash, freeze and return.
 @Suite struct TruthTests {
     private func world(_ nodeCount: Int, seed: UInt64) -> World {
         var settings = WorldSettings(nodeCount: nodeCount, seed: seed)
@@ -16,7 +16,7 @@ import Testing
         return world
     }
 
-    @Test func `who leaves in order is forgotten within a second, who dies within ten`() {
+    @Test func `a departing node is dropped within a second, a crashed one within ten`() {
         let world = world(12, seed: 1)
         #expect(world.knowerCount(of: 3) == 11)
         world.depart(3)
@@ -28,13 +28,13 @@ import Testing
             "truth: leaver gone after \(left?.milliseconds ?? 0) ms, killed after",
             "\(died?.milliseconds ?? 0) ms")
         #expect(died.map { $0 < .seconds(10) } ?? false)
-        // No ghost keeps anybody from holding what they held.
+        // Stale states don't stop other nodes from taking over the lost layers.
         #expect(world.run(atMost: .seconds(20)) { world.isCovered(times: 2) } != nil)
         #expect(world.wrong == nil)
     }
 
     @Test(arguments: [2, 3] as [UInt64])
-    func `a container that was paused for half a minute reads old packets and comes back`(
+    func `a container paused for half a minute reads stale packets and rejoins`(
         seed: UInt64
     ) {
         let world = world(8, seed: seed)
@@ -50,11 +50,11 @@ import Testing
         #expect(world.wrong == nil)
     }
 
-    @Test func `a laptop that slept comes back, though nobody is where it left them`() {
+    @Test func `a laptop rejoins after sleep, although a peer has moved`() {
         let world = world(5, seed: 4)
         world.pause(1)
         #expect(world.run(atMost: .seconds(12)) { world.knowerCount(of: 1) == 0 } != nil)
-        // Longer than sessions last.
+        // Sleep long enough for all sessions to expire.
         world.run(for: .minutes(5))
         world.kill(3)
         world.run(for: .seconds(10))

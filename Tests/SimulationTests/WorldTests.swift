@@ -3,7 +3,7 @@ import Simulation
 import TestFigures
 import Testing
 
-/// Worlds of production nodes in virtual time. A failure prints the command that repeats it.
+/// Runs simulated worlds of production nodes. A failure prints the command that reproduces it.
 @Suite struct WorldTests {
     private func run(
         _ nodeCount: Int, seed: UInt64, _ change: (inout WorldSettings) -> Void = { _ in }
@@ -17,21 +17,21 @@ import Testing
     }
 
     @Test(arguments: [UInt64](1...4))
-    func `a world with loss, churn and partitions converges once it is healed`(seed: UInt64) {
+    func `a world with loss, churn and partitions converges after the faults end`(seed: UInt64) {
         let (report, command) = run(16, seed: seed)
         #expect(report.verdict == .converged, command)
         #expect(report.promptsFinished > 5, command)
     }
 
-    @Test func `a calm world answers every prompt`() {
+    @Test func `a world without faults completes its requests`() {
         let (report, command) = run(12, seed: 7) { $0.isCalm = true }
         #expect(report.verdict == .converged, command)
         #expect(report.crashCount == 0 && report.promptsFinished > 5, command)
-        // Half of the prompts begin as others did, and stages keep what came of those.
+        // Half of the prompts share a prefix with an earlier one, so prefix caches get hits.
         #expect(report.keptStepCount > 5, command)
     }
 
-    @Test func `views far below the swarm's size are enough`() {
+    @Test func `a world converges with views much smaller than the swarm`() {
         let (report, command) = run(32, seed: 3) { settings in
             settings.isCalm = true
             settings.activeViewCount = 4
@@ -41,7 +41,7 @@ import Testing
     }
 
     @Test(arguments: [UInt64](1...4))
-    func `stages lost in mid-request leave nothing wrong, hanging or behind`(seed: UInt64) {
+    func `losing stages causes no wrong, hung or leaked requests`(seed: UInt64) {
         let (report, command) = run(16, seed: seed) { settings in
             settings.isCalm = true
             settings.stageLossInterval = .milliseconds(700)
@@ -50,12 +50,12 @@ import Testing
         #expect(report.verdict == .converged, command)
         #expect(report.stagesLostCount > 10 && report.promptsFinished > 20, command)
         #expect(report.keptStepCount > 5, command)
-        // Only a request whose layers nobody held may fail for want of them.
+        // A request may fail with missing layers only if some layer really had no holder.
         #expect(report.promptsFailedCovered == 0, command)
     }
 
     @Test(arguments: [UInt64](1...4))
-    func `once each layer has two holders moves leave them to it`(seed: UInt64) {
+    func `rebalancing never drops a layer below two holders`(seed: UInt64) {
         var settings = WorldSettings(nodeCount: 12, seed: seed)
         settings.isCalm = true
         settings.layerCount = 6
@@ -68,7 +68,7 @@ import Testing
         #expect(loss == nil, "after \(loss?.milliseconds ?? 0) ms")
     }
 
-    @Test func `one seed gives one digest, and another seed another`() {
+    @Test func `the same seed gives the same digest, and another seed a different one`() {
         let first = run(10, seed: 11).0
         let again = run(10, seed: 11).0
         let other = run(10, seed: 12).0

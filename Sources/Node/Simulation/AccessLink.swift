@@ -1,15 +1,17 @@
 internal import Primitives
 
-/// A computer's link to the internet: both directions, with their rates, queues and losses.
+/// A simulated computer's internet connection, with a rate, a queue and packet loss in each
+/// direction.
 struct AccessLink {
     private(set) var up: SimulatedBottleneck
     private(set) var down: SimulatedBottleneck
     let isMobile: Bool
 
-    /// A third of the computers are on mobile networks; the others have fibre, cable, Wi-Fi in
-    /// front of cable, or DSL. A computer with a public address is a server on fibre.
+    /// Picks a link type at random. A third of all computers are on mobile networks, and the rest
+    /// use fiber, cable, Wi-Fi over cable, or DSL. A computer with a public address is a server on
+    /// fiber.
     init(isServer: Bool, random: inout SeededRandom) {
-        // 10 of 27 behind a router are a third of all, since a tenth has none.
+        // Nine in ten computers are behind a router, so 10 of 27 here is a third of the total.
         let draw = isServer ? 26 : random.below(27)
         isMobile = draw < 10
         let (upRate, downRate, queue, jitter, loss) =
@@ -27,21 +29,21 @@ struct AccessLink {
         down.bytesPerSecond = downRate * 125
     }
 
-    /// When a datagram has left; nil if it is lost.
+    /// Returns the time at which a datagram leaves the uplink, or nil if it is dropped.
     mutating func send(_ byteCount: Int, at now: Instant, random: inout SeededRandom) -> Instant? {
         up.pass(byteCount, at: now, random: &random)
     }
 
-    /// When a datagram has arrived; nil if it is lost.
+    /// Returns the time at which a datagram leaves the downlink, or nil if it is dropped.
     mutating func receive(_ byteCount: Int, at now: Instant, random: inout SeededRandom) -> Instant?
     {
         down.pass(byteCount, at: now, random: &random)
     }
 
-    /// Called once a second. A mobile link has a handover of up to 2 s every five minutes, and a
-    /// tunnel of 5 to 30 s every half hour.
+    /// Starts outages at random; call it once per second. On average, a mobile link has a handover
+    /// of up to 2 s every five minutes, and passes through a tunnel for 5 to 30 s every half hour.
     ///
-    /// - Returns: whether an outage has begun.
+    /// - Returns: whether an outage has started.
     mutating func drawOutage(at now: Instant, random: inout SeededRandom) -> Bool {
         guard isMobile, up.downUntil <= now else { return false }
         switch random.below(1_800) {

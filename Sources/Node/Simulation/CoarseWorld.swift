@@ -2,19 +2,21 @@ internal import Identity
 internal import Kademlia
 internal import Primitives
 
-/// Lookups among millions. A node is only its id until a lookup speaks to it; then it gets the
-/// production `KademliaCore`, and a table of nodes chosen by chance from each of its buckets.
+/// A simulation of DHT lookups alone, which scales to millions of nodes. Each node is just an ID
+/// until a lookup contacts it. It then gets a production `KademliaCore`, with randomly chosen nodes
+/// in each bucket of its routing table.
 ///
-/// Sessions are a delay here, and there is no gossip: what a node does among its neighbours does
-/// not depend on the size of the swarm, and `Internet` shows it.
+/// Sessions are modeled as a delay, and there is no gossip. A node's exchanges with its neighbors
+/// don't depend on the swarm's size, and `Internet` covers them.
 public final class CoarseWorld {
+    /// The size, seed and workload of a `CoarseWorld`.
     public struct Settings: Sendable {
         public var nodeCount: Int
         public var seed: UInt64
         public var lookupCount = 2_000
-        /// Nodes that are still in others' tables, and answer nobody.
+        /// The share of nodes that are offline but still listed in routing tables.
         public var gonePerMillion = 100_000
-        /// Nodes that a table is offered for each bucket.
+        /// The number of nodes offered to each bucket of a routing table.
         public var bucketEntryCount = Limits.bucketEntryCount
 
         public init(nodeCount: Int, seed: UInt64) {
@@ -23,11 +25,13 @@ public final class CoarseWorld {
         }
     }
 
+    /// A reference wrapper for the DHT core of a node that a lookup has contacted.
     private final class Member {
         var core: KademliaCore
         init(_ core: consuming KademliaCore) { self.core = core }
     }
 
+    /// A DHT message in flight between two nodes.
     private struct Message {
         let bytes: [UInt8]
         let sender: Int
@@ -35,10 +39,10 @@ public final class CoarseWorld {
     }
 
     private let settings: Settings
-    /// In the order of ids. A node is known by its place here.
+    /// All node IDs, sorted. A node's index in this array is its "place".
     private let ids: [(id: NodeID, keySeed: UInt64)]
     private var records: [NodeRecord?]
-    /// Those that the lookup at hand has spoken to.
+    /// The nodes that the current lookup has contacted.
     private var members = OrderedTable<Int, Member>()
     private var queue = EventQueue<Message>()
     private var outgoing = MessageQueue()
@@ -70,7 +74,7 @@ public final class CoarseWorld {
         return figures
     }
 
-    /// The hops to the target; nil where it was not found.
+    /// Runs one lookup and returns its hop count, or nil if the target was not found.
     private func lookUp(_ target: Int, from place: Int) -> Int? {
         (members, queue) = (OrderedTable(), EventQueue())
         let asker = member(place)
@@ -98,8 +102,8 @@ public final class CoarseWorld {
         }
     }
 
-    /// A call takes a handshake first, and to a node behind a router three more round trips with
-    /// its anchor.
+    /// Schedules the delivery of all outgoing messages. A request waits for a handshake first, and
+    /// for three more round trips through the home relay if the receiver is behind NAT.
     private func send(from sender: Int, isCall: Bool) {
         while let message = outgoing.next() {
             let receiver = firstPlace { $0 >= message.recipient }
@@ -137,7 +141,8 @@ public final class CoarseWorld {
         return record
     }
 
-    /// The first node for whose id a condition holds that holds for all later ones.
+    /// Binary-searches for the first node whose ID satisfies `holds`. All later IDs must satisfy it
+    /// too.
     private func firstPlace(where holds: (NodeID) -> Bool) -> Int {
         var (low, high) = (0, ids.count)
         while low < high {
@@ -153,7 +158,8 @@ public final class CoarseWorld {
             record, address: record.addresses[0], roundTrip: nil, at: now, into: &outgoing)
     }
 
-    /// Wakes a node, with the same table each time.
+    /// Returns the node at `place`, creating it if needed. A node always gets the same routing
+    /// table.
     private func member(_ place: Int) -> Member {
         if let known = members[place] { return known }
         var random = random(for: place, purpose: 3)
@@ -162,7 +168,8 @@ public final class CoarseWorld {
                 own: record(place), suite: .simulated, puzzleBitCount: 0,
                 settings: KademliaSettings(), seed: random.next()))
         members[place] = member
-        // Those whose ids begin like its own; the half that differs in the next bit is a bucket.
+        // `near` is the range of nodes that share an ID prefix with this node. The half that
+        // differs in the next bit forms one bucket.
         var near = ids.indices
         for bit in (0..<UInt64(64)).reversed() where near.count > 1 {
             let border = (ids[place].id.raw.first >> bit | 1) << bit

@@ -4,25 +4,26 @@ internal import Pipelines
 public import Primitives
 internal import Wire
 
-/// A day of commuters: half of all nodes leave within one hour of the morning, and again within one
-/// of the evening, and come back later at another address. Requests run all day.
+/// The settings of a simulated day of commuting. By default, half of the nodes leave during one
+/// morning hour and again during one evening hour, and return later at a new address. Requests run
+/// all day.
 public struct CommuteSettings: Sendable {
     public var world: WorldSettings
-    /// How long one hour of the timetable lasts. Protocols keep their own time, so a shorter hour
-    /// makes a harder day.
+    /// The virtual duration of one timetable hour. Protocol timers are not scaled, so a shorter
+    /// hour makes the test harder.
     public var hour: Interval
-    /// Nodes that commute, in percent.
+    /// The percentage of nodes that commute.
     public var commuterPercent: Int
-    /// Departures without telling anybody, in percent.
+    /// The percentage of departures that happen without notice.
     public var suddenPercent: Int
-    /// Mean time between prompts anywhere.
+    /// The mean time between requests, across the whole swarm.
     public var promptInterval: Interval
     public var lossPerMillion: Int
 
     public init(nodeCount: Int, seed: UInt64) {
         world = WorldSettings(nodeCount: nodeCount, seed: seed)
         world.isCalm = true
-        // The commute asks its own prompts.
+        // `Commute` starts requests itself, so the world's own schedule is disabled.
         world.promptInterval = .hours(1_000_000)
         hour = .minutes(1)
         commuterPercent = 50
@@ -31,16 +32,16 @@ public struct CommuteSettings: Sendable {
         lossPerMillion = 20_000
     }
 
-    /// Hours of the day in which commuters leave, and how long they are on their way.
+    /// The hours of the day during which commuters leave.
     static let waves = [7, 17]
     static let hoursOfDay = 24
-    /// How long it takes the day to begin: every node is started within half an hour.
+    /// The number of hours that nodes get to start up before the first request.
     static let startHours = 1
 }
 
-/// What a day came to.
+/// The results of a simulated day of commuting.
 public struct CommuteReport: Hashable, Sendable {
-    /// The first thing that must never happen and did, or nil.
+    /// A description of the first invariant violation, or nil if there was none.
     public var fault: String?
     public var digest: UInt64
     public var nodeCount: Int
@@ -49,32 +50,32 @@ public struct CommuteReport: Hashable, Sendable {
     public var suddenDepartures: Int
     public var promptsAsked: Int
     public var promptsFinished: Int
-    /// Prompts whose own node left.
+    /// Requests that ended because their entry left.
     public var promptsGoneWithEntry: Int
-    /// Failed, and some of their layers had no holder while they waited.
+    /// Requests that failed while one of their layers had no holder.
     public var promptsUncovered: Int
-    /// Failed though every layer was held: must not happen.
+    /// Requests that failed although every layer had a holder. Must be zero.
     public var promptsFailedCovered: Int
-    /// Not ended long after the day: must not happen.
+    /// Requests that were still running long after the day ended. Must be zero.
     public var promptsHung: Int
-    /// Stages and KV caches left over after the day: must not happen.
+    /// Stages and KV caches that remained after the day ended. Must be zero.
     public var stagesLeaked: Int
-    /// Time in which some layer had no holder anywhere, after the start.
+    /// The total time after startup during which some layer had no holder.
     public var uncoveredSeconds: Double
-    /// Choices of layers, first ones included, of all nodes.
+    /// The number of layer selections by all nodes, including each node's first.
     public var placementMoves: Int
-    /// Bytes of messages that a node sends in an hour of 3,600 s, by what they are for.
+    /// Message bytes sent per node per 3,600 s, by protocol.
     public var gossipBytesPerNodeHour: Int
     public var dhtBytesPerNodeHour: Int
     public var pieceBytesPerNodeHour: Int
     public var requestBytesPerNodeHour: Int
-    /// All datagrams, with their headers.
+    /// Total datagram bytes sent per node per 3,600 s, including packet headers.
     public var bytesPerNodeHour: Int
 
-    /// 0 good, 3 not: what `bored simulate --commute` exits with.
+    /// The exit code of `bored simulate --commute`: 0 on success, 3 after an invariant violation.
     public var exitCode: Int32 { fault == nil ? 0 : 3 }
 
-    /// Failed prompts of all that were asked and whose entry stayed, in millionths.
+    /// Failed requests per million, excluding requests whose entry left.
     public var failedPerMillion: Int {
         let judged = promptsAsked - promptsGoneWithEntry
         return judged == 0
@@ -82,8 +83,8 @@ public struct CommuteReport: Hashable, Sendable {
     }
 }
 
-/// Runs a world through a day of commuters, and watches what must never happen: a wrong result, a
-/// request that hangs, one that fails though its layers were held, a stage or a cache left over.
+/// A churn scenario that runs a `World` through a day of commuting. It reports wrong results, hung
+/// requests, requests that fail although their layers had holders, and leaked stages or KV caches.
 public struct Commute: ~Copyable {
     private let settings: CommuteSettings
     private let world: World
@@ -97,19 +98,20 @@ public struct Commute: ~Copyable {
     private var uncovered = Interval.zero
     private let start: Instant
 
+    /// An event in a commuter's timetable, with the node's index.
     enum Move: Hashable, Sendable {
         case leave(Int)
-        /// The process ends: a moment after it took leave.
+        /// The node's process exits, shortly after it announced its departure.
         case end(Int)
         case comeBack(Int)
     }
 
-    /// How often coverage is looked at, and nodes leave and come back.
+    /// The interval at which layer coverage is sampled and timetable events are applied.
     private static let slice = Interval.milliseconds(250)
-    /// A request may fail for want of a layer that had no holder until so recently: it takes time
-    /// for the news of a new holder to spread.
+    /// A request is allowed to fail if a layer had no holder this recently, because news of a new
+    /// holder takes time to spread.
     private static let excuse = Interval.seconds(10)
-    /// Requests still under way so long after the day hang.
+    /// A request that is still running this long after the day ends counts as hung.
     private static let endLimit = Interval.minutes(3)
 
     public init(_ settings: CommuteSettings) {
@@ -149,7 +151,8 @@ public struct Commute: ~Copyable {
 
     private var promptsUnderWay: Int { world.nodes.reduce(0) { $0 + $1.prompts.count } }
 
-    /// A quarter of a second: nodes leave and come back, prompts are asked, coverage is counted.
+    /// Advances by one slice: applies departures and returns, starts requests and samples layer
+    /// coverage.
     private mutating func step() {
         world.advance(to: world.now + Self.slice)
         while let (_, move) = plan.next(before: world.now) { make(move) }
@@ -218,7 +221,7 @@ public struct Commute: ~Copyable {
     }
 }
 
-/// What is counted during a commute.
+/// The request failures, traffic and layer coverage accumulated during a `Commute`.
 final class CommuteStatistics {
     private(set) var failedCovered = 0
     private(set) var uncovered = 0
@@ -226,7 +229,7 @@ final class CommuteStatistics {
     private(set) var traffic = ModuleTraffic()
     private(set) var nodeSeconds = 0.0
     private(set) var moves = 0
-    /// By layer, when it last had no holder anywhere.
+    /// For each layer, the last time at which it had no holder.
     private var lastUncovered: [Instant?] = []
 
     var failedCount: Int { failedCovered + uncovered }
@@ -238,7 +241,7 @@ final class CommuteStatistics {
         }
     }
 
-    /// Judges a failure: excused where some layer had no holder a short time ago.
+    /// Records a failed request. The failure is excused if some layer recently had no holder.
     func failed(_ end: RequestEnd, at now: Instant) {
         let isExcused = lastUncovered.contains { last in
             last.map { now.since($0) < .seconds(10) } ?? false
@@ -258,9 +261,9 @@ final class CommuteStatistics {
     }
 }
 
-/// What a commute asks of a world.
+/// The operations that `Commute` performs on a world.
 extension World {
-    /// Counts who holds each layer and works for others; true where some layer has nobody.
+    /// Counts the available holders of each layer, and returns true if some layer has none.
     func noteCoverage(in statistics: CommuteStatistics) -> Bool {
         var counts = Array(repeating: 0, count: model.layerCount)
         for simulated in nodes {
@@ -273,13 +276,13 @@ extension World {
         return counts.contains(0)
     }
 
-    /// The node takes leave in order; its process ends a moment later.
+    /// Starts a node's graceful shutdown. The caller stops the node shortly afterward.
     func leave(_ index: Int) {
         nodes[index].machine?.node.leave(at: now, into: &outbox)
         performEffects(of: index)
     }
 
-    /// Adds what a node sent in the life that ends.
+    /// Adds the traffic that a node has sent since its last start to `statistics`.
     func noteTraffic(of index: Int, in statistics: CommuteStatistics) {
         guard nodes[index].isAlive else { return }
         let sent = nodes[index].machine?.sent
@@ -288,11 +291,11 @@ extension World {
             moves: nodes[index].machine?.placementMoveCount ?? 0)
     }
 
-    /// Stages that nodes still serve.
+    /// The number of stages that are still open across all nodes.
     var leftOver: Int { nodes.reduce(0) { $0 + ($1.machine?.stageCount ?? 0) } }
 }
 
 extension Instant {
-    /// For people: seconds since the world began.
+    /// The seconds since the origin of virtual time, for use in messages.
     fileprivate var seconds: Double { since(.origin).seconds }
 }

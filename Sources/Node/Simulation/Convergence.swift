@@ -4,7 +4,8 @@ internal import Pipelines
 internal import Primitives
 internal import Wire
 
-/// What a healed world must come to.
+/// The invariants that always hold, and the conditions that a world must reach after its faults
+/// end.
 extension World {
     func check() {
         queue.add(.check, at: now + .seconds(1))
@@ -13,7 +14,8 @@ extension World {
         if isHealed, convergedAt == nil, whatIsMissing() == nil { convergedAt = now }
     }
 
-    /// Whether some node that is up and awake holds each layer, as nobody in the world can know.
+    /// Records the current time if some layer has no running holder. This uses a global view that
+    /// no node has.
     func noteCoverage() {
         let awake = nodes.filter { $0.pausedUntil <= now }
         let holdings = awake.compactMap { $0.machine?.ownState.holding(of: model.digest) }
@@ -23,8 +25,8 @@ extension World {
         }
     }
 
-    /// A prompt that neither went on nor ended: within its patience, and what it takes to find out
-    /// that stages are lost, it must do either.
+    /// Describes the first request that has neither progressed nor ended within its timeout plus
+    /// the time needed to detect a lost stage. Returns nil if there is none.
     private func firstHanging() -> String? {
         for (index, node) in nodes.enumerated() where node.isAlive && node.pausedUntil <= now {
             for prompt in node.prompts.values
@@ -35,7 +37,7 @@ extension World {
         return nil
     }
 
-    /// Lets every prompt end; then no node may keep anything of a request.
+    /// Lets all requests finish, then checks that no node retains state for any of them.
     func endRequests() {
         isClosing = true
         let deadline = now + PipelineSettings.stuckTimeout + PipelineSettings.stageIdleTimeout
@@ -58,7 +60,7 @@ extension World {
         return nil
     }
 
-    /// The first thing that keeps the world from being whole, or nil.
+    /// Describes the first unmet convergence condition, or returns nil if the world has converged.
     func whatIsMissing() -> String? {
         for (index, node) in nodes.enumerated() {
             guard node.isAlive else { return "node \(index) is not up" }
@@ -75,7 +77,7 @@ extension World {
         return nil
     }
 
-    /// A walk over who knows whose state, from node 0: everybody must be on it.
+    /// Returns the first node that can't be reached from node 0 by following known states.
     private func firstUnreached() -> Int? {
         var indexOfID = OrderedTable<NodeID, Int>()
         for (index, node) in nodes.enumerated() { indexOfID[node.keys.id] = index }
@@ -92,7 +94,8 @@ extension World {
         return isReached.firstIndex(of: false)
     }
 
-    /// A node in whose neighbourhood, itself included, some layer has no holder.
+    /// Returns the first node and layer such that no node in that node's neighborhood, including
+    /// the node itself, holds the layer.
     private func firstUncovered() -> (Int, Int)? {
         for (index, node) in nodes.enumerated() {
             var states = (node.machine?.knownStates ?? []).map(\.state)
@@ -106,7 +109,8 @@ extension World {
         return nil
     }
 
-    /// A view in which somebody's earlier life still stands.
+    /// Describes the first node that still lists a peer at an address from before the peer's
+    /// restart.
     private func firstGhost() -> String? {
         for (index, node) in nodes.enumerated() {
             for known in node.machine?.knownStates ?? [] {

@@ -5,35 +5,36 @@ public import Primitives
 internal import Sessions
 internal import Wire
 
-/// What goes wrong in a world, drawn from its seed (the ranges follow TigerBeetle's simulator).
+/// The network faults, crashes and partitions to inject into a world. They are drawn from the
+/// world's seed, in ranges modeled on TigerBeetle's simulator.
 public struct FaultPlan: Sendable, Equatable {
-    /// The longest link, from one end of the world to the other: shorter ones are quicker.
+    /// The link between opposite edges of the map. Closer nodes have lower latency.
     public var link: SimulatedLink
-    /// Mean time between crashes anywhere in the world; nil for none.
+    /// The mean time between crashes across the whole world, or nil for no crashes.
     public var crashInterval: Interval?
-    /// How long a crashed node stays away at most; it comes back at another address.
+    /// The maximum downtime of a crashed node, which then restarts at a new address.
     public var downtimeMaximum: Interval
-    /// Mean time between partitions; nil for none.
+    /// The mean time between network partitions, or nil for no partitions.
     public var partitionInterval: Interval?
     public var partitionDurationMaximum: Interval
 
-    /// Nothing goes wrong but distance.
+    /// A plan with latency but no faults.
     public static let calm = FaultPlan(
         link: SimulatedLink(latency: .milliseconds(40), jitter: .milliseconds(2)),
         crashInterval: nil,
         downtimeMaximum: .zero, partitionInterval: nil, partitionDurationMaximum: .zero)
 
-    /// One network at home: no distance.
+    /// A plan for a home network, with negligible latency and no faults.
     public static let home = FaultPlan(
         link: SimulatedLink(latency: .zero, jitter: .microseconds(300)), crashInterval: nil,
         downtimeMaximum: .zero, partitionInterval: nil, partitionDurationMaximum: .zero)
 
-    /// Faults that differ with each seed; only the loss is given.
+    /// Draws a random plan. Only the packet loss rate is fixed by the caller.
     public static func drawn(
         from random: inout SeededRandom, nodeCount: Int, lossPerMillion: Int
     ) -> FaultPlan {
         let crashes = Interval.seconds(2 + random.below(20)) * 100 / max(100, nodeCount)
-        // The order of these draws decides what each seed gives.
+        // Reordering these draws would change the outcome of every seed.
         let (duplication, corruption) = (random.below(20_000), random.below(2_000))
         let link = SimulatedLink(
             latency: .milliseconds(20 + random.below(80)),
@@ -46,7 +47,7 @@ public struct FaultPlan: Sendable, Equatable {
             partitionDurationMaximum: .seconds(5 + random.below(20)))
     }
 
-    /// The same distances without faults: what a world is healed to.
+    /// This plan with the same latency but no faults, for use after the fault phase.
     public var healed: FaultPlan {
         var plan = self
         plan.link = SimulatedLink(latency: link.latency, jitter: link.jitter)
@@ -56,7 +57,7 @@ public struct FaultPlan: Sendable, Equatable {
     }
 }
 
-/// Starts, crashes and partitions of nodes, and the heal that ends them.
+/// Starting and crashing nodes, partitioning the network, and ending the fault phase.
 extension World {
     func start(_ index: Int) {
         let simulated = nodes[index]
@@ -101,10 +102,10 @@ extension World {
         performEffects(of: index)
     }
 
-    /// Two nodes that are up, or, at the beginning, the first node.
+    /// Returns up to two running nodes as bootstrap peers, or node 0 if none is found.
     private func contacts(of index: Int) -> [PeerAddress] {
         if settings.isInternet {
-            // An invitation names nodes that can be called.
+            // An invite code lists only publicly reachable nodes.
             let open = nodes.filter { $0.isAlive && $0.router == nil && $0 !== nodes[index] }
             return open.shuffled(using: &random).prefix(2).map(\.address)
         }
@@ -128,7 +129,8 @@ extension World {
         if !isHealed, let interval = plan.crashInterval { schedule(.crash, about: interval) }
     }
 
-    /// Kills or pauses a node that serves a stage, or brings its owner back.
+    /// Disrupts a random node that is serving a stage: kills it, freezes it, or makes its owner
+    /// return.
     func loseStage() {
         guard !isHealed, let interval = settings.stageLossInterval else { return }
         schedule(.loseStage, about: interval)
@@ -152,14 +154,15 @@ extension World {
         noteCoverage()
     }
 
-    /// What the owner's sensors say of a node, in the life in which they say it.
+    /// Sets a node's presence, unless the node has stopped or restarted since `life`.
     func setPresence(_ presence: Presence, of index: Int, life: Int) {
         guard nodes[index].life == life, nodes[index].isAlive else { return }
         nodes[index].machine?.node.setPresence(presence, at: now, into: &outbox)
         performEffects(of: index)
     }
 
-    /// Postpones what happens to a paused node until it goes on; whether that was so.
+    /// If an event targets a frozen node, reschedules it for when the node resumes and returns
+    /// true.
     func isPostponed(_ event: Event) -> Bool {
         let index: Int
         switch event {
@@ -195,7 +198,7 @@ extension World {
         if let interval = plan.partitionInterval { schedule(.partition, about: interval) }
     }
 
-    /// Ends every fault, and brings every node back.
+    /// Ends all faults and restarts every node that is down.
     func heal() {
         isHealed = true
         healedAt = now

@@ -3,34 +3,36 @@ public import MeshNode
 public import Primitives
 internal import Wire
 
-/// What one node of a home holds.
+/// The layers that one node of a simulated home network holds, and the memory that they use.
 public struct HomeShare: Hashable, Sendable {
     public var layers: LayerRange
     public var usedByteCount: UInt64
     public var lentByteCount: UInt64
 }
 
-/// How a home came to the first answer of a large model.
+/// The results of simulating a home network that loads a large model, up to its first response.
 public struct HomeReport: Hashable, Sendable {
-    /// Something that must never happen and did.
+    /// A description of an invariant violation, or nil if there was none.
     public var fault: String?
-    /// What the nodes say is missing, where the model is too large for them.
+    /// The memory shortage that the nodes report if the model doesn't fit.
     public var shortage: ModelShortage?
-    /// Since the start, until every layer had a holder, and until the first answer.
+    /// The time from the start until every layer had a holder, and until the first response.
     public var coveredAfter: Interval?
     public var answeredAfter: Interval?
     public var shares: [HomeShare]
-    /// Choices of layers of all nodes, and bytes of pieces that they fetched.
+    /// The number of layer selections by all nodes, and the total bytes of pieces that they
+    /// downloaded.
     public var moveCount: Int
     public var fetchedByteCount: UInt64
 
-    /// 0 an answer, 2 none in time or for want of room, 3 a wrong result.
+    /// The exit code: 0 after a response, 2 after a timeout or a memory shortage, 3 after a wrong
+    /// result.
     public var exitCode: Int32 { fault != nil ? 3 : answeredAfter == nil ? 2 : 0 }
 }
 
 extension World {
-    /// Runs a home until its first answer, or until its nodes say that the model is too large; at
-    /// most as long as every node may take to fetch the whole model.
+    /// Runs a home network until the first response, or until its nodes report that the model is
+    /// too large. The time limit is long enough for every node to download the whole model.
     public func runHome() -> HomeReport {
         let start = now
         let bytes = Int(model.size?.byteCount ?? 0) * nodes.count
@@ -47,7 +49,7 @@ extension World {
             moveCount: moveCount, fetchedByteCount: fetchedByteCount)
     }
 
-    /// What the first node thinks is missing.
+    /// The memory shortage as seen by node 0.
     private var shortageSeen: ModelShortage? {
         nodes[0].machine?.shortage(of: model.digest, at: now)
     }

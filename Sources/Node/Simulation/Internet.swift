@@ -4,11 +4,12 @@ internal import Pipelines
 public import Primitives
 internal import Wire
 
-/// What came of lookups between nodes that were up and online.
+/// The success rate and hop counts of DHT lookups between nodes that were running and online.
 public struct LookupFigures: Hashable, Sendable {
     public var count = 0
     public var foundCount = 0
-    /// Of each one that was counted: steps from the asker's own table to its target.
+    /// The hops from the searching node's routing table to the target, for each lookup whose hops
+    /// could be measured.
     var hopCounts: [Int] = []
 
     public var meanHopCount: Double {
@@ -16,43 +17,47 @@ public struct LookupFigures: Hashable, Sendable {
     }
 }
 
+/// The results of an `Internet` scenario: lookups, request outcomes, traffic and layer coverage.
 public struct InternetReport: Hashable, Sendable {
-    /// What must never happen and did.
+    /// A description of an invariant violation, or nil if there was none.
     public var wrong: String?
     public var lookups = LookupFigures()
-    /// From each prompt to its open chain, the shortest first.
+    /// The time that each request took to open its chain, in ascending order.
     public var chainTimes: [Interval] = []
     public var promptsFinished = 0
-    /// Without those whose own computer was switched off.
+    /// Failed requests, excluding those whose entry was switched off.
     public var promptsFailed = 0
-    /// Handovers and tunnels of mobile links.
+    /// The number of mobile link outages (handovers and tunnels).
     public var outageCount = 0
-    /// Nodes that say that strangers can call them, and are wrong.
+    /// The number of nodes that wrongly claim to be publicly reachable.
     public var falselyOpenCount = 0
-    /// Of a node: messages of gossip that it sent, and all that it sent and received.
+    /// The mean rates per node of gossip sent, and of all traffic sent and received.
     public var gossipBytesPerSecond = 0.0
     public var bytesPerSecond = 0.0
-    /// While a city was dark, and after: seconds in which nobody elsewhere held some layer.
+    /// The seconds during and after the city's power outage in which some layer had no holder.
     public var uncoveredSeconds = 0
 
-    /// The time within which so many of a hundred chains were open.
+    /// Returns the given percentile of the times to open a chain.
     public func chainTime(percent: Int) -> Interval {
         chainTimes.isEmpty ? .zero : chainTimes[(chainTimes.count - 1) * percent / 100]
     }
 }
 
-/// Production nodes around the earth, behind routers. Owners come and go with the time of day,
-/// computers are switched off and on, and in the end a whole city loses its power for a minute.
+/// A scenario that spreads production nodes around the globe, mostly behind NAT. Owners come and go
+/// with the time of day, and computers are switched off and on. At the end, a whole city loses
+/// power for a minute.
 public final class Internet {
-    /// How long a computer is on, and how long its owner's presence stays, on average.
+    /// The mean time for which a computer stays on, and the mean time between redraws of its
+    /// presence.
     private static let uptimeSeconds = 2 * 3_600
     private static let presenceSeconds = 1_800
-    /// A node is looked for, and looks for others, once it is so old.
+    /// The uptime after which a node takes part in measured lookups and requests.
     private static let settleTime = Interval.seconds(60)
     private static let lookupsPerSecond = 10
     private static let darkCity = 1
     private static let darkSeconds = 60
 
+    /// A running DHT lookup, with the searching node's counters from when it started.
     private struct Search {
         let asker: Machine
         let target: Machine
@@ -66,7 +71,8 @@ public final class Internet {
     private var searches: [Search] = []
     private var report = InternetReport()
 
-    /// - Parameter settings: `roughFor` says how long is measured, after all have joined.
+    /// - Parameter settings: the world to simulate. `roughFor` is the length of the measurement,
+    ///   which starts after all nodes have joined.
     public init(_ settings: WorldSettings) {
         var settings = settings
         (settings.isInternet, settings.isCalm) = (true, true)
@@ -110,7 +116,7 @@ public final class Internet {
         node.isAlive && world.now.since(node.startedAt) >= Self.settleTime
     }
 
-    /// Of the nodes that are up all the time.
+    /// Measures the traffic of the nodes that stay up while `body` runs.
     private func measureTraffic(during body: () -> Void) {
         func usage(_ node: SimulatedNode) -> (life: Int, all: Int, gossip: Int) {
             (node.life, node.traffic.byteCount, node.machine?.count("gossip", of: "sent") ?? 0)
@@ -125,7 +131,7 @@ public final class Internet {
         }
     }
 
-    // MARK: what happens
+    // MARK: scenario events
 
     private func live(seconds: Int) {
         for _ in 0..<seconds where world.verdict == nil {
@@ -140,7 +146,7 @@ public final class Internet {
                 let downtime = world.random.interval(.minutes(1), .minutes(20))
                 world.queue.add(.restart(index: index), at: world.now + downtime)
             }
-            // A small world would be all lookups.
+            // Fewer lookups in a small world, where they would otherwise dominate the traffic.
             for _ in 0..<min(Self.lookupsPerSecond, 1 + world.nodes.count / 100) { beginSearch() }
             passSecond()
         }
@@ -195,7 +201,7 @@ public final class Internet {
             report.lookups.count += 1
             guard asker.hasPeer(id) else { return false }
             report.lookups.foundCount += 1
-            // The counter has the hops of all lookups together.
+            // The counter sums over all lookups, so use it only if no other lookup finished.
             if asker.count("lookupsFinished", of: "kademlia") == search.finishedCount + 1 {
                 let hopCount = asker.count("hopCount", of: "kademlia") - search.hopCount
                 report.lookups.hopCounts.append(hopCount)

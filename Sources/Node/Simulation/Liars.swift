@@ -3,17 +3,20 @@ internal import MeshNode
 internal import Pipelines
 internal import Primitives
 
+/// The results of a simulation with dishonest nodes: how many wrong responses got through, and how
+/// much extra work the checks took.
 public struct LiarReport: Hashable, Sendable {
-    /// Texts that came, wrong ones included, and prompts that got none.
+    /// The numbers of completed responses (including wrong ones), wrong responses and failed
+    /// requests.
     public var textCount = 0
     public var wrongTextCount = 0
     public var failedCount = 0
-    /// Evidence against liars, and against others.
+    /// The pieces of evidence recorded against dishonest nodes, and against honest ones.
     public var convictionCount = 0
     public var falseConvictionCount = 0
-    /// Rows that were run, for each one that prompters were given results for.
+    /// The tokens computed per token of completed steps. Checks raise this ratio.
     public var workPerRow = 0.0
-    /// What hung, or was left over.
+    /// A description of a hung request, leaked state or other violation, or nil if there was none.
     public var fault: String?
 }
 
@@ -21,11 +24,11 @@ extension World {
     private static let honestPrompterCount = 4
     private static let liesPerMillion = 100_000
 
-    /// A world in which some nodes falsify a tenth of their steps. A few honest ones ask again and
-    /// again, for `roughFor`.
+    /// Runs a world in which `percent` percent of the nodes falsify a tenth of their steps. A few
+    /// honest nodes send requests for `settings.roughFor`.
     ///
-    /// - Parameter isPatient: the liars are honest for the first half of that time, which is not
-    ///   counted, and so have earned trust.
+    /// - Parameter isPatient: whether the dishonest nodes first earn trust by behaving honestly for
+    ///   half of that time. That half is not measured.
     public static func liars(_ settings: WorldSettings, percent: Int, isPatient: Bool) -> LiarReport
     {
         let world = World(settings)

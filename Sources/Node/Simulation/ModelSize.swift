@@ -1,13 +1,14 @@
-/// What the layers of a model weigh. They differ: first layers are often dense and small, while
-/// others have hundreds of experts.
+/// The size in bytes of each layer of a real model, for simulating layer placement and downloads.
+/// Sizes vary within a model: the first layers are often small and dense, while later ones have
+/// hundreds of experts.
 public struct ModelSize: Hashable, Sendable {
     public let name: String
-    /// Weights of each layer, in bytes.
+    /// The size of each layer's weights, in bytes.
     public let layerByteCounts: [UInt64]
-    /// Embedding, final norm and head, which the node that asks needs.
+    /// The size of the embedding, final norm and output head, which the entry needs.
     public let endsByteCount: UInt64
 
-    /// In megabytes; `layers` are runs of equal ones, in order.
+    /// Creates a size from megabytes. `layers` lists runs of equally sized layers, in order.
     public init(_ name: String, layers: [(count: Int, megabytes: Int)], endsMegabytes: Int) {
         self.name = name
         layerByteCounts = layers.flatMap { run in
@@ -16,10 +17,10 @@ public struct ModelSize: Hashable, Sendable {
         endsByteCount = UInt64(endsMegabytes) * 1_000_000
     }
 
-    /// Of all layers together.
+    /// The total size of all layers.
     public var byteCount: UInt64 { layerByteCounts.reduce(0, +) }
 
-    /// Large models of today, in 4 bits: about 4.5 for each weight with the blocks' scales.
+    /// Large models in 4-bit quantization, at about 4.5 bits per weight including block scales.
     public static let known = [
         ModelSize("glm-4.5-air", layers: [(1, 137), (45, 1_317)], endsMegabytes: 698),
         ModelSize("gpt-oss-120b", layers: [(36, 1_720)], endsMegabytes: 1_230),

@@ -4,26 +4,26 @@ public import Primitives
 internal import Sessions
 internal import Wire
 
-/// What a census said about a world, and what was true of it.
+/// A census's estimates for a simulated world, together with the true values.
 public struct CensusOutcome: Sendable {
     public var report: SwarmReport?
     public var time: Interval
     public var nodeCount: Int
     public var idleShare: Double
     public var tokensPerSecond: Double
-    /// For each block of layers, how many nodes hold its rarest layer.
+    /// For each block of layers, the number of nodes that hold its rarest layer.
     public var leastHolderCounts: [Int]
 }
 
 extension World {
-    /// Owners of some computers, chosen by chance, come back to them.
+    /// Marks a random share of the computers as in use by their owners.
     public func occupy(perMillion: Int) {
         for index in nodes.indices where random.chance(perMillion: perMillion) {
             setPresence(.userActive, of: index, life: nodes[index].life)
         }
     }
 
-    /// A visitor comes, estimates the world from a part of it, and leaves.
+    /// Adds an ephemeral client that estimates the swarm from a sample and then leaves.
     public func takeCensus(_ settings: CensusSettings = CensusSettings()) -> CensusOutcome {
         let truth = nodes.compactMap { $0.machine?.ownState }
         let index = nodes.count

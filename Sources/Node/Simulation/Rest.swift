@@ -1,13 +1,13 @@
 internal import MeshNode
 public import Primitives
 
-/// A swarm to which nothing happens: no faults, no prompts, nobody comes or goes. What its nodes
-/// say all the same is what it costs to belong to it.
+/// The settings of a scenario that measures background traffic: a swarm with no faults, no requests
+/// and no churn.
 public struct IdleSettings: Sendable {
     public var world: WorldSettings
-    /// Of a hundred nodes, those whose owners pay for each byte: parked cars.
+    /// The percentage of nodes on metered connections, such as parked cars.
     public var meteredPercent = 25
-    /// Joining is over by then.
+    /// The time that nodes get to join before the measurement starts.
     public var settleFor = Interval.minutes(10)
     public var measureFor = Interval.hours(1)
 
@@ -18,39 +18,41 @@ public struct IdleSettings: Sendable {
     }
 }
 
-/// What a kind of node said and heard in a second, on average.
+/// The mean background traffic of one class of nodes, either metered or unmetered.
 public struct IdleFigures: Hashable, Sendable {
     public var nodeCount = 0
-    /// Sent and received together, with the headers of IPv4 and UDP.
+    /// The bytes sent and received per second, including IPv4 and UDP headers.
     public var bytesPerSecond = 0.0
-    /// Of the node that had most.
+    /// The bytes per second of the busiest node.
     public var mostBytesPerSecond = 0.0
     public var packetsPerSecond = 0.0
-    /// Handshakes that a node began in an hour, renewals of keys included.
+    /// The handshakes that a node initiates per hour, including rekeying.
     public var handshakesPerHour = 0.0
-    /// Of what it sent: messages by the module that reads them, without packets around them.
+    /// The message bytes sent per second by each protocol module, excluding packet overhead.
     public var sentPerSecond: [ModuleShare] = []
 }
 
-/// Bytes of one module's messages.
+/// The rate at which a node sends one protocol module's messages.
 public struct ModuleShare: Hashable, Sendable {
     public var name: String
     public var bytesPerSecond: Double
 }
 
+/// The background traffic of a simulated idle swarm, for unmetered and metered nodes.
 public struct IdleReport: Hashable, Sendable {
     public var unmetered: IdleFigures
     public var metered: IdleFigures
-    /// States that unmetered nodes gave up though their owners lived: nobody may be taken for dead
-    /// at rest. (Metered ones forget whom they don't hear of.)
+    /// The number of live nodes' states that unmetered nodes dropped, which should be zero in a
+    /// small idle swarm. Metered nodes are excluded, because they drop peers that they stop hearing
+    /// about.
     public var statesLost: Int
 }
 
 extension World {
-    /// Measures what nodes at rest send and get.
+    /// Runs an idle swarm and measures the traffic that its nodes send and receive.
     public static func rest(_ settings: IdleSettings) -> IdleReport {
         let world = World(settings.world)
-        // Spread evenly, but for the first node, which is everybody's first contact.
+        // Spread the metered nodes evenly, but skip node 0, which is the bootstrap peer.
         for index in world.nodes.indices.dropFirst() {
             let before = (index - 1) * settings.meteredPercent / 100
             world.nodes[index].isMetered = index * settings.meteredPercent / 100 > before
@@ -87,7 +89,7 @@ extension World {
     }
 }
 
-/// What one node used of its line until a moment, or between two.
+/// A snapshot of one node's traffic counters, or the difference between two snapshots.
 private struct Usage {
     var byteCount: Int
     var packetCount: Int

@@ -4,11 +4,11 @@ public import MeshNode
 public import Primitives
 internal import Wire
 
-/// For tests that run a world step by step, and say which node leaves, dies or sleeps.
+/// Controls for tests that drive a world step by step and choose which nodes leave, crash or sleep.
 extension World {
     public func run(for time: Interval) { advance(to: now + time) }
 
-    /// Runs until a condition holds: how long that took, or nil where `time` was not enough.
+    /// Runs until `isDone` returns true. Returns the elapsed time, or nil if `time` ran out.
     public func run(atMost time: Interval, until isDone: () -> Bool) -> Interval? {
         let start = now
         while now.since(start) < time, verdict == nil {
@@ -18,24 +18,25 @@ extension World {
         return isDone() ? now.since(start) : nil
     }
 
-    /// The node takes leave in order, and its process ends a moment later.
+    /// Shuts a node down gracefully: it announces its departure and then stops.
     public func depart(_ index: Int) {
         leave(index)
         run(for: NodeSettings.leaveTime)
         stop(index)
     }
 
-    /// The process ends without telling anybody.
+    /// Stops a node without notifying its peers.
     public func kill(_ index: Int) { stop(index) }
 
-    /// The computer is switched on again, at another address.
+    /// Starts a stopped node again, at a new address.
     public func restart(_ index: Int) { start(index) }
 
-    /// The computer stands still: a stopped process, a paused container, a closed lid.
+    /// Freezes a node, like a stopped process, a paused container or a sleeping laptop.
     public func pause(_ index: Int) { nodes[index].isPaused = true }
 
-    /// The computer goes on. Its socket has what arrived meanwhile, as far as the buffer reached;
-    /// nothing where its network was off too.
+    /// Resumes a frozen node. If `isLineKept` is true, the node receives the datagrams that its
+    /// socket buffered in the meantime. Otherwise they are lost, as if the network had been off
+    /// too.
     public func resume(_ index: Int, isLineKept: Bool) {
         let simulated = nodes[index]
         guard simulated.isPaused else { return }
@@ -47,7 +48,8 @@ extension World {
         scheduleWake(index)
     }
 
-    /// How many other nodes that are up have a state of this node, of whichever life.
+    /// Returns the number of other running nodes that have a state of the given node, even an
+    /// outdated one.
     public func knowerCount(of index: Int) -> Int {
         let id = nodes[index].keys.id
         return nodes.indices.count { other in
@@ -56,13 +58,13 @@ extension World {
         }
     }
 
-    /// How many states of nodes that are up this node has.
+    /// Returns the number of running nodes whose state the given node has.
     public func knownCount(by index: Int) -> Int {
         let living = nodes.filter(\.isAlive).map(\.keys.id)
         return nodes[index].machine?.knownStates.count { living.contains($0.state.id) } ?? 0
     }
 
-    /// Whether every layer has so many holders among the nodes that are up and not paused.
+    /// Returns whether every layer has at least `count` holders that are running and not frozen.
     public func isCovered(times count: Int) -> Bool {
         (0..<model.layerCount).allSatisfy { layer in
             nodes.count { simulated in
@@ -74,14 +76,14 @@ extension World {
         }
     }
 
-    /// Calls `tell` with each request that fails from now on.
+    /// Calls `tell` with a description of each request that fails from now on.
     public func watchFailures(_ tell: @escaping (String) -> Void) {
         watch = { effect, index in
             if case .requestFailed(_, let end) = effect { tell("node \(index): \(end)") }
         }
     }
 
-    /// What must never happen and did, or nil.
+    /// A description of the invariant violation that ended the run, or nil if there was none.
     public var wrong: String? {
         if case .wrong(let what)? = verdict { return what }
         return nil
@@ -89,7 +91,8 @@ extension World {
 }
 
 extension World {
-    /// Nodes in whose neighbourhood, themselves included, some layer has no holder.
+    /// The number of nodes whose neighborhood, including the node itself, lacks a holder for some
+    /// layer.
     public var gapViewCount: Int {
         nodes.count { simulated in
             guard let own = simulated.machine?.ownState else { return false }
@@ -101,12 +104,12 @@ extension World {
         }
     }
 
-    /// How often the nodes that are up have chosen layers, their first choice included.
+    /// The number of layer selections by running nodes, including each node's first.
     public var moveCount: Int {
         nodes.reduce(0) { $0 + ($1.machine?.placementMoveCount ?? 0) }
     }
 
-    /// What the nodes that are up did so far, for comparing.
+    /// The current totals of the running nodes' counters.
     public var figures: WorldFigures {
         var figures = WorldFigures()
         for simulated in nodes {
@@ -122,18 +125,18 @@ extension World {
         return figures
     }
 
-    /// Prompts that were answered so far, and that failed.
+    /// The numbers of requests that have completed and failed so far.
     public var promptCounts: (finished: Int, failed: Int) { (promptsFinished, promptsFailed) }
 }
 
-/// Sums over all nodes that are up, since each was started.
+/// Counters summed over all running nodes of a world, each since the node's last start.
 public struct WorldFigures: Sendable {
     public var nodeCount = 0
     public var handshakeCount = 0
     public var peerCount = 0
     public var knownCount = 0
     public var sent = ModuleTraffic()
-    /// Of the whole world, since its start.
+    /// Totals for the whole world since the start of the simulation.
     public var eventCount: UInt64 = 0
     public var datagramByteCount: UInt64 = 0
 }

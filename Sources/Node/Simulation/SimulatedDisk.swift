@@ -3,25 +3,26 @@ internal import MeshNode
 internal import Primitives
 internal import Wire
 
-/// Disks and lines of a world whose layers have real sizes.
+/// Simulated disks and downloads, for worlds whose layers have realistic sizes.
 ///
-/// No gigabytes travel. Of each piece that a node lacks, its disk has all chunks but a last one of
-/// a few bytes: nodes ask each other for that as ever, and the piece is stored when the whole of it
-/// would have come.
+/// The weights are not actually transferred. For each missing piece, a node's disk has every chunk
+/// except a final one of a few bytes. Nodes request that chunk through the normal protocol, and the
+/// piece is stored when a full download would have finished.
 extension World {
-    /// What a node's disk has of the model, the ends first.
+    /// Returns the status of each piece on a node's disk, starting with the embedding and output
+    /// head.
     func pieceStatuses(of simulated: SimulatedNode) -> [PieceStatus] {
         simulated.hasPiece.indices.map { index in
             simulated.hasPiece[index] ? .complete : model.lackingPieces[index]
         }
     }
 
-    /// The place of a piece whose bytes can be told; nil where pieces weigh nothing.
+    /// Returns a piece's index in the manifest, or nil if the model has no realistic sizes.
     func pieceIndex(_ piece: PieceEntry) -> Int? {
         model.size == nil ? nil : model.manifest.manifest.pieces.firstIndex(of: piece)
     }
 
-    /// How long it takes to bring layers into memory that are not there yet.
+    /// Returns the time needed to load those of `layers` that are not yet in memory.
     func loadTime(_ layers: LayerRange, of simulated: SimulatedNode) -> Interval {
         guard let size = model.size else { return .milliseconds(20 + random.below(50)) }
         let held = simulated.machine?.ownState.holding(of: model.digest)?.layers
@@ -34,14 +35,14 @@ extension World {
         .milliseconds(Int(byteCount) / (perSecond / 1_000))
     }
 
-    /// A piece is on its way, behind those that this node fetched before.
+    /// Queues a piece behind the node's earlier downloads.
     func download(_ pieceIndex: Int, index: Int) {
         nodes[index].downloads.append(pieceIndex)
         if nodes[index].downloads.count == 1 { beginDownload(index) }
     }
 
-    /// The next piece comes from whoever has it and is free first. A line carries one at a time:
-    /// together they take as long as side by side.
+    /// Starts the next download, from the source whose uplink is free first. A link carries one
+    /// piece at a time, which takes as long in total as carrying them concurrently.
     private func beginDownload(_ index: Int) {
         let simulated = nodes[index]
         simulated.downloads.removeAll { piece in

@@ -4,14 +4,15 @@ internal import Pipelines
 internal import Primitives
 internal import Wire
 
-/// A model whose layers are hashes. It is cheap, and its result is wrong as soon as a layer is left
-/// out, run twice, or run in another order, at another position or over another KV cache.
+/// A model whose layers are cheap hash functions instead of matmuls. Its output is wrong if any
+/// layer is skipped, repeated, reordered, run at the wrong position or run on the wrong KV cache.
 struct SimulatedModel: Sendable {
     let manifest: SignedManifest
     let hiddenSize: Int
-    /// Nil where layers weigh next to nothing.
+    /// The realistic layer sizes, or nil if the layers have negligible size.
     let size: ModelSize?
-    /// What the disk of a node has of pieces that it lacks: all chunks but the last.
+    /// The on-disk status of each piece for a node that lacks it: all chunks but the last are
+    /// present.
     let lackingPieces: [PieceStatus]
 
     init(layerCount: Int, hiddenSize: Int, name: String, keys: NodeKeys) {
@@ -28,7 +29,8 @@ struct SimulatedModel: Sendable {
         lackingPieces = []
     }
 
-    /// With layers of real sizes, whose bytes are nowhere but for the last few of each.
+    /// Creates a model with realistic layer sizes. Only the last few bytes of each piece actually
+    /// exist.
     init(_ size: ModelSize, hiddenSize: Int, keys: NodeKeys) {
         var (pieces, statuses) = ([PieceEntry](), [PieceStatus]())
         for (index, bytes) in ([size.endsByteCount] + size.layerByteCounts).enumerated() {
@@ -65,7 +67,8 @@ struct SimulatedModel: Sendable {
     var digest: Digest { manifest.manifest.digest }
     var layerCount: Int { manifest.manifest.layerCount }
 
-    /// What the layers make of rows, given the rows before them.
+    /// Runs `layers` over the activations in `rows`, continuing from `cache`, and returns the
+    /// output.
     static func run(
         _ layers: LayerRange, over rows: [UInt8], rowByteCount: Int, cache: inout SimulatedCache
     ) -> [UInt8] {
@@ -89,18 +92,19 @@ struct SimulatedModel: Sendable {
     }
 }
 
-/// A simulated KV cache: for each layer a hash of every row that it ran.
+/// A simulated KV cache, which stores one running hash per layer of all the tokens processed so
+/// far.
 struct SimulatedCache: Sendable {
     let layers: LayerRange
     private(set) var position = 0
     private var states: [UInt64]
-    /// The cache as it was before each of the first rows of the last step: a step may be abandoned
-    /// or run again, and drafted rows that were rejected are overwritten.
+    /// Snapshots of the cache before each of the last step's first tokens. They allow a rewind when
+    /// a step is canceled or rerun, or when draft tokens are rejected.
     private var marks: [(position: Int, states: [UInt64])] = []
 
-    /// The step that is being run, and what waits behind it.
+    /// The running step, followed by the steps queued behind it.
     private var steps: [Step] = []
-    /// Of all rows so far; nil once they are not known.
+    /// The prefix hashes of all tokens so far, or nil once they are unknown.
     private var hashes: PrefixHashes?
 
     static let markCount = 8
@@ -118,7 +122,8 @@ struct SimulatedCache: Sendable {
         if marks.count < Self.markCount { marks.append((position, states)) }
     }
 
-    /// Goes back to a position among the first of the last step; false where it is none.
+    /// Rewinds to a position near the start of the last step. Returns false if there is no snapshot
+    /// for that position.
     mutating func rewind(to position: Int) -> Bool {
         guard position != self.position else { return true }
         guard let mark = marks.first(where: { $0.position == position }) else { return false }
@@ -126,20 +131,21 @@ struct SimulatedCache: Sendable {
         return true
     }
 
-    /// Whether a step begins now; else it waits behind others.
+    /// Queues a step, and returns true if it can start immediately.
     mutating func queue(_ step: Step) -> Bool {
         steps.append(step)
         return steps.count == 1
     }
 
-    /// The step was run: the one that begins now.
+    /// Removes a finished step from the queue, and returns the next step to run.
     mutating func next(after step: Step) -> Step? {
         guard steps.first == step else { return nil }
         steps.removeFirst()
         return steps.first
     }
 
-    /// The cache at its end or at a mark, as bytes; nil elsewhere.
+    /// Serializes the cache as of position `end`. Returns nil unless `end` is the current position
+    /// or has a snapshot.
     func bytes(at end: Int) -> [UInt8]? {
         var copy = self
         guard copy.rewind(to: end) else { return nil }
@@ -148,7 +154,8 @@ struct SimulatedCache: Sendable {
         }
     }
 
-    /// Takes the place of what `bytes` was made of: where it ends, or nil.
+    /// Replaces the cache with one serialized by `bytes(at:)`. Returns the new position, or nil if
+    /// the bytes are malformed.
     mutating func take(_ bytes: [UInt8]) -> Int? {
         guard bytes.count == 8 * (layers.count + 1) else { return nil }
         var numbers = stride(from: 0, to: bytes.count, by: 8).map { first in
@@ -161,9 +168,10 @@ struct SimulatedCache: Sendable {
         return position
     }
 
-    // MARK: what is kept of steps
+    // MARK: prefix cache
 
-    /// By what the outcome of a step is kept, once its rows are named.
+    /// Adds a step to the prefix hashes and returns its prefix cache key, or nil if earlier hashes
+    /// are unknown.
     mutating func key(of step: Step) -> Digest? {
         guard let count = hashes?.digests.count, count >= step.position else { return nil }
         hashes?.truncate(to: step.position)
@@ -171,12 +179,12 @@ struct SimulatedCache: Sendable {
         return hashes?.digests.last.map { Digest.of($0, layers.upper, for: .prefix) }
     }
 
-    /// What came of the step that was run last.
+    /// Returns a prefix cache entry for the step that was just run.
     func kept(_ output: [UInt8], of step: Step) -> KeptStep {
         KeptStep(rowCount: step.rowCount, output: output, states: states)
     }
 
-    /// Goes on behind a step that was run for another request.
+    /// Advances past a step by using an entry from the prefix cache.
     mutating func take(_ kept: KeptStep) {
         beginStep()
         position += kept.rowCount
@@ -191,10 +199,11 @@ struct SimulatedCache: Sendable {
     }
 }
 
-/// What came of a step, and what the layers remember behind it.
+/// An entry in a simulated prefix cache: a step's output, and the state of each layer after the
+/// step.
 struct KeptStep: Sendable {
     var rowCount: Int
-    /// Of all rows.
+    /// The output activations for every token of the step.
     var output: [UInt8]
     var states: [UInt64]
 }

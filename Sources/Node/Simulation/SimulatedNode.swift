@@ -4,56 +4,58 @@ internal import Pipelines
 internal import Primitives
 internal import Wire
 
-/// One computer of a world: the production node, and what stays while it is off.
+/// One simulated computer: its running production node, if any, and the state that survives a
+/// restart.
 final class SimulatedNode {
     let keys: NodeKeys
     var machine: Machine?
     var address: PeerAddress
-    /// Where it stands on the unit square, in thousandths: distance makes latency.
+    /// The position on the unit square, in thousandths. Distance determines latency.
     let place: (x: Int, y: Int)
-    /// The same on the internet, and what stands between it and the others there.
+    /// The location and router of the computer in an internet scenario.
     var site: Site?
     var router: SimulatedRouter?
-    /// Nil where only distance delays its packets.
+    /// The access link, or nil if only distance delays packets.
     var link: AccessLink?
-    /// Which side of a partition it is on.
+    /// The side of a network partition that the computer is on.
     var side = 0
-    /// While it is paused, what comes to it waits.
+    /// Events for this computer are postponed until this time.
     var pausedUntil = Instant.origin
-    /// Counts its starts: what was scheduled for an earlier life is void.
+    /// The number of starts so far. Events scheduled before the latest start are ignored.
     var life = 0
-    /// The wake that is scheduled, so that each deadline is scheduled once.
+    /// The time of the scheduled wakeup, which prevents scheduling a deadline twice.
     var nextWake = Instant.never
-    /// The latest wake, and how many there were at that same instant.
+    /// The time of the latest wakeup, and the number of wakeups at that instant.
     var lastWake = (at: Instant.origin, count: 0)
     var startedAt = Instant.origin
-    /// Its owner pays for each byte, and so it works for nobody.
+    /// Whether the computer is on a metered connection, and therefore does no work for others.
     var isMetered = false
-    /// Steps whose result it falsifies.
+    /// The share of steps whose result this node falsifies.
     var liesPerMillion = 0
-    /// What went over its line.
+    /// The traffic sent and received so far.
     var traffic = LinkTraffic()
-    /// It stands still: nothing runs, and what arrives waits in the socket.
+    /// Whether the computer is frozen. Nothing runs, and incoming datagrams wait in `inbox`.
     var isPaused = false
     var inbox: [(bytes: [UInt8], from: PeerAddress)] = []
-    /// Peers that its disk keeps from one life to the next.
+    /// The peer records saved on disk, which survive a restart.
     var keptPeers: [NodeRecord] = []
     let layerMicroseconds: Int
-    /// Memory that it lends, and layers that it holds at most.
+    /// The memory that the node offers, and the maximum number of layers that it holds.
     let memoryByteCount: UInt64
     let layerLimit: Int?
-    /// By piece: whether its disk has it.
+    /// Whether each piece of the model is on disk.
     var hasPiece: [Bool] = []
-    /// Pieces that it fetches, and until when its line is busy with others' ones.
+    /// The queue of pieces to download, and the time until which the uplink is busy serving pieces
+    /// to peers.
     var downloads: [Int] = []
     var sendsUntil = Instant.origin
-    /// Prompts under way here, by ticket.
+    /// The running requests for which this node is the entry.
     var prompts = OrderedTable<RequestID, SimulatedPrompt>()
-    /// KV caches of the requests this node serves.
+    /// The KV caches of the requests that this node serves.
     var caches = OrderedTable<RequestID, SimulatedCache>()
-    /// What came of steps of earlier requests, by the name of their last row behind the layers.
+    /// The prefix cache: results of earlier steps, keyed by prefix hash and layer range.
     var kept = OrderedTable<Digest, KeptStep>()
-    /// Rows with which the last prompt of this node began, step by step.
+    /// The input activations of this node's previous prompt, one element per step.
     var lastPrompt: [[UInt8]] = []
 
     init(
@@ -70,13 +72,14 @@ final class SimulatedNode {
 
     var isAlive: Bool { machine != nil }
 
-    /// A socket's buffer: what does not fit is lost.
+    /// Buffers a datagram while the computer is frozen, and drops it if the socket buffer is full.
     func buffer(_ bytes: [UInt8], from address: PeerAddress) {
         if inbox.count < 1_000 { inbox.append((bytes, address)) }
     }
 }
 
-/// Datagrams that a computer sent and got, in all its lives, with the headers of IPv4 and UDP.
+/// Counts the datagrams that a computer has sent and received across all restarts, including IPv4
+/// and UDP headers.
 struct LinkTraffic: Sendable {
     private static let headerByteCount = 28
 
@@ -89,14 +92,14 @@ struct LinkTraffic: Sendable {
     }
 }
 
-/// A running node that stays in one place in memory: as an optional value it would be moved out and
-/// back by each call.
+/// A reference wrapper that keeps a running `Node` at a fixed address. Stored as an optional value,
+/// the node would be moved out and back on every call.
 final class Machine {
     var node: Node
 
     init(_ node: consuming Node) { self.node = node }
 
-    /// Reads through an `inout` argument: a plain read would copy the node's tables.
+    /// Reads the node through an `inout` argument, because a plain read would copy its tables.
     private func read<Value>(_ body: (inout Node) -> Value) -> Value { body(&node) }
 
     var nextDeadline: Instant { read { $0.nextDeadline } }
@@ -111,7 +114,7 @@ final class Machine {
     var record: NodeRecord { read { $0.record } }
     func hasPeer(_ id: NodeID) -> Bool { read { $0.hasPeer(id) } }
     func isLookingUp(_ id: NodeID) -> Bool { read { $0.isLookingUp(id) } }
-    /// A counter by its public name.
+    /// Returns the value of a counter, given its public name and module.
     func count(_ name: String, of module: String) -> Int {
         let counts = metrics.modules.first { $0.name == module }?.counts
         return Int(counts?.first { $0.name == name }?.value ?? 0)

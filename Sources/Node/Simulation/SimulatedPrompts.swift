@@ -4,34 +4,36 @@ internal import Pipelines
 internal import Primitives
 internal import Wire
 
-/// One simulated prompt: steps whose results are known beforehand.
+/// One simulated request, as a sequence of steps whose correct results are known in advance.
 struct SimulatedPrompt: Sendable {
+    /// One forward pass of a simulated request, with its input and expected output.
     struct Step: Sendable {
         var position: Int
         var rowCount: Int
-        /// Rows at the end that are drafted, and may be rejected.
+        /// The number of trailing draft tokens, which may be rejected.
         var draftCount: Int
         var resultCount: Int
         var rows: [UInt8]
         var expected: ArraySlice<UInt8>
     }
 
-    /// Every step so far, those of the prompt itself first.
+    /// All steps so far, starting with the prefill steps.
     var steps: [Step] = []
-    /// Steps still to be made.
+    /// The number of decode steps that remain to be generated.
     var stepsLeft: Int
     var sentCount = 0
     var returnedCount = 0
-    /// The first steps, which an earlier prompt may have had.
+    /// The number of prefill steps. Only these can hit the prefix cache.
     var promptStepCount = 0
-    /// The KV cache that one machine alone would have.
+    /// The KV cache of a reference run on a single machine.
     var cache: SimulatedCache
     var startedAt: Instant
     var progressedAt: Instant
     let patience: Interval
 }
 
-/// Asks prompts, and compares every result with what one machine alone would get.
+/// The workload: starts requests and compares every result with a reference run on a single
+/// machine.
 extension World {
     func prompt() {
         guard !isClosing else { return }
@@ -55,13 +57,14 @@ extension World {
         performEffects(of: index)
     }
 
-    /// The steps of a prompt, of which the first ones may be those of the last prompt here.
+    /// Generates a request's prefill steps. The first few may repeat those of the node's previous
+    /// prompt.
     func begin(_ prompt: inout SimulatedPrompt, at simulated: SimulatedNode) {
         var steps: [[UInt8]] = []
         if random.below(2) == 0 { steps += simulated.lastPrompt.prefix(1 + random.below(4)) }
         for _ in 0...random.below(3) { steps.append(randomRows(1 + random.below(40))) }
         for (index, rows) in steps.enumerated() {
-            // As clients do: of all these rows the last one's result.
+            // Like a real client, request only the result for the prompt's last token.
             addStep(to: &prompt, rows: rows, resultCount: index + 1 < steps.count ? 0 : 1)
         }
         prompt.promptStepCount = steps.count
@@ -91,8 +94,8 @@ extension World {
                 expected: expected.suffix(resultCount * model.hiddenSize * 4)))
     }
 
-    /// Adds the row of one token, at times with drafted rows behind it. Of the rows drafted before,
-    /// a random number was accepted.
+    /// Adds a decode step of one token, sometimes followed by draft tokens. A random number of the
+    /// previous step's draft tokens are treated as accepted.
     private func addDraftedStep(to prompt: inout SimulatedPrompt) {
         if let last = prompt.steps.last, last.draftCount > 0 {
             let held = random.below(last.draftCount + 1)
@@ -104,7 +107,8 @@ extension World {
         addStep(to: &prompt, rows: rows, resultCount: 1 + draftCount, draftCount: draftCount)
     }
 
-    /// Sends what the chain takes; after a rewind every step from the first on.
+    /// Sends as many pending steps as the chain accepts. After a rewind, this starts again from the
+    /// first step.
     func sendSteps(_ ticket: RequestID, index: Int) {
         let simulated = nodes[index]
         while let prompt = simulated.prompts[ticket], prompt.sentCount < prompt.steps.count {
@@ -156,7 +160,7 @@ extension World {
     func promptFailed(_ ticket: RequestID, _ end: RequestEnd, index: Int) {
         guard let prompt = nodes[index].prompts.remove(ticket) else { return }
         promptsFailed += 1
-        // An entry that has just slept can know of nobody.
+        // An entry that has just resumed from a pause may not know any holders yet.
         let isForLayers =
             switch end {
             case .layersMissing, .modelTooLarge: true

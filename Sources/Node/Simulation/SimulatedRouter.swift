@@ -1,54 +1,57 @@
 public import Primitives
 
-/// A router between a home and the internet. It gives packets an address of its own, and lets in
-/// what its kind allows.
+/// A simulated NAT or firewall between a home network and the internet. It translates the source
+/// address of outgoing packets and filters incoming ones according to its kind.
 public final class SimulatedRouter {
+    /// The address translation and filtering behavior of a router.
     public enum Kind: Sendable {
-        /// One outer port for each inner address; only who was called there may answer.
+        /// A restricted-cone NAT: one external port per internal address, open only to peers that
+        /// were contacted from it.
         case cone
-        /// The same, but anybody may call.
+        /// A full-cone NAT: one external port per internal address, open to any sender.
         case fullCone
-        /// Another outer port for each peer.
+        /// A symmetric NAT: a different external port for each peer.
         case symmetric
-        /// Translates nothing; only who was called may answer.
+        /// A stateful firewall: no translation, and only contacted peers can reply.
         case firewall
     }
 
+    /// A NAT table entry that maps an internal address to an external one.
     private struct Mapping {
         let inner: PeerAddress
-        /// Whose packets alone may use it; nil where the kind has one for all.
+        /// The only peer that this mapping is for, or nil if one mapping serves all peers.
         let peer: PeerAddress?
         let outer: PeerAddress
-        /// Who was called, and when.
+        /// The time of the last packet exchanged with each contacted peer.
         var called: [PeerAddress: Instant] = [:]
         var usedAt: Instant
     }
 
     public let kind: Kind
-    /// Its outer host; changes by `move`.
+    /// The router's external address, which `move(to:)` changes.
     public private(set) var host: PeerAddress
-    /// How long it remembers what was not used.
+    /// The time after which an unused mapping expires.
     public var lifetime = Interval.seconds(30)
-    /// Whether it admits every port of a host that was called (an address-restricted cone).
+    /// Whether the router admits every port of a contacted host (an address-restricted cone).
     public var filtersByHostOnly = false
-    /// A port forward: what arrives at this port of its outer host goes to an inner address.
+    /// A port forward from an external port to an internal address.
     public var forward: (port: UInt16, inner: PeerAddress)?
     private var mappings: [Mapping] = []
     private var nextPort: UInt16 = 20_000
 
-    /// - Parameter host: any port.
+    /// - Parameter host: the external address. Its port is ignored.
     public init(_ kind: Kind, host: PeerAddress) {
         self.kind = kind
         self.host = host
     }
 
-    /// Another address outside: all that it knew is gone.
+    /// Changes the external address and drops all mappings.
     public func move(to host: PeerAddress) {
         self.host = host
         mappings = []
     }
 
-    /// Where a packet from inside seems to come from.
+    /// Returns the external source address for an outgoing packet, creating a mapping if needed.
     public func translate(_ inner: PeerAddress, to peer: PeerAddress, at now: Instant)
         -> PeerAddress
     {
@@ -73,7 +76,7 @@ public final class SimulatedRouter {
         return mappings[index].outer
     }
 
-    /// The machine inside that gets a packet from outside; nil where the router drops it.
+    /// Returns the internal destination of an incoming packet, or nil if the router drops it.
     public func receiver(of outer: PeerAddress, from peer: PeerAddress, at now: Instant)
         -> PeerAddress?
     {

@@ -4,9 +4,9 @@ internal import Pipelines
 internal import Primitives
 internal import Wire
 
-/// The simulated shell: answers what nodes ask of disk, memory and arithmetic.
+/// The simulated shell, which performs the disk, memory and compute effects that nodes request.
 extension World {
-    /// Performs a node's effects until there are none, then sends its datagrams.
+    /// Performs all of a node's pending effects, then sends its datagrams.
     func performEffects(of index: Int) {
         let simulated = nodes[index]
         while let effect = simulated.machine?.node.nextEffect() { perform(effect, for: index) }
@@ -132,7 +132,7 @@ extension World {
 
     // MARK: caches
 
-    /// How many steps' results a node keeps; with one more it forgets all.
+    /// The capacity of a node's prefix cache, in steps. A full cache is cleared.
     private static let keptCount = 256
 
     func openCache(_ offer: StageOffer, of simulated: SimulatedNode) {
@@ -140,14 +140,14 @@ extension World {
             entry: offer.request.entry, model: offer.model, layer: offer.layers.lower,
             activations: offer.activations)
         simulated.caches[offer.request] = SimulatedCache(layers: offer.layers, hashes: hashes)
-        // It may be others' rows: hashes that are not known here are a part of the game.
+        // The cached steps may belong to other entries, which exercises cache misses on hashes.
         simulated.machine?.node.finish(
             .cacheOpened(offer.request, refusal: nil, hasCachedRows: simulated.kept.count > 0),
             at: now, into: &outbox)
     }
 
-    /// The result of all rows of a step; nil where the step has only their hash and nothing was
-    /// kept for it.
+    /// Returns the output for every token of a step, or nil if the step was sent as hashes and is
+    /// not in the prefix cache.
     func outcome(
         of step: Step, cache: inout SimulatedCache, at simulated: SimulatedNode
     ) -> [UInt8]? {

@@ -1,15 +1,17 @@
 internal import Primitives
 
-/// Where a computer stands on the internet: near which city, on what line, behind which router.
+/// A computer's location on the simulated internet: its nearest city, its last-mile latency and its
+/// kind of NAT.
 struct Site {
+    /// A city's position and time zone, which determine latency and when owners are active.
     struct City {
-        /// From the middle of the earth, in kilometres.
+        /// The position relative to the center of the earth, in kilometers.
         let place: (x: Double, y: Double, z: Double)
         let hoursAfterGreenwich: Int
     }
 
     /// Frankfurt, London, New York, Chicago, San Francisco, São Paulo, Mumbai, Singapore, Tokyo and
-    /// Sydney. A tenth of all computers stand near each.
+    /// Sydney. Each city has a tenth of all computers.
     static let cities = [
         City(place: (4_039, 617, 4_888), hoursAfterGreenwich: 1),
         City(place: (3_965, -9, 4_987), hoursAfterGreenwich: 0),
@@ -23,38 +25,40 @@ struct Site {
         City(place: (-4_636, 2_548, -3_551), hoursAfterGreenwich: 10),
     ]
 
-    /// One of twenty computers each; nil has no router. With three symmetric ones, 69 % of the
-    /// pairs that both have a router have none of that kind: hole punching was measured to work for
-    /// 70 % on the internet.
+    /// The distribution of router kinds, one entry per twenty computers; nil means no router. With
+    /// three symmetric NATs, 69% of the pairs of computers behind routers involve none. This
+    /// matches the 70% success rate measured for hole punching on the internet.
     private static let kinds: [SimulatedRouter.Kind?] =
         [nil, nil, .fullCone, .fullCone, .firewall, .symmetric, .symmetric, .symmetric]
         + Array(repeating: .cone, count: 12)
 
     let city: Int
     let routerKind: SimulatedRouter.Kind?
-    /// One way, from the computer to its city's exchange.
+    /// The one-way latency from the computer to its city's internet exchange.
     private let lastMile: Interval
 
-    /// The first computer has no router: it is everybody's first contact.
+    /// Picks a site at random. Computer 0 never has a router, because it is the bootstrap peer.
     init(number: Int, random: inout SeededRandom) {
         city = number % Self.cities.count
         routerKind = number == 0 ? nil : Self.kinds[random.below(Self.kinds.count)]
         lastMile = random.interval(.milliseconds(5), .milliseconds(20))
     }
 
-    /// Each computer has a /24 of its own. No packet of a world leaves the process.
+    /// Returns a computer's public address, in a /24 of its own. Simulated packets never leave the
+    /// process.
     static func host(_ number: Int, port: UInt16) -> PeerAddress {
         PeerAddress(
             UInt8(11 + number >> 16), UInt8(number >> 8 & 255), UInt8(number & 255), 1, port: port)
     }
 
-    /// Whose host an address has; nil for a private one.
+    /// Returns the number of the computer that has a public address, or nil for a private address.
     static func number(at address: PeerAddress) -> Int? {
         address.isPrivate || !address.isIPv4 ? nil : Int(address.low >> 8 & 0xFF_FFFF) - 11 << 16
     }
 
-    /// One way. Light takes 5 µs for a kilometre of fibre, and cables are half as long again as the
-    /// straight line: 89 ms from Frankfurt to New York and back.
+    /// Returns the one-way latency to another site. Light takes 5 µs per kilometer of fiber, and
+    /// cables are 1.5 times as long as the straight line. This gives a round trip of 89 ms between
+    /// Frankfurt and New York.
     func latency(to other: Site) -> Interval {
         let (here, there) = (Self.cities[city].place, Self.cities[other.city].place)
         let (x, y, z) = (here.x - there.x, here.y - there.y, here.z - there.z)
@@ -62,7 +66,8 @@ struct Site {
         return lastMile + other.lastMile + .microseconds(Int(kilometres * 7.5))
     }
 
-    /// The chance that its owner leaves it alone. A world begins at midnight in Greenwich.
+    /// Returns the probability that the computer is idle at its local time of day. A world starts
+    /// at midnight UTC.
     func idlePerMillion(at now: Instant) -> Int {
         let hours = Int(now.since(.origin).seconds / 3_600)
         let hour = (hours + Self.cities[city].hoursAfterGreenwich + 24) % 24

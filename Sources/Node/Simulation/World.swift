@@ -4,25 +4,27 @@ internal import Pipelines
 internal import Primitives
 internal import Wire
 
-/// Many production nodes in virtual time, in one thread: the same `Node` that epoll drives.
+/// A deterministic simulation of a swarm, on one thread and in virtual time. Each simulated node is
+/// the same `Node` that epoll drives in production.
 ///
-/// A run has two phases. While faults last, only what must never happen is checked: a wrong
-/// answer, a trap. Then the world is healed, and must converge: every node has peers, every layer
-/// is held, prompts are answered from everywhere, and nothing is left over.
+/// A run has two phases. During the fault phase, only safety is checked: there must be no wrong
+/// result and no trap. Then the faults end and the world must converge: every node has peers, every
+/// layer has a holder, requests complete, and no request state is left over.
 public final class World {
+    /// An entry in the simulation's event queue: a delivery, a timer, a fault or a request.
     enum Event {
         case datagram([UInt8], from: PeerAddress, to: PeerAddress)
-        /// The same in front of a router, which may let it in.
+        /// A datagram reaches a router, which may forward or drop it.
         case knock([UInt8], from: PeerAddress, to: PeerAddress)
-        /// The same in front of the access link of node `index`.
+        /// A datagram reaches the access link of node `index`.
         case downlink([UInt8], from: PeerAddress, to: PeerAddress, index: Int32)
         case wake(index: Int, life: Int)
-        /// Indirect since it is rare and large: the others stay small.
+        /// This case is large and rare, so it is indirect to keep the enum small.
         indirect case task(ShellAnswer, index: Int, life: Int)
         case crash
         case loseStage
         case restart(index: Int)
-        /// The computer's owner has left it idle again.
+        /// The computer becomes idle again after its owner has used it.
         case idle(index: Int, life: Int)
         case partition
         case rejoin
@@ -30,7 +32,7 @@ public final class World {
         case check
     }
 
-    /// Answers of a simulated shell that take time.
+    /// The completion of an asynchronous operation in a node's simulated shell.
     enum ShellAnswer {
         case loaded(model: Digest, LayerRange)
         case downloaded(pieceIndex: Int)
@@ -58,25 +60,27 @@ public final class World {
     var promptsFailed = 0
     var promptsFailedCovered = 0
     var stagesLostCount = 0
-    /// Steps whose result a stage had kept: a hash was sent instead of rows.
+    /// The number of steps that were sent as hashes and served from a prefix cache.
     var keptStepCount = 0
     var longestStall = Interval.zero
-    /// When some layer was last held by nobody at all.
+    /// The last time at which some layer had no holder.
     var uncoveredAt = Instant.origin
-    /// The world is whole: no more prompts, and what is under way must end and leave nothing.
+    /// Whether the run is winding down: no new requests start, and running ones must end without
+    /// leaking state.
     var isClosing = false
     var fetchedByteCount: UInt64 = 0
     var crashCount = 0
     var partitionCount = 0
-    /// Only so many first nodes ask; nil for all.
+    /// Restricts requests to this many of the first nodes. If nil, any node can send one.
     var prompterCount: Int?
-    /// Prompts that had a wrong result; nil where a single one ends the world.
+    /// The number of requests with a wrong result. If nil, the first wrong result ends the run.
     var wrongTextCount: Int?
-    /// Rows that nodes have run, once for each layer.
+    /// The total work done by all nodes, in tokens times layers.
     var layerRowCount = 0
-    /// Sees every effect before it is performed.
+    /// An observer that is called with each effect and its node's index, before the effect is
+    /// performed.
     var watch: ((NodeEffect, Int) -> Void)?
-    /// Prompts that began after the heal and ended well or not.
+    /// The outcomes of the requests that started after the fault phase.
     var healedPrompts = (finished: 0, failed: 0)
 
     public init(_ settings: WorldSettings) {
@@ -93,7 +97,7 @@ public final class World {
                     lossPerMillion: settings.lossPerMillion)
         let suite: CryptoSuite = settings.usesRealCurves ? .sodium : .simulated
         let author = NodeKeys.seeded(settings.seed, suite: suite)
-        // Rows only need a size where links have a rate.
+        // Activations need a realistic size only if links are rate-limited.
         let hasLinks = settings.isInternet && settings.hasAccessLinks
         model =
             settings.size.map { SimulatedModel($0, hiddenSize: 4, keys: author) }
@@ -131,10 +135,10 @@ public final class World {
         schedule(.prompt, about: settings.promptInterval)
     }
 
-    /// On the internet the last node starts so long after the first.
+    /// In an internet scenario, the time between the first and the last node's start.
     static let internetJoinTime = Interval.seconds(60)
 
-    /// Where a computer is in its present life, as it sees itself.
+    /// Returns a computer's current local address, before any NAT.
     func ownAddress(of index: Int) -> PeerAddress {
         let inner = World.address(index, life: nodes[index].life)
         guard let site = nodes[index].site, site.routerKind ?? .firewall == .firewall else {
@@ -143,7 +147,8 @@ public final class World {
         return Site.host(index, port: inner.port)
     }
 
-    /// 10.x.y.z, at another port in each life: a node that comes back has moved.
+    /// Returns a 10.x.y.z address whose port changes with each restart, so a restarted node appears
+    /// to have moved.
     static func address(_ index: Int, life: Int) -> PeerAddress {
         PeerAddress(
             10, UInt8(index >> 16 & 255), UInt8(index >> 8 & 255), UInt8(index & 255),
@@ -154,7 +159,7 @@ public final class World {
         queue.add(event, at: now + random.interval(interval / 2, interval + interval / 2))
     }
 
-    /// Runs the world to its end.
+    /// Runs both phases and returns the report.
     public func run() -> WorldReport {
         let start = now
         let end = now + settings.roughFor
@@ -216,7 +221,7 @@ public final class World {
         }
     }
 
-    /// Folds what happened into the digest (FNV-1a).
+    /// Mixes a value into the run's digest (FNV-1a).
     func addToDigest(_ value: UInt64) {
         digest = (digest ^ value) &* 0x0000_0100_0000_01B3
     }
@@ -225,7 +230,7 @@ public final class World {
 // MARK: links
 
 extension World {
-    /// Sends what a node left in the outbox, and schedules its next wake.
+    /// Sends the datagrams in a node's outbox and schedules the node's next wakeup.
     func sendDatagrams(of index: Int) {
         let node = nodes[index]
         let from = node.address
@@ -243,7 +248,7 @@ extension World {
         let deadline = node.machine?.nextDeadline ?? .never
         guard deadline != .never else { return }
         let instant = max(deadline, now)
-        // A wake that is scheduled earlier will look again by itself.
+        // If an earlier wakeup is already scheduled, it will reschedule when it fires.
         guard instant < node.nextWake else { return }
         node.nextWake = instant
         queue.add(.wake(index: index, life: node.life), at: instant)
@@ -284,14 +289,15 @@ extension World {
             ? .datagram(bytes, from: from, to: to) : .knock(bytes, from: from, to: to)
     }
 
-    /// Half a millisecond one way, and more with distance.
+    /// Returns the link between two nodes. On the map, the one-way latency is 0.5 ms plus a part
+    /// proportional to distance.
     private func link(from source: Int, to target: Int) -> SimulatedLink {
         let (one, other) = (nodes[source].place, nodes[target].place)
         let distance = max(abs(one.x - other.x), abs(one.y - other.y))
         var link = plan.link
         if let here = nodes[source].site, let there = nodes[target].site {
             link.latency = here.latency(to: there)
-            // Access links add their own jitter, and keep the order of packets.
+            // Access links add their own jitter and preserve packet order.
             if nodes[source].link != nil { link.jitter = .zero }
             return link
         }
@@ -316,13 +322,13 @@ extension World {
 
     func wake(_ index: Int, life: Int) {
         let node = nodes[index]
-        // A wake that an earlier one has replaced is void: otherwise each would breed another.
+        // Ignore a wakeup that an earlier one has replaced. Otherwise wakeups would multiply.
         guard node.life == life, node.isAlive, !node.isPaused, node.nextWake == now else { return }
         node.nextWake = .never
         node.lastWake = (now, node.lastWake.at == now ? node.lastWake.count + 1 : 1)
-        // In a real process this would be a busy loop.
+        // In a real process, this would be a busy loop.
         precondition(node.lastWake.count < 10_000, "a timer of node \(index) does not advance")
-        // Each core looks for itself whether it is due.
+        // Each core checks its own deadline.
         node.machine?.node.fire(at: now, into: &outbox)
         performEffects(of: index)
     }

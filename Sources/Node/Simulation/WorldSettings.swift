@@ -1,44 +1,47 @@
 public import Primitives
 public import Trust
 
-/// What a world is made of. With the seed, everything that happens in it follows.
+/// The parameters of a simulated swarm. They include the seed, and fully determine the run.
 public struct WorldSettings: Sendable {
     public var nodeCount: Int
     public var seed: UInt64
-    /// Faults last this long; then the world is healed and must converge.
+    /// The length of the fault phase, after which the world must converge.
     public var roughFor: Interval
-    /// How long a healed world may take to converge.
+    /// The time limit for converging after the fault phase.
     public var healWithin: Interval
     public var lossPerMillion: Int
     public var layerCount: Int
-    /// Layers one node takes at most.
+    /// The maximum number of layers that one node holds.
     public var layersPerNode: Int
-    /// Real sizes of layers, in a home without faults: the first node has the model on its disk,
-    /// the others fetch what they hold. `layerCount` and `layersPerNode` say nothing then.
+    /// Realistic layer sizes, which select a fault-free home network: node 0 has the model on disk,
+    /// and the others download their layers. If set, `layerCount` and `layersPerNode` are ignored.
     public var size: ModelSize?
-    /// What each node lends, in turn.
+    /// The memory that each node offers. Nodes cycle through the list.
     public var memoryByteCounts: [UInt64]
     public var lineBytesPerSecond: Int
     public var diskBytesPerSecond: Int
-    /// Mean time between prompts anywhere.
+    /// The mean time between requests, across the whole swarm.
     public var promptInterval: Interval
-    /// Steps of one prompt behind those of its text, at most.
+    /// The maximum number of decode steps per request.
     public var promptStepCount: Int
-    /// Mean time between losses of nodes that serve a request at that moment: half of them are
-    /// killed, the others paused; nil for none.
+    /// The mean time between disruptions of a node that is serving a request, or nil for none. The
+    /// node is killed, frozen or reclaimed by its owner, with equal probability.
     public var stageLossInterval: Interval?
-    /// No faults at all but lost stages.
+    /// Whether to disable all faults except those of `stageLossInterval`.
     public var isCalm: Bool
-    /// How many neighbours a node keeps; nil for the default.
+    /// The maximum numbers of gossip links and neighbors per node, or nil for the defaults.
     public var activeViewCount: Int?
     public var neighbourhoodCount: Int?
-    /// libsodium's curves instead of the simulated suite: slow beyond a hundred nodes.
+    /// Whether to use libsodium's curves instead of the simulated suite. This is slow beyond a
+    /// hundred nodes.
     public var usesRealCurves: Bool
-    /// Nodes stand in cities around the earth, most of them behind routers, and join one by one.
+    /// Whether nodes are spread over cities around the globe, mostly behind NAT, and join one at a
+    /// time.
     public var isInternet = false
-    /// On the internet: whether access links have rates, queues, losses and outages.
+    /// Whether access links have rate limits, queues, packet loss and outages. Applies only with
+    /// `isInternet`.
     public var hasAccessLinks = true
-    /// How prompters check their results.
+    /// The settings with which entries verify their results.
     public var trust = TrustSettings()
 
     public init(nodeCount: Int, seed: UInt64) {
@@ -63,15 +66,15 @@ public struct WorldSettings: Sendable {
     }
 }
 
-/// How a world ended.
+/// The outcome of a simulation run: convergence, a safety violation or a liveness failure.
 public enum WorldVerdict: Hashable, Sendable {
     case converged
-    /// Something that must never happen did.
+    /// An invariant was violated.
     case wrong(String)
-    /// The healed world did not get there in time.
+    /// The world did not converge in time after its faults ended.
     case stuck(String)
 
-    /// 0 good, 2 not live, 3 wrong: what `bored simulate` exits with.
+    /// The exit code of `bored simulate`: 0 if converged, 2 if stuck, 3 if wrong.
     public var exitCode: Int32 {
         switch self {
         case .converged: 0
@@ -81,29 +84,29 @@ public enum WorldVerdict: Hashable, Sendable {
     }
 }
 
-/// What a world saw, for people and for comparing runs.
+/// The verdict and statistics of a simulation run, for display and for comparing runs.
 public struct WorldReport: Hashable, Sendable {
     public var verdict: WorldVerdict
-    /// Changes with every event: two runs of one seed have the same.
+    /// A hash of the run's events. Two runs with the same seed have the same digest.
     public var digest: UInt64
     public var eventCount: UInt64
     public var datagramCount: UInt64
     public var datagramByteCount: UInt64
     public var promptsFinished: Int
     public var promptsFailed: Int
-    /// Of these, prompts that failed for want of layers although somebody had held every layer for
-    /// ten seconds and more.
+    /// The number of requests that failed because of missing layers, although every layer had been
+    /// held for more than ten seconds.
     public var promptsFailedCovered: Int
-    /// The longest time between two steps of a prompt that was answered.
+    /// The longest time that a request waited between two step results.
     public var longestStallSeconds: Double
     public var stagesLostCount: Int
-    /// Steps whose result a stage had kept: a hash was sent instead of rows.
+    /// The number of steps that were sent as hashes and served from a prefix cache.
     public var keptStepCount: Int
     public var crashCount: Int
     public var partitionCount: Int
-    /// Virtual time from the heal to convergence.
+    /// The virtual time from the end of the fault phase to convergence.
     public var healSeconds: Double
     public var virtualSeconds: Double
-    /// Bytes a node sends each second, on average.
+    /// The mean bytes sent per node per second.
     public var bytesPerNodeSecond: Int
 }

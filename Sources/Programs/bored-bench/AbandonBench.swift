@@ -4,10 +4,11 @@ import Runtime
 import Tensors
 import Transformers
 
-/// How long a running step goes on after it was abandoned because the machine's owner is back.
+/// Measures how quickly a running step stops after it is canceled because the machine's owner has
+/// returned.
 enum AbandonBench {
-    /// Two layers of a model of 1 billion parameters: enough, since each layer checks equally
-    /// often.
+    /// Returns two layers of a 1B model. Two are enough, because every layer checks for
+    /// cancellation equally often.
     private static func shape() throws -> ModelShape {
         try ModelShape(
             .init(
@@ -42,9 +43,10 @@ enum AbandonBench {
                 run.truncate(to: rowCount)
             }
             report(
-                "a step of \(rowCount) rows given up, threads: \(threadCount)",
-                "over after \(rounded(1e3 * median(late))) ms, at most "
-                    + "\(rounded(1e3 * (late.max() ?? 0))) ms, of \(rounded(1e3 * whole)) ms")
+                "canceling a step of \(rowCount) tokens, threads: \(threadCount)",
+                "stopped after \(rounded(1e3 * median(late))) ms, at most "
+                    + "\(rounded(1e3 * (late.max() ?? 0))) ms, out of \(rounded(1e3 * whole)) ms"
+            )
         }
     }
 }

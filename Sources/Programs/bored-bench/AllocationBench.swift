@@ -4,14 +4,15 @@ import Primitives
 import Sessions
 import Wire
 
-/// Counts the allocations of the hot path: two session cores that exchange messages. Only their own
-/// calls are counted.
+/// Counts heap allocations on the messaging hot path, while two session cores exchange messages.
+/// Only allocations inside the cores are counted.
 struct AllocationBench: ~Copyable {
+    /// One endpoint of the benchmarked session.
     private final class Side {
         var core: SessionCore
         let record: NodeRecord
         let address: PeerAddress
-        /// Datagrams on their way to this side: buffers that are used again.
+        /// Reusable buffers for the datagrams in flight to this side.
         var arriving: [[UInt8]] = []
         var arrivingCount = 0
 
@@ -22,6 +23,7 @@ struct AllocationBench: ~Copyable {
         }
     }
 
+    /// A tally of calls and of the allocations that they made.
     private struct Count {
         var calls = 0
         var allocations: UInt64 = 0
@@ -49,7 +51,7 @@ struct AllocationBench: ~Copyable {
         bench.connect()
         var random = SeededRandom(seed: 9)
         let message = (0..<byteCount).map { _ in UInt8(truncatingIfNeeded: random.next()) }
-        // Tables and queues grow to their sizes first.
+        // Warm up, so that tables and queues reach their final sizes.
         for _ in 0..<rounds / 4 + 8 { bench.exchange(message, priority) }
         (bench.sending, bench.receiving, bench.messageCount) = (Count(), Count(), 0)
         for _ in 0..<rounds { bench.exchange(message, priority) }
@@ -89,7 +91,8 @@ struct AllocationBench: ~Copyable {
         precondition(sides[0].core.isEstablished(sides[1].record.id))
     }
 
-    /// One message from the first side to the second, until everything is acknowledged.
+    /// Sends one message from the first side to the second, and runs until it is fully
+    /// acknowledged.
     private mutating func exchange(_ message: [UInt8], _ priority: Priority) {
         let before = bored_allocation_count()
         let verdict = sides[0].core.send(
@@ -100,7 +103,8 @@ struct AllocationBench: ~Copyable {
         carry()
     }
 
-    /// Carries datagrams, a tenth of a millisecond each way, and lets timers run.
+    /// Delivers datagrams with a one-way delay of 0.1 ms and fires timers, until both sides are
+    /// quiet.
     private mutating func carry() {
         relay(from: 0)
         for _ in 0..<20_000 {

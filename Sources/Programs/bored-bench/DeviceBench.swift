@@ -6,7 +6,8 @@ import Runtime
 import Tensors
 import Transformers
 
-/// Layers on each OpenCL device, beside the processor and beside the device's own limits.
+/// Measures layer speed on each OpenCL device, relative to the CPU and to the device's own memory
+/// bandwidth and arithmetic throughput.
 enum DeviceBench {
     private static let promptRowCount = 96
 
@@ -22,7 +23,7 @@ enum DeviceBench {
             let limits = try device.probe()
             report(
                 description.name,
-                "reads \(rounded(limits.bytesPerSecond / 1e9)) GB/s, multiplies "
+                "memory bandwidth \(rounded(limits.bytesPerSecond / 1e9)) GB/s, peak "
                     + "\(rounded(2 * limits.multiplyAddsPerSecond / 1e9)) GFLOP/s")
             for format in [WeightFormat.float16, .q4K] {
                 try compare(device, limits, format, pool)
@@ -30,7 +31,8 @@ enum DeviceBench {
         }
     }
 
-    /// Layers of a model of 8B. A card gets more of them than its caches hold.
+    /// Times decoding and prefill over four layers. A GPU gets the layer size of an 8B model, so
+    /// that the weights exceed its caches.
     private static func compare(
         _ device: Device, _ limits: DeviceLimits, _ format: WeightFormat, _ pool: ThreadPool
     ) throws {
@@ -61,9 +63,9 @@ enum DeviceBench {
                 ? byteCount / limits.bytesPerSecond
                 : Double(rowCount * weightCount) / limits.multiplyAddsPerSecond
             report(
-                "  \(format.name), \(rowCount == 1 ? "single tokens" : "prompts")",
-                "\(rounded(times[1] / times[0])) times the processor, \(rounded(least / times[0])) "
-                    + "of its \(rowCount == 1 ? "reading" : "multiplying")")
+                "  \(format.name), \(rowCount == 1 ? "decode" : "prefill")",
+                "\(rounded(times[1] / times[0])) times CPU speed, \(rounded(least / times[0])) "
+                    + "of peak \(rowCount == 1 ? "bandwidth" : "arithmetic throughput")")
         }
     }
 }

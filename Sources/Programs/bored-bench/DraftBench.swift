@@ -4,9 +4,11 @@ import Runtime
 import Tensors
 import Transformers
 
-/// The gain of speculative decoding over a slow network: the same answers with and without it. The
-/// model computes every row; the network is simulated by a round trip for each step.
+/// Measures the speedup from speculative decoding over a slow network, by generating the same
+/// responses with and without it. The model computes every token, and the network is simulated by
+/// adding one round trip per step.
 enum DraftBench {
+    /// The tokens, duration and draft counts of one generated response.
     private struct Outcome {
         var ids: [Int]
         var microseconds: UInt64
@@ -23,8 +25,8 @@ enum DraftBench {
                     try follow(ids.prompt, ids.answer, model, drafter, roundTrip)
                 }
             }
-            // Greedy answers of a random model run into loops, others never repeat.
-            for (what, temperature) in [("that runs into a loop", Float(0)), ("by chance", 1.5)] {
+            // A random model loops under greedy decoding, and never repeats at a high temperature.
+            for (what, temperature) in [("that loops", Float(0)), ("without repeats", 1.5)] {
                 try compare("text " + what, roundTrip) { drafter in
                     try answer(model, drafter, roundTrip, temperature)
                 }
@@ -37,13 +39,13 @@ enum DraftBench {
     ) throws {
         let (plain, drafted) = (try outcome(nil), try outcome(PromptLookup()))
         report(
-            "drafting, \(what), round trip \(roundTrip / 1_000) ms",
+            "speculative decoding, \(what), round trip \(roundTrip / 1_000) ms",
             "\(rounded(Double(plain.microseconds) / Double(drafted.microseconds))) times as fast, "
-                + "\(drafted.heldCount) of \(drafted.draftedCount) held, "
-                + (plain.ids == drafted.ids ? "same text" : "ANOTHER TEXT"))
+                + "\(drafted.heldCount) of \(drafted.draftedCount) drafts accepted, "
+                + (plain.ids == drafted.ids ? "same output" : "DIFFERENT OUTPUT"))
     }
 
-    /// The model's own answer to a random prompt.
+    /// Lets the model generate its own response to an arbitrary prompt.
     private static func answer(
         _ model: LocalModel, _ drafter: (any Drafter)?, _ roundTrip: UInt64, _ temperature: Float
     ) throws -> Outcome {
@@ -58,7 +60,8 @@ enum DraftBench {
         return outcome(of: generation, at: way.microseconds())
     }
 
-    /// A given answer: the model computes every row, but the next id is always the answer's.
+    /// Generates a scripted response. The model computes every token, but the next ID always comes
+    /// from `answer`.
     private static func follow(
         _ prompt: [Int], _ answer: [Int], _ model: LocalModel, _ drafter: (any Drafter)?,
         _ roundTrip: UInt64
@@ -113,7 +116,8 @@ enum DraftBench {
     }
 }
 
-/// A clock that is read twice for each step, and goes on by a round trip between the two.
+/// A clock that simulates network delay. Each step reads it twice, and it adds one round trip
+/// between the two readings.
 private struct Way {
     let roundTrip: UInt64
     private let start = SystemClock.now()
@@ -127,13 +131,13 @@ private struct Way {
     }
 }
 
-/// Drafts nothing.
+/// A drafter that proposes no tokens, used as the baseline.
 private final class NoDrafter: Drafter {
     func draft(after ids: [Int], count: Int) -> [Int] { [] }
 }
 
-/// A simple tokenizer: words with the space before them, line breaks with the indentation after
-/// them, and every other character alone.
+/// A simple tokenizer for the benchmark texts. A token is a word with its leading space, a line
+/// break with the following indentation, or any other single character.
 private struct WordTable {
     private var numbers: [String: Int] = [:]
 
@@ -164,11 +168,12 @@ private struct WordTable {
     }
 }
 
-/// Prompts whose answers repeat parts of them, as when code is edited or a text is quoted.
+/// Prompts and scripted responses in which the response repeats parts of the prompt, as in a code
+/// edit or a quotation.
 enum DraftTexts {
     static let all = [
-        ("code that is edited", code + editing, editedCode),
-        ("a summary with quotes", page + summing, summary),
+        ("a code edit", code + editing, editedCode),
+        ("a summary with quotations", page + summing, summary),
     ]
 
     private static let code = """

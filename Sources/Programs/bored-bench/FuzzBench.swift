@@ -12,12 +12,12 @@ import Sessions
 import Transformers
 import Wire
 
-/// Feeds mutated packets and messages to a whole node, to its protocol cores (as if a session had
-/// delivered them) and to single decoders. A trap ends the program; the same count and seed repeat
-/// it.
+/// A fuzzer that feeds mutated packets to a complete node, mutated messages to its protocol cores,
+/// and mutated structures to individual decoders. A trap ends the program, and the same case count
+/// and seed reproduce it.
 struct FuzzBench {
-    /// Cases before the target is replaced by a new one: a node soon ignores peers that send
-    /// garbage.
+    /// The number of cases after which the target node is replaced, because a node soon ignores
+    /// peers that send garbage.
     private static let casesPerTarget = 2_000
 
     private var messages: Mutator
@@ -55,8 +55,8 @@ struct FuzzBench {
     private func tell(_ caseCount: Int, _ seed: UInt64, _ time: Double) {
         report("fuzz, seed \(seed)", "\(caseCount) cases in \(rounded(time)) s")
         report(
-            "of them",
-            "\(packetCount) packets, \(messageCount) messages, \(partCount) parts of messages "
+            "inputs",
+            "\(packetCount) packets, \(messageCount) messages, \(partCount) message parts "
                 + "(\(decodedCount) were well-formed)")
         for fault in faults { report("FOUND", fault) }
         if faults.isEmpty { report("found", "nothing") }
@@ -75,7 +75,7 @@ struct FuzzBench {
                 let from = isStrange ? stranger : rig.machines[1 + index % ids.count].address
                 let answered = rig.throwPacket(bytes, from: from)
                 if isStrange, answered > bytes.count {
-                    faults.append("\(answered) bytes to a stranger for \(bytes.count)")
+                    faults.append("amplification: \(bytes.count) bytes in, \(answered) out")
                 }
             case 1: decodeParts(parts.next())
             default:
@@ -86,7 +86,7 @@ struct FuzzBench {
             }
             rig.tick()
         }
-        // It must still serve its old peers.
+        // The target must still be connected to its peers.
         rig.run(for: .seconds(3))
         if rig.target.node.peerCount == 0 { faults.append("the target has lost all its peers") }
     }
@@ -95,7 +95,7 @@ struct FuzzBench {
         partCount += 1
         if let record = try? NodeRecord(decoding: bytes) {
             decodedCount += 1
-            if record.encoded != bytes { faults.append("a record is not its bytes") }
+            if record.encoded != bytes { faults.append("a record does not round-trip") }
             _ = record.isAuthentic(suite: .sodium, puzzleBitCount: 0)
         }
         if let ad = try? Ad(decoding: bytes) {
@@ -109,7 +109,7 @@ struct FuzzBench {
         }
         if let manifest = try? ModelManifest(decoding: bytes) {
             decodedCount += 1
-            if manifest.encoded != bytes { faults.append("a manifest is not its bytes") }
+            if manifest.encoded != bytes { faults.append("a manifest does not round-trip") }
         }
         reader = ByteReader(bytes)
         if (try? SignedManifest(from: &reader)) != nil { decodedCount += 1 }
@@ -117,13 +117,13 @@ struct FuzzBench {
         let claim = 1 + random.below(random.below(10) == 0 ? Limits.messageByteCount : 4_096)
         if let plain = try? Compression.decompress(bytes, byteCount: claim) {
             decodedCount += 1
-            if plain.count != claim { faults.append("LZ4 gave another count than was claimed") }
+            if plain.count != claim { faults.append("LZ4 output has the wrong length") }
         }
     }
 }
 
-/// Well-formed inputs: the vectors of `Tests/Vectors`, if that folder is there, and one encoded
-/// part of each kind.
+/// The fuzzer's well-formed seed inputs: the test vectors in `Tests/Vectors`, if that directory
+/// exists, and one encoded structure of each kind.
 enum FuzzCorpus {
     static func make(seed: UInt64) -> (messages: [[UInt8]], parts: [[UInt8]]) {
         var messages: [[UInt8]] = []
@@ -132,7 +132,7 @@ enum FuzzCorpus {
         }
         let parts = made(seed)
         if messages.isEmpty {
-            print("no vectors here (run in the repository's folder): messages are made of parts")
+            print("no test vectors (run from the repository root): using synthetic messages")
         }
         for kind in MessageKind.allCases {
             messages += parts.map { [kind.rawValue, 1, 2, 3, 4] + $0 }
@@ -141,7 +141,7 @@ enum FuzzCorpus {
         return (messages, parts)
     }
 
-    /// All hexadecimal strings of a JSON file.
+    /// Returns the bytes of every hexadecimal string in a JSON file.
     private static func vectors(_ path: String) -> [[UInt8]] {
         guard let text = try? FileBytes.read(path),
             let document = try? JSONValue(parsing: text)
@@ -189,8 +189,9 @@ enum FuzzCorpus {
     }
 }
 
-/// A few nodes joined by a pipe in virtual time; the first of them is the target.
+/// A few nodes on an in-memory network in virtual time. The first node is the fuzzing target.
 final class FuzzRig {
+    /// A node in the rig, with its address.
     final class Machine {
         var node: Node
         let address: PeerAddress
@@ -206,7 +207,7 @@ final class FuzzRig {
     private(set) var now = Instant.origin + .seconds(1_000)
     private var outbox = Outbox()
     private var flights: [(bytes: [UInt8], from: PeerAddress, to: PeerAddress)] = []
-    /// Datagrams that reached the target: examples of real packets.
+    /// Datagrams that reached the target, used as seed inputs for packet mutation.
     private(set) var captured: [[UInt8]] = []
     private let model: SignedManifest
 
@@ -256,7 +257,7 @@ final class FuzzRig {
         settle(machine)
     }
 
-    /// Lets the pipe and the timers run.
+    /// Delivers datagrams and fires timers for `interval`.
     func run(for interval: Interval) {
         let end = now + interval
         while now < end {
@@ -278,19 +279,20 @@ final class FuzzRig {
         }
     }
 
-    /// Gives the target a datagram; how many bytes it answers to that address.
+    /// Delivers a datagram to the target, and returns the number of bytes that it sends back to
+    /// `address`.
     func throwPacket(_ bytes: [UInt8], from address: PeerAddress) -> Int {
         target.node.receive(bytes.span, from: address, at: now, into: &outbox)
         return discard(to: address)
     }
 
-    /// Gives the target a message as though a peer's session had delivered it.
+    /// Delivers a message to the target as if it had arrived over a peer's session.
     func throwMessage(_ bytes: [UInt8], from peer: NodeID) {
         target.node.receive(message: bytes, from: peer, at: now, into: &outbox)
         _ = discard(to: target.address)
     }
 
-    /// Lets time pass at the target alone.
+    /// Advances time and fires only the target's timers.
     func tick() {
         now = now + .microseconds(500)
         guard target.node.nextDeadline <= now else { return }
@@ -345,9 +347,9 @@ final class FuzzRig {
     }
 }
 
-/// Makes mutated inputs.
+/// Generates fuzzing inputs by randomly mutating a corpus.
 struct Mutator {
-    /// Well-formed inputs to start from.
+    /// The well-formed inputs to start from.
     var corpus: [[UInt8]]
     var random: SeededRandom
 
@@ -364,8 +366,8 @@ struct Mutator {
 
     private mutating func sample() -> [UInt8] { corpus[random.below(corpus.count)] }
 
-    /// One case: noise, or an input of the corpus that was cut, changed, joined with another one,
-    /// or given a length at its limit.
+    /// Returns one case: random bytes, or a corpus input that has been truncated, corrupted,
+    /// spliced with another, or given an extreme length.
     mutating func next() -> [UInt8] {
         var bytes = sample()
         for _ in 0...random.below(3) { bytes = changed(bytes) }
@@ -378,7 +380,7 @@ struct Mutator {
         let place = random.below(bytes.count)
         switch random.below(9) {
         case 0:
-            // Noise after a valid first byte.
+            // A valid first byte, followed by random bytes.
             return [bytes[0]] + noise(random.below(random.below(1_400) + 1))
         case 1: bytes.removeLast(bytes.count - place)
         case 2, 3:

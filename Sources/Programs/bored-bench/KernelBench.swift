@@ -4,18 +4,18 @@ import Primitives
 import Runtime
 import Tensors
 
-/// Compares products of one row with a probe that only reads the same memory, and products of many
-/// rows with one that only multiplies. They take turns, so the ratios hold if the machine's speed
-/// changes.
+/// Benchmarks the matmul kernels against hardware limits: single-row matmuls against a probe that
+/// only reads memory, and multi-row matmuls against a probe that only multiplies. Kernels and
+/// probes alternate, so the ratios hold even if the machine's speed changes.
 enum KernelBench {
     private static let outputCount = 8_192
     private static let inputCount = 2_048
 
     static func run() {
-        // More weights than any cache holds, for every format.
+        // In every format, the weights exceed all CPU caches.
         let byteCount = 512 << 20
         let bytes = WeightBytes(byteCount: byteCount) { (span: inout MutableRawSpan) in
-            // Untouched pages would all be the same zero page.
+            // Untouched pages would all map to the same zero page.
             for offset in stride(from: 0, to: byteCount, by: 4_096) {
                 span.write([1, 36], at: offset)
             }
@@ -32,12 +32,13 @@ enum KernelBench {
         for (kind, level) in zip(
             ProductKind.allCases, Kernels.quickestLevels(of: levels + [.scalar]))
         {
-            report("quickest at \(kind)", level.rawValue)
+            report("fastest for \(kind)", level.rawValue)
         }
         compareThreads()
     }
 
-    /// Two threads in turn with one: they must never be slower, whatever else the machine does.
+    /// Alternates between one and two threads. Two must never be slower, whatever else runs on the
+    /// machine.
     static func compareThreads() {
         let kernels = Kernels(level: .detected)
         let bytes = WeightBytes(byteCount: 64 << 20) { (span: inout MutableRawSpan) in
@@ -69,7 +70,7 @@ enum KernelBench {
         compareHandover(pool)
     }
 
-    /// The cost of sharing a loop between two threads, and of each of its parts.
+    /// Measures the overhead of splitting a loop between two threads, and the overhead per part.
     private static func compareHandover(_ pool: ThreadPool) {
         for (partCount, isLocal) in [(2, true), (16, true), (16, false)] {
             var times: [Double] = []
@@ -117,11 +118,12 @@ enum KernelBench {
         report(
             "\(kernels.level.rawValue), \(format.name), one row",
             "\(rounded(median(speeds))) GB/s, \(rounded(median(ratios))) of the read probe")
-        // The sum is used, so that the compiler keeps the reads.
+        // Use the sum, so that the compiler doesn't remove the reads.
         if sum == 1 { report("probe", "odd") }
     }
 
-    /// A slice of outputs that takes about a millisecond, the best of several turns.
+    /// Times a multi-row matmul that is sized to take about a millisecond, and reports the best of
+    /// several runs.
     private static func many(
         _ kernels: Kernels, _ bytes: WeightBytes, _ format: WeightFormat, _ rowCount: Int
     ) {

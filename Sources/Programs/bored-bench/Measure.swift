@@ -2,7 +2,7 @@ import Platform
 import Primitives
 import Runtime
 
-/// The time that `body` takes, in seconds.
+/// Runs `body` and returns the elapsed time in seconds.
 func seconds(_ body: () -> Void) -> Double {
     let start = SystemClock.now()
     body()
@@ -11,7 +11,7 @@ func seconds(_ body: () -> Void) -> Double {
 
 func median(_ values: [Double]) -> Double { values.sorted()[values.count / 2] }
 
-/// Rounded to two decimals.
+/// Rounds a value to two decimal places.
 func rounded(_ value: Double) -> Double { (value * 100).rounded() / 100 }
 
 func report(_ what: String, _ figure: String) { print("\(what): \(figure)") }

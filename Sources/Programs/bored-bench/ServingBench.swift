@@ -9,10 +9,10 @@ import Synchronization
 import Tensors
 import Transformers
 
-/// How much several requests gain at one stage, a request from a second stage, and a slow chain
-/// from speculative decoding: ratios of runs that take turns.
+/// Measures the speedups from batching requests, from splitting a model over two stages, and from
+/// speculative decoding. The results are ratios between alternating runs.
 enum ServingBench {
-    /// The shape of a model of 110 million parameters, with a small vocabulary.
+    /// Returns the shape of a 110M model with a small vocabulary.
     static func shape() throws -> ModelShape {
         try ModelShape(
             .init(
@@ -35,8 +35,8 @@ enum ServingBench {
 
     // MARK: pages
 
-    /// Attention of one position over many, in pages and in one piece, in turn; several layers, so
-    /// that no cache holds them.
+    /// Compares single-token attention over a paged KV cache and a contiguous one. It uses several
+    /// layers, so that the data exceeds the CPU caches.
     private static func measurePages(_ shape: ModelShape) throws {
         let count = 4_096
         let kernels = Kernels(level: .detected)
@@ -63,8 +63,8 @@ enum ServingBench {
         }
         let ratios = (0..<20).map { _ in time(whole) / time(paged) }.sorted()
         report(
-            "attention over \(count) positions, in pages of \(pageSize) beside one piece",
-            "\(rounded(ratios[ratios.count / 2])) of the speed")
+            "attention over \(count) positions, in pages of \(pageSize)",
+            "\(rounded(ratios[ratios.count / 2])) of the speed of a contiguous cache")
     }
 
     private static func filledCache(
@@ -76,7 +76,7 @@ enum ServingBench {
             pagePositionCount: pageSize)
         var cache = KeyValueCache(layout, capacity: count)
         while cache.pagedCount < count { cache.addPage() }
-        // Untouched memory would all be the same zeros.
+        // Untouched memory would all map to the same zero page.
         var rows = FloatBuffer(count: count * shape.attention.keyValueSize)
         for index in 0..<rows.count { rows[index] = Float(index % 7) / 7 }
         let tight = RowLayout(stride: shape.attention.keyValueSize)
@@ -127,8 +127,10 @@ enum ServingBench {
     }
 }
 
-/// One stage of a chain: a thread that runs the steps of each request in order.
+/// One stage of a `BenchChain`: an engine on its own thread that runs each request's steps in
+/// order.
 private final class BenchStage: Sendable {
+    /// The requests that have a running step, and the steps queued behind them.
     private struct Waiting {
         var busy: Set<RequestID> = []
         var steps: [Step] = []
@@ -139,7 +141,7 @@ private final class BenchStage: Sendable {
     private let thread: WorkerThread
     private let waiting = Mutex(Waiting())
 
-    /// - Parameter pass: gets what the stage computed.
+    /// - Parameter pass: receives each step after the stage has computed it.
     init(
         _ engine: StageEngine, isLast: Bool, pass: @escaping @Sendable (Step) -> Void
     ) throws {
@@ -159,9 +161,10 @@ private final class BenchStage: Sendable {
         later.stage = self
     }
 
-    /// The stage, once it exists.
+    /// A late-bound reference to the stage, for the worker closure that is created before the stage
+    /// is initialized.
     private final class Later: @unchecked Sendable {
-        // Written before the first step comes.
+        // Written before the first step arrives.
         weak var stage: BenchStage?
     }
 
@@ -195,7 +198,8 @@ private final class BenchStage: Sendable {
     func finish() { thread.finish() }
 }
 
-/// Stages of one thread each in one process, steps handed from one to the next.
+/// An in-process chain of single-threaded stages that pass steps directly to each other, without a
+/// network.
 final class BenchChain {
     private var stages: [BenchStage] = []
     private let done = Mailbox<RequestID>(capacity: 1_024)
@@ -206,7 +210,7 @@ final class BenchChain {
     init(_ shape: ModelShape, _ pieces: [WeightBytes], stageCount: Int) throws {
         self.shape = shape
         let perStage = shape.layerCount / stageCount
-        // From the last stage to the first: each knows the next.
+        // Build the stages in reverse, because each needs a reference to the next.
         for index in (0..<stageCount).reversed() {
             let layers = LayerRange(index * perStage, (index + 1) * perStage)
             let engine = StageEngine(
@@ -231,7 +235,7 @@ final class BenchChain {
         let perStage = shape.layerCount / stages.count
         return try (0..<count).map { _ in
             requestCount += 1
-            // Entries that differ: nothing is shared.
+            // Use a different entry for each request, so that no prefix cache is shared.
             let entry = NodeID(
                 Bytes32((0..<32).map { UInt8(truncatingIfNeeded: requestCount >> $0) }))
             let id = RequestID(entry: entry, number: requestCount)
@@ -263,7 +267,8 @@ final class BenchChain {
         }
     }
 
-    /// Positions per second of a prompt, in steps as a client sends them.
+    /// Returns the prefill speed in tokens per second, with the prompt split into steps as a client
+    /// would split it.
     func prefill(rowCount: Int) throws -> Double {
         let ids = try open(1)
         var settings = GenerationSettings(prefillRowCount: Limits.promptStepRowCount)
@@ -282,7 +287,7 @@ final class BenchChain {
         return Double(rowCount) / time
     }
 
-    /// Tokens per second of several requests together, each decoding one token after the other.
+    /// Returns the combined decode speed of several concurrent requests, in tokens per second.
     func decode(requestCount: Int, stepCount: Int) throws -> Double {
         let ids = try open(requestCount)
         var positions: [RequestID: Int] = [:]

@@ -5,7 +5,7 @@ import Runtime
 import Sessions
 import Wire
 
-/// Two session cores in one process, datagrams handed over without a socket.
+/// Two session cores in one process that exchange datagrams directly, without a socket.
 struct SessionPair: ~Copyable {
     private var cores: [2 of Box]
     private let records: [NodeRecord]
@@ -16,6 +16,7 @@ struct SessionPair: ~Copyable {
     var messageCount = 0
     var byteCount = 0
 
+    /// A reference wrapper for a noncopyable session core.
     final class Box {
         var core: SessionCore
         init(_ core: consuming SessionCore) { self.core = core }
@@ -39,7 +40,7 @@ struct SessionPair: ~Copyable {
         }
     }
 
-    /// Carries datagrams until nothing is under way, or `limit` rounds.
+    /// Delivers datagrams until none is in flight, for at most `limit` rounds.
     mutating func carry(limit: Int = 1_000) {
         for _ in 0..<limit {
             var moved = 0
@@ -61,7 +62,7 @@ struct SessionPair: ~Copyable {
         for bytes in waiting {
             target.core.receive(
                 bytes.span, from: addresses[index], at: SystemClock.now(), into: &outbox)
-            // What the target wrote travels back in its own turn.
+            // The target's replies are delivered on its own turn.
         }
         while let event = target.core.nextEvent() {
             if case .message(_, let bytes) = event {
@@ -86,6 +87,7 @@ struct SessionPair: ~Copyable {
     var isConnected: Bool { cores[0].core.isEstablished(records[1].id) }
 }
 
+/// Measures the rates of session handshakes and of small acknowledged messages.
 enum SessionBench {
     static func run() {
         var connected = 0
@@ -98,7 +100,7 @@ enum SessionBench {
             }
         }
         report(
-            "handshakes, both sides and their keys",
+            "handshakes, including both sides and key generation",
             "\(rounded(Double(connected) / time)) per second (\(connected) of \(count))")
         var pair = SessionPair(seed: 1)
         pair.connect()
@@ -110,7 +112,7 @@ enum SessionBench {
             }
         }
         report(
-            "messages of 100 bytes, one after the other, acknowledged",
+            "sequential 100-byte messages, each acknowledged",
             "\(rounded(Double(pair.messageCount) / messages)) per second")
     }
 }

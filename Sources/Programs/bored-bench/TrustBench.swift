@@ -7,8 +7,8 @@ import Tensors
 import Trust
 import Wire
 
-/// What safety among strangers costs honest work: a step's account and transcript, against the
-/// products of one layer in 4 bits, which is the least that a stage computes.
+/// Measures the per-step overhead of rate limiting and transcript hashing. The baseline is the
+/// matmuls of one 4-bit layer, the least that a stage ever computes.
 enum TrustBench {
     static func run() {
         for hiddenSize in [768, 2_048] {
@@ -31,12 +31,12 @@ enum TrustBench {
                     matrix, by: x, rowCount: 1, into: &y, scratch: &scratch, pool: SerialFor())
             }
             print(
-                "trust, rows of \(hiddenSize): \(decimal(keeping * 1e6, 1)) µs a step, "
+                "trust, hidden size \(hiddenSize): \(decimal(keeping * 1e6, 1)) µs per step, "
                     + "\(decimal(100 * keeping / computing, 1)) % of one layer")
         }
     }
 
-    /// Seconds.
+    /// Returns the shortest time of 200 runs of `body`, in seconds.
     private static func best(_ body: () -> Void) -> Double {
         (0..<200).reduce(.infinity) { least, _ in
             let start = SystemClock.now()

@@ -14,7 +14,7 @@ case "kernels": KernelBench.run()
 case "threads": KernelBench.compareThreads()
 case "sessions": SessionBench.run()
 case "devices" where words.count == 3:
-    // As `bored devices --serve NUMBER`: a device's process.
+    // Run as a device's helper process, like `bored devices --serve NUMBER`.
     exit(DeviceDescription.serve(number: Int(words[2]) ?? 0))
 case "devices": try DeviceBench.run()
 case "trust": TrustBench.run()
