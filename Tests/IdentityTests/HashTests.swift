@@ -3,7 +3,7 @@ import Primitives
 import Testing
 
 @Suite struct HashTests {
-    /// The vector's name for each purpose; only one differs from the case's own name.
+    /// Each purpose's name in the test vectors. Only one differs from the name of its case.
     private static let names: [(HashPurpose, String)] = [
         (.nodeWork, "nodeWork"), (.nodeID, "nodeID"), (.swarm, "swarm"), (.manifest, "manifest"),
         (.piece, "piece"), (.chunk, "chunk"), (.layerTopic, "layerTopic"),

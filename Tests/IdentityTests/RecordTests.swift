@@ -62,8 +62,8 @@ import Testing
             keys: keys, sequence: .max, addresses: addresses, region: "12345678")
         #expect(record.encoded.count <= Limits.recordByteCount)
         #expect(try NodeRecord(decoding: record.encoded) == record)
-        // The count of addresses stands behind version, flags, scheme, sequence, two keys, nonce
-        // and the region with its length.
+        // The address count follows the version, flags, scheme, sequence, two keys, nonce and
+        // length-prefixed region.
         var bent = record.encoded
         let place = 3 + 8 + 64 + 8 + 9
         #expect(bent[place] == UInt8(Limits.recordAddressCount))

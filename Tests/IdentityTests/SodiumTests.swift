@@ -5,7 +5,7 @@ import Primitives
 import Testing
 
 struct SodiumTests {
-    /// Until it is started, libsodium knows no instruction of the processor, and uses none.
+    /// Until it is initialized, libsodium neither detects nor uses any CPU features.
     @Test func `libsodium has looked at the processor once anything was hashed`() throws {
         #expect(Digest.of([], for: .piece) != Digest.of([0], for: .piece))
         let processor = try String(contentsOfFile: "/proc/cpuinfo", encoding: .utf8)

@@ -2,7 +2,7 @@ import Foundation
 import Primitives
 import Testing
 
-/// What `Tests/Vectors/identity.py` wrote: published vectors, and the work of other libraries.
+/// The output of `Tests/Vectors/identity.py`: published vectors and results from other libraries.
 struct Vectors {
     private let table: [String: [UInt8]]
 

@@ -41,7 +41,7 @@ struct JSONTests {
         #expect(throws: JSONError.self) { try JSONValue(parsing: [0xFF, 0xFE, 0x31]) }
     }
 
-    /// Python writes these three for what JSON has no number for.
+    /// Python writes these three words for non-finite numbers.
     @Test func `numbers that are none are read, and are in no range`() throws {
         let json = try Self.parse("[NaN, Infinity, -Infinity]")
         let numbers = try #require(json.array)
@@ -64,7 +64,7 @@ struct JSONTests {
         #expect(JSONText.of(json) == #"{"a":{"c":4},"b":2}"#)
     }
 
-    /// `str.splitlines` of Python, by which clients read streams, knows three more line ends.
+    /// Python clients split streams with `str.splitlines`, which recognizes three more line breaks.
     @Test func `an object on one line has no line end of Unicode`() {
         var line = JSONLine()
         line.add("text", "a\u{2028}b\u{2029}c\u{85}d\n")

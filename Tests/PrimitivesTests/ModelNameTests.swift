@@ -18,7 +18,7 @@ struct ModelNameTests {
     @Test func `of models that differ in letter case alone, the one that was typed wins`() {
         #expect(ModelName.find("tiny", among: names) == "tiny")
         #expect(ModelName.find(" Tiny ", among: names) == "Tiny")
-        // Nothing says which one is meant: whoever asks has to.
+        // The name is ambiguous, so the caller has to choose.
         #expect(ModelName.find("TINY", among: names) { $0 } == ["tiny", "Tiny"])
     }
 

@@ -3,8 +3,8 @@ import Testing
 import Wire
 
 @Suite struct CompressionTests {
-    /// 300 times "a" in lz4's block format, written by hand from its description: one literal, a
-    /// match of 294 at distance 1, and five literals, as the format wants at the end.
+    /// 300 times "a" in the LZ4 block format, derived from its specification: one literal, a match
+    /// of 294 at distance 1, and the five trailing literals that the format requires.
     private let block: [UInt8] = [
         0x1F, 0x61, 0x01, 0x00, 0xFF, 0x14, 0x50, 0x61, 0x61, 0x61, 0x61, 0x61,
     ]
@@ -36,7 +36,7 @@ import Wire
     }
 
     @Test func `a small block can't unfold beyond what it claims`() {
-        // A match of 4 MiB and a few bytes from sixteen kibibytes of 0xFF.
+        // 16 KiB of 0xFF encode a match of just over 4 MiB.
         let bomb = [0x1F, 0x61, 0x01, 0x00] + [UInt8](repeating: 0xFF, count: 16_500)
         #expect(opening(bomb + [0x00, 0x00], 300) == .invalid)
         #expect(opening(bomb + [0x00, 0x00], Limits.messageByteCount) == .invalid)

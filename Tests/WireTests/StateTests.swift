@@ -69,7 +69,7 @@ import Wire
             Holding(model: Digest(.zero), layers: LayerRange(0, 1), layerCount: 2, hasEnds: true)
         ]
         let bytes = written(SignedState(state, record: record, keys: keys))
-        // Behind the record, whose own signature covers it.
+        // Start after the record, which has its own signature.
         for index in (record.encoded.count + 2)..<bytes.count {
             var bent = bytes
             bent[index] ^= 0x10

@@ -2,7 +2,7 @@ import Foundation
 import Primitives
 import Testing
 
-/// What `Tests/Vectors/identity.py` wrote for this room.
+/// The vectors that `Tests/Vectors/identity.py` generated for this module.
 struct Vectors {
     private let table: [String: [UInt8]]
 

@@ -5,18 +5,18 @@ public import Primitives
 public struct Signature: Hashable, Sendable {
     public var bytes: [UInt8]
 
-    /// Traps on any other count than 64.
+    /// Traps unless `bytes` has exactly 64 elements.
     public init(_ bytes: [UInt8]) {
         precondition(bytes.count == 64)
         self.bytes = bytes
     }
 }
 
-/// How keys sign and agree: libsodium's curves, or a keyed hash for worlds of thousands of nodes
-/// in the simulator, where curves would be most of the running time.
+/// The implementation of signatures and key agreement: libsodium's elliptic curves, or a keyed hash
+/// for simulations of thousands of nodes, where curve arithmetic would dominate the run time.
 ///
-/// The simulated suite protects nothing (whoever knows a public key can sign for it) and is refused
-/// by every shell; it only keeps sizes and control flow the same.
+/// The simulated suite provides no security, since anyone who knows a public key can sign with it,
+/// and every shell rejects it. It only preserves sizes and control flow.
 public enum CryptoSuite: Sendable {
     case sodium
     case simulated
@@ -26,13 +26,14 @@ public enum CryptoSuite: Sendable {
         precondition(Sodium.isReady)
         var publicKey = [UInt8](repeating: 0, count: 32)
         var secretKey = [UInt8](repeating: 0, count: 64)
-        // Sizes are Ed25519's: 32 for the seed and the public key, 64 for the secret key.
+        // Ed25519 sizes: 32 bytes for the seed and the public key, 64 for the secret key.
         let status = unsafe crypto_sign_seed_keypair(&publicKey, &secretKey, seed.bytes)
         precondition(status == 0)
         return PublicKey(Bytes32(publicKey))
     }
 
-    /// An Ed25519 signature (RFC 8032) over BLAKE2b-256(message): short, and of constant cost.
+    /// Returns an Ed25519 signature (RFC 8032) over BLAKE2b-256(message). Signing the digest keeps
+    /// the input short and the cost constant.
     public func sign(_ message: [UInt8], seed: Bytes32, publicKey: PublicKey) -> Signature {
         let digest = Digest.of(message, for: .signature).bytes
         guard self == .sodium else { return simulatedSignature(digest, publicKey) }
@@ -48,7 +49,7 @@ public enum CryptoSuite: Sendable {
     {
         let digest = Digest.of(message, for: .signature).bytes
         guard self == .sodium else { return simulatedSignature(digest, publicKey) == signature }
-        // 64, 32 and 32 bytes by construction.
+        // The signature, digest and key are 64, 32 and 32 bytes by construction.
         return unsafe crypto_sign_verify_detached(signature.bytes, digest, 32, publicKey.bytes) == 0
     }
 
@@ -62,7 +63,7 @@ public enum CryptoSuite: Sendable {
         return PublicKey(Bytes32(publicKey))
     }
 
-    /// X25519 (RFC 7748); nil where the other's key is a point of small order.
+    /// X25519 key agreement (RFC 7748). Returns nil if the peer's key is a small-order point.
     public func agree(secret: Bytes32, with publicKey: PublicKey) -> [UInt8]? {
         guard self == .sodium else {
             let own = simulatedPublicKey(secret)
@@ -71,7 +72,7 @@ public enum CryptoSuite: Sendable {
         }
         precondition(Sodium.isReady)
         var shared = [UInt8](repeating: 0, count: 32)
-        // 32 bytes each.
+        // All three buffers are 32 bytes.
         let status = unsafe crypto_scalarmult(&shared, secret.bytes, publicKey.bytes)
         return status == 0 ? shared : nil
     }

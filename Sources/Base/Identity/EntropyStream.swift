@@ -1,10 +1,10 @@
 public import Primitives
 
-/// Secret bytes that follow from a 32-byte seed: the shell draws the seed from the system, the
-/// simulator from its own generator, and cores stay repeatable.
+/// A cryptographic random generator driven by a 32-byte seed, which keeps cores deterministic. The
+/// shell takes the seed from the operating system, and the simulator from its own generator.
 ///
-/// Each draw is `BLAKE2b-256(seed, 1)` and leaves the seed `BLAKE2b-256(seed, 0)` behind (fast key
-/// erasure), so that whoever reads the state later can't compute what was drawn before.
+/// Each draw returns `BLAKE2b-256(seed, 1)` and replaces the seed with `BLAKE2b-256(seed, 0)` (fast
+/// key erasure), so a later leak of the state does not reveal earlier output.
 public struct EntropyStream: Sendable {
     private var seed: Bytes32
 

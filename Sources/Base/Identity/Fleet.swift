@@ -1,7 +1,7 @@
 public import Primitives
 
-/// A swarm with a lock: its nodes meet only those for whom the fleet's key has signed
-/// (Protocol.md, "Fleets").
+/// A private swarm whose nodes accept only peers certified by the fleet's key. See the section on
+/// fleets in Protocol.md.
 public struct Fleet: Hashable, Sendable {
     private static let prefix = "fleet:"
 
@@ -9,7 +9,7 @@ public struct Fleet: Hashable, Sendable {
 
     public init(key: PublicKey) { self.key = key }
 
-    /// Nil for the name of a swarm that is no fleet.
+    /// Returns nil if the swarm name is not a fleet's.
     public init?(swarm name: String) {
         guard name.hasPrefix(Self.prefix),
             let bytes = Bytes32(hexadecimal: name.dropFirst(Self.prefix.count))
@@ -20,16 +20,17 @@ public struct Fleet: Hashable, Sendable {
     public var swarmName: String { Self.prefix + key.description }
 }
 
-/// A fleet's word that somebody is its member, where, and until when.
+/// A membership certificate signed by a fleet's key. It names the member, its region and an expiry
+/// time.
 public struct Certificate: Hashable, Sendable {
     public static let regionByteCount = 8
     public static let byteCount = 32 + regionByteCount + 8 + 64
     private static let purpose = Array("bored member".utf8)
 
     public let member: NodeID
-    /// Empty where the fleet says nothing of it.
+    /// The member's region, or empty if the fleet assigned none.
     public let region: String
-    /// The first second since 1970 in which it no longer holds.
+    /// The expiry time in Unix seconds. The certificate is invalid from this second on.
     public let until: UInt64
     public let encoded: [UInt8]
 
@@ -61,7 +62,8 @@ public struct Certificate: Hashable, Sendable {
     }
 }
 
-/// Members that a fleet has shut out before their certificates end. The highest sequence wins.
+/// A fleet's signed list of members that were revoked before their certificates expired. The list
+/// with the highest sequence number wins.
 public struct Revocations: Hashable, Sendable {
     private static let purpose = Array("bored revoked".utf8)
 
@@ -95,10 +97,11 @@ public struct Revocations: Hashable, Sendable {
     }
 }
 
-/// A node's side of a fleet's door: the pass that it shows in each handshake, and whom it lets in.
+/// A node's admission control in a fleet. It holds the pass that the node presents in each
+/// handshake, and verifies the passes of peers.
 ///
-/// Prompts have new keys each time. So a pass is a certificate together with its member's word
-/// for the node that bears it.
+/// Clients generate a new key for each run, so a pass consists of a certificate plus the member's
+/// signature over the ID of the node that presents it.
 public struct FleetAdmission: Sendable {
     public static let passByteCount = Certificate.byteCount + 32 + 8 + 64
     private static let purpose = Array("bored bearer".utf8)
@@ -107,7 +110,7 @@ public struct FleetAdmission: Sendable {
     public let pass: [UInt8]
     public private(set) var revocations: Revocations?
     private var revoked: Set<NodeID> = []
-    /// Since 1970.
+    /// The current time in Unix seconds.
     public var calendarSeconds: UInt64
     private let suite: CryptoSuite
 
@@ -124,7 +127,7 @@ public struct FleetAdmission: Sendable {
         pass = writer.bytes
     }
 
-    /// The certificate by which a pass lets a node in; nil where it doesn't.
+    /// Returns the certificate in `pass` if the pass admits `bearer`, and nil otherwise.
     public func admits(_ pass: [UInt8], of bearer: NodeID) -> Certificate? {
         var reader = ByteReader(pass)
         guard pass.count == Self.passByteCount,
@@ -139,12 +142,13 @@ public struct FleetAdmission: Sendable {
         return certificate
     }
 
-    /// Whether a certificate has neither ended nor been revoked.
+    /// Whether a certificate is neither expired nor revoked.
     public func holds(_ certificate: Certificate) -> Bool {
         calendarSeconds < certificate.until && !revoked.contains(certificate.member)
     }
 
-    /// True where a list is the fleet's, and newer than the one that was known.
+    /// Adopts a revocation list if the fleet signed it and it is newer than the current one.
+    /// Returns whether the list was adopted.
     @discardableResult
     public mutating func take(_ list: Revocations) -> Bool {
         guard list.sequence > revocations?.sequence ?? 0, list.isOf(fleet, suite: suite) else {

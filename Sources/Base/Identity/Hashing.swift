@@ -1,8 +1,8 @@
 internal import CSodium
 public import Primitives
 
-/// What a digest is for. Two uses never share an input space: the purpose is BLAKE2b's
-/// personalisation (RFC 7693 section 2.5), padded with zeros to 16 bytes.
+/// A domain separation tag, which keeps the digests of different uses apart. The tag is BLAKE2b's
+/// personalization string (RFC 7693 section 2.5), zero-padded to 16 bytes.
 public enum HashPurpose: Int, Sendable, CaseIterable {
     case nodeWork
     case nodeID
@@ -17,7 +17,7 @@ public enum HashPurpose: Int, Sendable, CaseIterable {
     case handshakeMAC
     case cookieKey
     case entropy
-    /// Rows of a request up to a position.
+    /// A request's activations up to a given position, for the prefix cache.
     case prefix
     case simulated
 
@@ -41,7 +41,7 @@ public enum HashPurpose: Int, Sendable, CaseIterable {
         }
     }
 
-    /// Made once: a node hashes for each record that it reads.
+    /// Precomputed, because a node hashes every record that it reads.
     private static let personalisations = allCases.map { purpose in
         let name = Array(purpose.name.utf8)
         return name + Array(repeating: 0, count: 16 - name.count)
@@ -51,17 +51,17 @@ public enum HashPurpose: Int, Sendable, CaseIterable {
 }
 
 extension Digest {
-    /// BLAKE2b-256 of `bytes`, unkeyed, personalised by `purpose`.
+    /// Returns the unkeyed BLAKE2b-256 of `bytes`, personalized by `purpose`.
     public static func of(_ bytes: [UInt8], for purpose: HashPurpose) -> Digest {
         of(bytes.span, for: purpose)
     }
 
-    /// The same, of bytes that stay where they are.
+    /// Returns the personalized BLAKE2b-256 of `bytes` without copying them.
     public static func of(_ bytes: Span<UInt8>, for purpose: HashPurpose) -> Digest {
         precondition(Sodium.isReady)
         var output = (UInt64(0), UInt64(0), UInt64(0), UInt64(0))
-        // Every length is passed beside its array, the output is 32 bytes, no salt is all zeros,
-        // and libsodium reads no further.
+        // Each buffer is passed with its length, the output is 32 bytes, and a nil salt means all
+        // zeros.
         let status = unsafe withUnsafeMutableBytes(of: &output) { output in
             guard let out = unsafe output.assumingMemoryBound(to: UInt8.self).baseAddress
             else { return Int32(-1) }
@@ -78,7 +78,8 @@ extension Digest {
                 third: output.2.bigEndian, fourth: output.3.bigEndian))
     }
 
-    /// BLAKE2b-256 of an id and a number: the topics under which ads are filed.
+    /// Returns the BLAKE2b-256 of a digest followed by a number. The DHT topics of provider records
+    /// are derived this way.
     public static func of(_ digest: Digest, _ number: Int, for purpose: HashPurpose) -> Digest {
         var writer = ByteWriter(reserving: 40)
         writer.write(digest)
@@ -87,7 +88,7 @@ extension Digest {
     }
 }
 
-/// One hash after another for one purpose, with nothing allocated between them.
+/// A hasher that computes many digests for one purpose without allocating.
 struct RepeatedHash {
     private var output = [UInt8](repeating: 0, count: 32)
     private let salt = [UInt8](repeating: 0, count: 16)
@@ -98,9 +99,9 @@ struct RepeatedHash {
         personalisation = purpose.personalisation
     }
 
-    /// The zero bits that `Digest.of(input)` begins with; of those, at most 64 are counted.
+    /// Returns the number of leading zero bits in `Digest.of(input)`, up to 64.
     mutating func leadingZeroBitCount(of input: [UInt8]) -> Int {
-        // Every length is passed beside its array.
+        // Each buffer is passed with its length.
         let status = unsafe crypto_generichash_blake2b_salt_personal(
             &output, 32, input, UInt64(input.count), nil, 0, salt, personalisation)
         precondition(status == 0)
@@ -110,35 +111,36 @@ struct RepeatedHash {
     }
 }
 
-/// The first sixteen bytes of BLAKE2b under a key: short proofs that only the key's owner checks.
+/// Returns a 16-byte keyed BLAKE2b: a short MAC that only the key's owner verifies.
 public func keyedHash16(key: [UInt8], _ bytes: [UInt8]) -> [UInt8] {
     precondition(Sodium.isReady && (16...64).contains(key.count))
     var output = [UInt8](repeating: 0, count: 16)
-    // Both lengths are passed beside their arrays.
+    // Both buffers are passed with their lengths.
     let status = unsafe crypto_generichash_blake2b(
         &output, 16, bytes, UInt64(bytes.count), key, key.count)
     precondition(status == 0)
     return output
 }
 
-/// SHA-256 (FIPS 180-4) and what Noise builds on it. Sessions use it because libsodium 1.0.18 has
-/// no BLAKE2s; everything else in the mesh hashes with BLAKE2b.
+/// SHA-256 (FIPS 180-4), and the HMAC and HKDF that Noise derives from it. Sessions use SHA-256
+/// because libsodium 1.0.18 has no BLAKE2s. Everything else in the mesh uses BLAKE2b.
 public enum SHA256 {
     public static func hash(_ bytes: [UInt8]) -> [UInt8] {
         precondition(Sodium.isReady)
         var output = [UInt8](repeating: 0, count: 32)
-        // 32 bytes out; the length stands beside its array.
+        // The output is 32 bytes, and the input is passed with its length.
         let status = unsafe crypto_hash_sha256(&output, bytes, UInt64(bytes.count))
         precondition(status == 0)
         return output
     }
 
-    /// HMAC-SHA-256 (RFC 2104) under a key of any length.
+    /// HMAC-SHA-256 (RFC 2104) with a key of any length.
     public static func authenticate(_ bytes: [UInt8], key: [UInt8]) -> [UInt8] {
         precondition(Sodium.isReady)
         var state = crypto_auth_hmacsha256_state()
         var output = [UInt8](repeating: 0, count: 32)
-        // The state is libsodium's own struct; lengths stand beside their arrays; 32 bytes out.
+        // The state is libsodium's own struct, inputs are passed with their lengths, and the output
+        // is 32 bytes.
         unsafe crypto_auth_hmacsha256_init(&state, key, key.count)
         unsafe crypto_auth_hmacsha256_update(&state, bytes, UInt64(bytes.count))
         unsafe crypto_auth_hmacsha256_final(&state, &output)
@@ -154,9 +156,9 @@ public enum SHA256 {
     }
 }
 
-/// libsodium must be initialised before any other call. Only then does it choose its fastest code
-/// for this processor: without, results are the same, but sealing takes twice as long.
+/// Initializes libsodium, which must precede any other call. Initialization selects the fastest
+/// code for this CPU. Without it the results are the same, but encryption takes twice as long.
 enum Sodium {
-    /// Initialises it when first read. False where the system has no source of random numbers.
+    /// Initializes libsodium on first access. False if the system has no source of randomness.
     static let isReady: Bool = sodium_init() >= 0
 }

@@ -1,20 +1,21 @@
 public import Primitives
 
-/// A node's secrets and what follows from them. Made once, at the node's first start.
+/// A node's secret keys, and the public keys and ID derived from them. They are generated once,
+/// when the node first starts.
 public struct NodeKeys: Sendable {
     public let suite: CryptoSuite
-    /// Seed of the Ed25519 key that signs what third parties check.
+    /// The seed of the Ed25519 key, which signs data for third parties to verify.
     public let signingSeed: Bytes32
-    /// The X25519 secret that handshakes use. Its own key, so that no key serves two schemes.
+    /// The X25519 secret for handshakes. It is separate so that no key is used in two schemes.
     public let agreementSecret: Bytes32
-    /// The work that makes a new id cost something.
+    /// The proof-of-work nonce, which makes new IDs cost some computation.
     public let puzzleNonce: UInt64
     public let signingKey: PublicKey
     public let agreementKey: PublicKey
     public let id: NodeID
 
-    /// Keys from stored secrets. Whether `puzzleNonce` solves the puzzle is not checked here: peers
-    /// refuse the record if it does not.
+    /// Restores keys from stored secrets. This does not verify that `puzzleNonce` is a valid proof
+    /// of work. If it is not, peers reject the node's record.
     public init(
         signingSeed: Bytes32, agreementSecret: Bytes32, puzzleNonce: UInt64,
         suite: CryptoSuite = .sodium
@@ -28,12 +29,13 @@ public struct NodeKeys: Sendable {
         id = Puzzle.nodeID(of: signingKey, nonce: puzzleNonce)
     }
 
-    /// Of a fleet, or of a member that is no node: they make no handshakes, and need no work.
+    /// Creates signing-only keys for a fleet, or for a member that is not a node. Neither performs
+    /// handshakes, so no proof of work is needed.
     public init(onlySigningWith seed: Bytes32, suite: CryptoSuite = .sodium) {
         self.init(signingSeed: seed, agreementSecret: .zero, puzzleNonce: 0, suite: suite)
     }
 
-    /// New keys from 64 bytes of entropy, with the puzzle solved to `puzzleBitCount` bits.
+    /// Generates keys from 64 bytes of entropy, with a proof of work of `puzzleBitCount` bits.
     public static func make(
         entropy: [UInt8], puzzleBitCount: Int = Limits.puzzleBitCount, suite: CryptoSuite = .sodium
     ) -> NodeKeys {
@@ -45,7 +47,7 @@ public struct NodeKeys: Sendable {
             puzzleNonce: Puzzle.solve(key, bitCount: puzzleBitCount), suite: suite)
     }
 
-    /// Keys that follow from a number: simulated nodes and tests.
+    /// Derives keys deterministically from a number, for simulated nodes and tests.
     public static func seeded(
         _ seed: UInt64, puzzleBitCount: Int = 0, suite: CryptoSuite = .sodium
     ) -> NodeKeys {
@@ -59,8 +61,9 @@ public struct NodeKeys: Sendable {
     }
 }
 
-/// The work behind a node id (S/Kademlia section 4.1): `work = H(key, nonce)` must begin with zero
-/// bits, and the id is `H(work)`, so that each new position in the key space costs a new solution.
+/// The proof of work behind a node ID (S/Kademlia section 4.1). `work = H(key, nonce)` must start
+/// with zero bits and the ID is `H(work)`, so every new position in the key space costs a new
+/// solution.
 public enum Puzzle {
     public static func work(_ key: PublicKey, nonce: UInt64) -> Digest {
         var writer = ByteWriter(reserving: 40)
@@ -77,10 +80,10 @@ public enum Puzzle {
         NodeID(Digest.of(work(key, nonce: nonce).bytes, for: .nodeID).raw)
     }
 
-    /// The smallest nonce that solves the puzzle: 2^bitCount hashes on average.
+    /// Returns the smallest valid nonce, which takes 2^bitCount hashes on average.
     public static func solve(_ key: PublicKey, bitCount: Int) -> UInt64 {
-        // Everything but the nonce stays: a start that allocates for each try takes ten times as
-        // long.
+        // Reuse the buffers and change only the nonce. Allocating on every attempt makes startup
+        // ten times slower.
         var input = key.bytes + Array(repeating: 0, count: 8)
         var hash = RepeatedHash(for: .nodeWork)
         var nonce: UInt64 = 0
@@ -94,10 +97,12 @@ public enum Puzzle {
     }
 }
 
-/// Which swarm a node belongs to. Nodes of different swarms can't read each other's first packet.
+/// Identifies the swarm that a node belongs to. Nodes in different swarms can't read each other's
+/// first packet.
 public struct SwarmKey: Hashable, Sendable {
     public let digest: Digest
 
-    /// The key of a swarm's name; the name may be public, so this separates and does not protect.
+    /// Derives the key from a swarm's name. The name may be public, so the key separates swarms but
+    /// provides no security.
     public init(name: String) { digest = Digest.of(Array(name.utf8), for: .swarm) }
 }

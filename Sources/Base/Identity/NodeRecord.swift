@@ -1,30 +1,34 @@
 public import Primitives
 
-/// What a node's record says of it in one byte.
+/// The flags byte of a node record.
 public struct RecordFlags: OptionSet, Hashable, Sendable {
     public let rawValue: UInt8
     public init(rawValue: UInt8) { self.rawValue = rawValue }
 
-    /// The owner pays for each byte.
+    /// The node's owner pays for traffic by the byte.
     public static let metered = RecordFlags(rawValue: 1 << 0)
-    /// Here for the length of a prompt or a question: not for anybody's tables, holds nothing.
+    /// The node is an ephemeral client that exists for one prompt or query. It holds no layers and
+    /// is not added to peers' tables.
     public static let transient = RecordFlags(rawValue: 1 << 1)
-    /// Supports the extensions for slow links (Protocol.md, "Versions and growth").
+    /// The node supports the slow-link extensions. See the section on versioning in Protocol.md.
     public static let linkAware = RecordFlags(rawValue: 1 << 6)
-    /// Takes quiet neighbours for alive, and asks before it believes otherwise ("Probes").
+    /// The node assumes that quiet neighbors are alive, and probes them before concluding
+    /// otherwise.
     public static let patient = RecordFlags(rawValue: 1 << 7)
 }
 
-/// Which arithmetic a node keeps; nodes that differ are not mixed in one chain.
+/// The arithmetic rules that a node implements. Nodes with different schemes are never combined in
+/// one chain.
 public enum ArithmeticScheme: UInt8, Sendable {
-    /// Protocol.md, "exact-1".
+    /// The scheme that Protocol.md specifies as exact-1.
     case exact1 = 1
 }
 
-/// A node's signed description of itself (Protocol.md, "Record"; after ENR, EIP-778).
+/// A node's signed description of itself, modeled on Ethereum's ENR (EIP-778). Protocol.md
+/// specifies the format.
 ///
-/// The highest sequence wins. Bytes behind the known fields are kept and stay under the signature,
-/// so that a later version can add fields.
+/// The record with the highest sequence number wins. Bytes after the known fields are preserved and
+/// covered by the signature, so that later versions can add fields.
 public struct NodeRecord: Hashable, Sendable {
     public static let version: UInt8 = 1
 
@@ -34,32 +38,35 @@ public struct NodeRecord: Hashable, Sendable {
     public let signingKey: PublicKey
     public let agreementKey: PublicKey
     public let puzzleNonce: UInt64
-    /// A claim, at most eight ASCII bytes; empty when the owner says nothing.
+    /// The self-reported region: at most eight ASCII bytes, or empty if the owner set none.
     public let region: String
     public let addresses: [PeerAddress]
-    /// How others reach the node; nil where it is too old to say so, and to be met by a relay.
+    /// How peers can reach the node. Nil for older nodes, which neither report this nor accept
+    /// relayed connections.
     public let reach: Reach?
-    /// Nil until the node has measured it. Only a record with a reach has one.
+    /// The measured uplink, or nil until it is measured. Present only if `reach` is.
     public let uplink: UplinkClaim?
-    /// Derived from the key and the nonce.
+    /// The node ID, derived from the signing key and the nonce.
     public let id: NodeID
-    /// The whole record as it crosses the wire, signature included.
+    /// The whole record in wire format, including the signature.
     public let encoded: [UInt8]
 
     public var isTransient: Bool { flags.contains(.transient) }
-    /// Its addresses are not where peers see it, and strangers can't call it there.
+    /// Whether the node is behind NAT or a firewall, so that unsolicited packets to its listed
+    /// addresses do not reach it.
     public var isHidden: Bool { reach?.isHidden ?? false }
-    /// Each byte costs its owner.
+    /// Whether the node's owner pays for traffic by the byte.
     public var isMetered: Bool { flags.contains(.metered) }
     public var isPatient: Bool { flags.contains(.patient) }
     public var isLinkAware: Bool { flags.contains(.linkAware) }
 
-    /// Whether the node gets the same bits as this one for requests in this format.
+    /// Whether the node produces the same bits as this node for requests in the given activation
+    /// format.
     public func computes(_ activations: ActivationFormat) -> Bool {
         scheme == ArithmeticScheme.exact1.rawValue && (activations == .f32 || isLinkAware)
     }
 
-    /// Signs a record of this node.
+    /// Creates and signs a record for this node.
     public init(
         keys: NodeKeys, sequence: UInt64, addresses: [PeerAddress], flags: RecordFlags = [],
         region: String = "", reach: Reach? = nil, uplink: UplinkClaim? = nil
@@ -93,7 +100,7 @@ public struct NodeRecord: Hashable, Sendable {
         encoded = writer.bytes
     }
 
-    /// Reads a record, without looking at its signature: `isAuthentic` does.
+    /// Decodes a record without verifying its signature. Use `isAuthentic` for that.
     public init(decoding bytes: [UInt8]) throws(WireError) {
         guard bytes.count <= Limits.recordByteCount else { throw .overLimit }
         var reader = ByteReader(bytes)
@@ -118,7 +125,7 @@ public struct NodeRecord: Hashable, Sendable {
         encoded = bytes
     }
 
-    /// Whether the owner of the key signed exactly this, and did the work for its id.
+    /// Whether the signature is valid and the node ID has the required proof of work.
     public func isAuthentic(suite: CryptoSuite, puzzleBitCount: Int) -> Bool {
         let signature = Signature(Array(encoded.suffix(64)))
         return Puzzle.isSolved(signingKey, nonce: puzzleNonce, bitCount: puzzleBitCount)
@@ -127,7 +134,7 @@ public struct NodeRecord: Hashable, Sendable {
 }
 
 extension ByteReader {
-    /// A record behind its length; its signature is not looked at.
+    /// Reads a length-prefixed record without verifying its signature.
     public mutating func readRecord() throws(WireError) -> NodeRecord {
         try NodeRecord(decoding: try readBlob(limit: Limits.recordByteCount))
     }

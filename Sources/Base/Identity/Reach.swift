@@ -1,21 +1,22 @@
 public import Primitives
 
-/// How others reach a node, as its record says (Protocol.md, "Reach").
+/// The reachability field of a node record: the node's NAT type and home relays. Protocol.md
+/// specifies the format.
 public struct Reach: Hashable, Sendable {
-    /// What stands between a node and strangers, for one of IPv4 and IPv6.
+    /// The kind of NAT or firewall in front of a node, for one IP version.
     public enum Access: UInt8, Sendable {
         case unknown = 0
-        /// Strangers' packets arrive.
+        /// Publicly reachable: unsolicited packets arrive.
         case open = 1
-        /// Only answers arrive, at an address that is the same for all peers.
+        /// Cone NAT: only replies arrive, and all peers see the same address.
         case steady = 2
-        /// Only answers arrive, and each peer sees another address.
+        /// Symmetric NAT: only replies arrive, and each peer sees a different address.
         case hard = 3
     }
 
-    /// A peer that opens channels to the node.
+    /// A home relay: a peer that opens relay circuits to the node.
     public struct Anchor: Hashable, Sendable {
-        /// The first eight bytes of its id.
+        /// The first eight bytes of the relay's node ID.
         public var idPrefix: UInt64
         public var address: PeerAddress
 
@@ -38,7 +39,7 @@ public struct Reach: Hashable, Sendable {
 
     public var ipv4: Access
     public var ipv6: Access
-    /// Whether the node relays packets between others.
+    /// Whether the node relays packets for other nodes.
     public var isRelay: Bool
     public var anchors: [Anchor]
 
@@ -53,15 +54,15 @@ public struct Reach: Hashable, Sendable {
         self.anchors = anchors
     }
 
-    /// Whether anybody can call the node.
+    /// Whether the node is publicly reachable.
     public var isOpen: Bool { ipv4 == .open || ipv6 == .open }
 
-    /// Whether somebody has to open a channel before strangers can speak with the node.
+    /// Whether a new peer needs a relay circuit to reach the node.
     public var isHidden: Bool {
         !isOpen && (!anchors.isEmpty || ipv4 != .unknown || ipv6 != .unknown)
     }
 
-    /// Nil where the field is empty or breaks its rules; what later versions add is passed by.
+    /// Returns nil if the field is empty or malformed. Data added by later versions is ignored.
     init?(from reader: inout ByteReader) {
         guard let first = try? reader.readUInt8(),
             let ipv4 = Access(rawValue: first & 3), let ipv6 = Access(rawValue: first >> 2 & 3),

@@ -1,19 +1,19 @@
 internal import CSodium
 
-/// A ChaCha20-Poly1305 key: 32 bytes, which are wiped when nobody has it any more.
+/// A 32-byte ChaCha20-Poly1305 key that is zeroed when it is deallocated.
 public final class SealingKey: Equatable, Sendable {
     let bytes: [UInt8]
 
-    /// Traps on any other count than 32. Bytes that nobody else has are taken without a copy.
+    /// Traps unless `bytes` has exactly 32 elements. A uniquely referenced array is not copied.
     public init(_ bytes: consuming [UInt8]) {
         precondition(Sodium.isReady && bytes.count == 32)
-        // Makes the storage this key's own.
+        // Ensure that this key is the only owner of the storage.
         bytes.reserveCapacity(32)
         self.bytes = bytes
     }
 
     deinit {
-        // Nobody else has this storage, and nobody reads it afterwards.
+        // The storage is not shared and is never read again.
         unsafe bytes.withUnsafeBytes { buffer in
             unsafe sodium_memzero(
                 UnsafeMutableRawPointer(mutating: buffer.baseAddress), buffer.count)
@@ -25,20 +25,21 @@ public final class SealingKey: Equatable, Sendable {
     }
 }
 
-/// Compares in a time that says nothing of where the bytes differ.
+/// Compares two secrets in constant time.
 public func isSameSecret(_ one: [UInt8], _ other: [UInt8]) -> Bool {
     guard one.count == other.count else { return false }
-    // Both have this length.
+    // Both arrays have this length.
     return unsafe sodium_memcmp(one, other, one.count) == 0
 }
 
-/// ChaCha20-Poly1305 (RFC 8439) with Noise's nonce: four zero bytes, then the counter in
-/// little-endian order (Noise revision 34, section 12.3). A key never meets a counter twice.
+/// Authenticated encryption with ChaCha20-Poly1305 (RFC 8439). The nonce is Noise's: four zero
+/// bytes, then a little-endian counter (Noise revision 34, section 12.3). A counter must never be
+/// reused with the same key.
 public enum Sealing {
     public static let tagByteCount = 16
 
-    /// Seals `bytes[headerByteCount ..< headerByteCount + bodyByteCount]` where it lies; the header
-    /// before it is authenticated, and the tag is written behind it. Allocates nothing.
+    /// Encrypts `bytes[headerByteCount ..< headerByteCount + bodyByteCount]` in place,
+    /// authenticates the header before it, and writes the tag after it. Does not allocate.
     public static func seal(
         _ bytes: inout [UInt8], headerByteCount: Int, bodyByteCount: Int, key: SealingKey,
         counter: UInt64
@@ -46,8 +47,8 @@ public enum Sealing {
         precondition(headerByteCount + bodyByteCount + tagByteCount <= bytes.count)
         defer { extendLifetime(key) }
         var nonce = nonceWords(counter)
-        // The precondition covers the body and its tag; libsodium seals in place when both
-        // pointers are equal; the nonce is 12 bytes.
+        // The precondition covers the body and its tag, and the nonce is 12 bytes. libsodium
+        // encrypts in place when both pointers are equal.
         let status = unsafe bytes.withUnsafeMutableBufferPointer { buffer in
             unsafe withUnsafeBytes(of: &nonce) { nonce in
                 guard let base = buffer.baseAddress,
@@ -62,8 +63,8 @@ public enum Sealing {
         precondition(status == 0)
     }
 
-    /// Opens what follows the header of `packet` into the front of `output`; the count of bytes
-    /// written, or nil where the tag is wrong. Allocates nothing.
+    /// Decrypts the part of `packet` after the header into the start of `output`. Returns the
+    /// number of bytes written, or nil if authentication fails. Does not allocate.
     public static func open(
         _ packet: Span<UInt8>, headerByteCount: Int, key: SealingKey, counter: UInt64,
         into output: inout [UInt8]
@@ -72,7 +73,7 @@ public enum Sealing {
         guard bodyByteCount >= 0, bodyByteCount <= output.count else { return nil }
         defer { extendLifetime(key) }
         var nonce = nonceWords(counter)
-        // The guard bounds what is read and what is written; the nonce is 12 bytes.
+        // The guard bounds both the read and the write, and the nonce is 12 bytes.
         let status = unsafe packet.withUnsafeBufferPointer { buffer in
             unsafe withUnsafeBytes(of: &nonce) { nonce in
                 guard let base = buffer.baseAddress,
@@ -87,7 +88,7 @@ public enum Sealing {
         return status == 0 ? bodyByteCount : nil
     }
 
-    /// The sealed form of a short text, tag included: for handshakes.
+    /// Encrypts a short handshake payload and returns the ciphertext with its tag.
     public static func seal(
         _ plaintext: [UInt8], authenticating header: [UInt8], key: SealingKey, counter: UInt64
     ) -> [UInt8] {
@@ -98,7 +99,7 @@ public enum Sealing {
         return Array(bytes.dropFirst(header.count))
     }
 
-    /// The text that was sealed, or nil where the tag is wrong: for handshakes.
+    /// Decrypts a handshake payload. Returns nil if authentication fails.
     public static func open(
         _ sealed: [UInt8], authenticating header: [UInt8], key: SealingKey, counter: UInt64
     ) -> [UInt8]? {
@@ -120,7 +121,8 @@ public enum Sealing {
     }
 }
 
-/// XChaCha20-Poly1305 (draft-irtf-cfrg-xchacha-03): a 24-byte nonce may be drawn at random.
+/// Authenticated encryption with XChaCha20-Poly1305 (draft-irtf-cfrg-xchacha-03), whose 24-byte
+/// nonce is long enough to be chosen at random.
 public enum RandomNonceSealing {
     public static let nonceByteCount = 24
 
@@ -130,7 +132,7 @@ public enum RandomNonceSealing {
         precondition(nonce.count == nonceByteCount)
         var sealed = [UInt8](repeating: 0, count: plaintext.count + Sealing.tagByteCount)
         defer { extendLifetime(key) }
-        // The output holds the text and the tag; every other length stands beside its array.
+        // The output fits the ciphertext and the tag. The inputs are passed with their lengths.
         let status = unsafe crypto_aead_xchacha20poly1305_ietf_encrypt(
             &sealed, nil, plaintext, UInt64(plaintext.count), header, UInt64(header.count), nil,
             nonce, key.bytes)
@@ -146,7 +148,7 @@ public enum RandomNonceSealing {
         }
         var output = [UInt8](repeating: 0, count: sealed.count - Sealing.tagByteCount)
         defer { extendLifetime(key) }
-        // The output is the sealed text without its tag; other lengths stand beside their arrays.
+        // The output fits the ciphertext without its tag. The inputs are passed with their lengths.
         let status = unsafe crypto_aead_xchacha20poly1305_ietf_decrypt(
             &output, nil, nil, sealed, UInt64(sealed.count), header, UInt64(header.count), nonce,
             key.bytes)

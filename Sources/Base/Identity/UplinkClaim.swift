@@ -1,13 +1,13 @@
 internal import Primitives
 
-/// What a node has measured about its uplink, as its record says (Protocol.md, "Uplink"). Both
-/// values are rounded to what one byte holds.
+/// The uplink rate and packet loss that a node measured and reports in its record. Each value is
+/// rounded to fit one byte. Protocol.md specifies the format.
 public struct UplinkClaim: Hashable, Sendable {
     private let rateCode: UInt8
     private let lossCode: UInt8
 
     public init(bytesPerSecond: Int, lossPerMillion: Int?) {
-        // Three bits of mantissa: steps of at most an eighth.
+        // A three-bit mantissa gives steps of at most one eighth.
         let rate = min(max(bytesPerSecond, 16), 15 << 31)
         let exponent = Int.bitWidth - 4 - rate.leadingZeroBitCount
         rateCode = UInt8(8 * exponent + (rate >> exponent) - 8)
@@ -15,10 +15,11 @@ public struct UplinkClaim: Hashable, Sendable {
     }
 
     public var bytesPerSecond: Int { (8 + Int(rateCode % 8)) << Int(rateCode / 8) }
-    /// Of all paths that cross the uplink, end to end; nil if too little was sent to tell.
+    /// End-to-end loss over all paths that use the uplink, or nil if there was too little traffic
+    /// to measure it.
     public var lossPerMillion: Int? { lossCode == 0 ? nil : (Int(lossCode) - 1) * 1_000 }
 
-    /// Nil if the extension ends before these two bytes.
+    /// Returns nil if the record's extension ends before these two bytes.
     init?(from reader: inout ByteReader) {
         guard let rate = try? reader.readUInt8(), let loss = try? reader.readUInt8() else {
             return nil

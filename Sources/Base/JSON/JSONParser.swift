@@ -1,8 +1,8 @@
 import Primitives
 
-/// Where a text is not JSON.
+/// A JSON syntax error and its position.
 public struct JSONError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// Of the first byte that is wrong.
+    /// The offset of the first invalid byte.
     public var offset: Int
     public var expected: String
     public var found: String
@@ -11,13 +11,13 @@ public struct JSONError: Error, Hashable, Sendable, CustomStringConvertible {
 }
 
 extension JSONValue {
-    /// Reads a document that is nothing but one value. Throws at the first byte that breaks RFC
-    /// 8259 or nests deeper than `Limits.nestingDepth`.
+    /// Parses a document that consists of exactly one value. Throws at the first byte that violates
+    /// RFC 8259 or nests deeper than `Limits.nestingDepth`.
     ///
-    /// Beyond the RFC it takes what editors and Python write: a byte order mark, UTF-16, and the
-    /// numbers `NaN`, `Infinity` and `-Infinity`, which no check of a range lets through. Of a name
-    /// that occurs twice in an object the last value counts, as in Python and JavaScript, unless
-    /// `refusesRepeatedNames`.
+    /// The parser also accepts what editors and Python write: a byte order mark, UTF-16, and the
+    /// numbers `NaN`, `Infinity` and `-Infinity`, which fail every range check. If a key occurs
+    /// twice in an object, the last value wins, as in Python and JavaScript, unless
+    /// `refusesRepeatedNames` is set.
     public init(parsing bytes: [UInt8], refusesRepeatedNames: Bool = false) throws(JSONError) {
         let (text, markByteCount) = try Self.utf8(bytes)
         var parser = JSONParser(
@@ -25,14 +25,14 @@ extension JSONValue {
         self = try parser.document()
     }
 
-    /// The document in UTF-8 without its byte order mark, and the bytes of that mark. Offsets in a
-    /// document of UTF-16 count those of its UTF-8.
+    /// Returns the document as UTF-8 without a byte order mark, and the length of the mark. Error
+    /// offsets in a UTF-16 document refer to its UTF-8 form.
     private static func utf8(_ bytes: [UInt8]) throws(JSONError)
         -> (text: [UInt8], markByteCount: Int)
     {
         let mark: [UInt8] = [0xEF, 0xBB, 0xBF]
         if bytes.starts(with: mark) { return (Array(bytes.dropFirst(mark.count)), mark.count) }
-        // A document begins with a character of ASCII, whose other byte is zero in UTF-16.
+        // A document starts with an ASCII character, which has one zero byte in UTF-16.
         let isHighFirst = bytes.starts(with: [0xFE, 0xFF]) || bytes.first == 0
         let isLowFirst = bytes.starts(with: [0xFF, 0xFE]) || bytes.dropFirst().first == 0
         guard isHighFirst || isLowFirst else { return (bytes, 0) }
@@ -44,15 +44,16 @@ extension JSONValue {
         guard bytes.count % 2 == 0, let string = String(validating: text, as: UTF16.self) else {
             throw JSONError(
                 offset: 0, expected: "a JSON text in UTF-8 or UTF-16",
-                found: "bytes that are neither")
+                found: "another encoding")
         }
         return (Array(string.utf8), 0)
     }
 }
 
+/// A recursive-descent parser for one JSON document.
 private struct JSONParser {
     let bytes: [UInt8]
-    /// Added to the offsets in errors.
+    /// An offset added to the positions in errors.
     let offset: Int
     let refusesRepeatedNames: Bool
     var index = 0
@@ -136,7 +137,7 @@ private struct JSONParser {
             let start = index
             let key = try string()
             guard !refusesRepeatedNames || object[key] == nil else {
-                throw wrong("each name once in an object", at: start)
+                throw wrong("unique keys in an object", at: start)
             }
             skipSpace()
             guard skip(":") else { throw wrong("':'") }
@@ -163,7 +164,7 @@ private struct JSONParser {
     mutating func string() throws(JSONError) -> String {
         let start = index
         guard skip("\"") else { throw wrong("'\"'") }
-        // What stands before the last escape; most strings have none.
+        // The decoded text up to the last escape. Most strings have no escapes.
         var before: [UInt8] = []
         while true {
             let first = index
@@ -180,12 +181,13 @@ private struct JSONParser {
                 return try text(before.span, from: start)
             }
             before += bytes[first..<end]
-            guard skip("\\") else { throw wrong("an escape in place of a control character") }
+            guard skip("\\") else { throw wrong("control characters to be escaped") }
             try appendEscape(to: &before)
         }
     }
 
-    /// Where a quotation mark, an escape or a control character stands, or the text ends.
+    /// Returns the index of the next quotation mark, backslash or control character, or the end of
+    /// the input.
     private func endOfPlainText(from start: Int) -> Int {
         let bytes = bytes.span
         var index = start
@@ -221,15 +223,15 @@ private struct JSONParser {
             if (0xD800..<0xDC00).contains(code), skip("\\"), skip("u") {
                 let low = try fourDigits()
                 guard (0xDC00..<0xE000).contains(low) else {
-                    throw wrong("two halves of a surrogate pair", at: start)
+                    throw wrong("a complete surrogate pair", at: start)
                 }
                 code = 0x10000 + (code - 0xD800) << 10 + (low - 0xDC00)
             }
             guard let scalar = Unicode.Scalar(code) else {
-                throw wrong("two halves of a surrogate pair", at: start)
+                throw wrong("a complete surrogate pair", at: start)
             }
             if let bytes = UTF8.encode(scalar) { text += bytes }
-        default: throw wrong("one of the escapes of JSON", at: index - 1)
+        default: throw wrong("a valid JSON escape", at: index - 1)
         }
     }
 
@@ -277,7 +279,7 @@ private struct JSONParser {
             if !skip("+") { _ = skip("-") }
             try digits()
         }
-        // So many digits always fit.
+        // Up to 18 digits always fit in an Int64.
         if isWhole, index - first <= 18 {
             let value = bytes[first..<index].reduce(Int64(0)) { $0 * 10 + Int64($1 & 15) }
             return .integer(isNegative ? -value : value)

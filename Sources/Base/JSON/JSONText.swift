@@ -1,12 +1,12 @@
 import Primitives
 
-/// Text as it stands in JSON.
+/// Serializes strings, numbers and values as JSON.
 public enum JSONText {
-    /// The text between quotation marks, with RFC 8259's escapes.
+    /// Returns `text` as a quoted string with RFC 8259 escapes.
     public static func quoted(_ text: String) -> String { quoted(text, isOneLine: false) }
 
-    /// The same. `isOneLine` escapes the line separators of Unicode, too: JSON allows them, but
-    /// Python's clients cut a stream there.
+    /// Returns `text` as a quoted string. `isOneLine` also escapes Unicode line separators, which
+    /// JSON allows but Python clients treat as line breaks in a stream.
     static func quoted(_ text: String, isOneLine: Bool) -> String {
         var result = "\""
         for scalar in text.unicodeScalars {
@@ -28,14 +28,14 @@ public enum JSONText {
         return result + "\""
     }
 
-    /// The shortest digits that give this number again; null where it is none.
+    /// Returns the shortest representation that round-trips, or `null` if the number is not finite.
     public static func number(_ value: some BinaryFloatingPoint & CustomStringConvertible) -> String
     {
         value.isFinite ? value.description : "null"
     }
 
-    /// A value on one line. `isSpaced` puts a space behind commas and colons, as Python does: most
-    /// JSON that models have read is written so.
+    /// Serializes a value on one line. `isSpaced` adds a space after commas and colons, as Python
+    /// does, because most JSON in models' training data looks like that.
     public static func of(_ value: JSONValue, isSpaced: Bool = false) -> String {
         let (comma, colon) = isSpaced ? (", ", ": ") : (",", ":")
         func text(_ value: JSONValue) -> String { of(value, isSpaced: isSpaced) }
@@ -54,7 +54,7 @@ public enum JSONText {
     }
 }
 
-/// One JSON object on one line, fields in the order in which they are added.
+/// Builds a single-line JSON object whose fields appear in insertion order.
 public struct JSONLine {
     private var fields: [String] = []
 

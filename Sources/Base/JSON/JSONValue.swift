@@ -1,4 +1,4 @@
-/// A JSON document (RFC 8259), with the order of its members kept.
+/// A JSON value (RFC 8259). Objects preserve the order of their members.
 public enum JSONValue: Hashable, Sendable {
     case null
     case bool(Bool)
@@ -33,7 +33,7 @@ public enum JSONValue: Hashable, Sendable {
         }
     }
 
-    /// What it is, for messages.
+    /// A short description of the value, for error messages.
     public var kind: String {
         switch self {
         case .null: "null"
@@ -47,28 +47,28 @@ public enum JSONValue: Hashable, Sendable {
     }
 }
 
-/// A JSON object: members in the order in which they were written, no name twice.
+/// A JSON object with unique keys, kept in insertion order.
 public struct JSONObject: Hashable, Sendable {
     public private(set) var keys: [String] = []
     public private(set) var values: [JSONValue] = []
-    /// Where each name is, as soon as there are too many to look through.
+    /// An index from key to position, built once there are too many keys for a linear search.
     private var positions: [[UInt8]: Int] = [:]
 
-    /// Most objects are small, and looked through faster than names are hashed.
+    /// Up to this many keys, a linear search is faster than hashing. Most objects are this small.
     private static let smallCount = 8
 
     public init() {}
 
     public subscript(key: String) -> JSONValue? { position(of: key).map { values[$0] } }
 
-    /// By bytes: Swift's strings are equal where Unicode calls them equivalent, and two pieces of a
-    /// vocabulary may be.
+    /// Compares keys by their bytes. Swift treats canonically equivalent strings as equal, but they
+    /// can be distinct tokens in a vocabulary.
     private func position(of key: String) -> Int? {
         guard positions.isEmpty else { return positions[Array(key.utf8)] }
         return keys.firstIndex { $0 == key && $0.utf8.elementsEqual(key.utf8) }
     }
 
-    /// Adds a member; false where the name is taken, and then nothing changed.
+    /// Adds a member. Returns false and changes nothing if the key already exists.
     @discardableResult
     public mutating func add(_ value: JSONValue, for key: String) -> Bool {
         guard position(of: key) == nil else { return false }
@@ -82,7 +82,7 @@ public struct JSONObject: Hashable, Sendable {
         return true
     }
 
-    /// Adds a member, or gives it a new value where the name is taken.
+    /// Adds a member, or replaces its value if the key already exists.
     public mutating func set(_ value: JSONValue, for key: String) {
         if let position = position(of: key) {
             values[position] = value
@@ -92,7 +92,8 @@ public struct JSONObject: Hashable, Sendable {
     }
 }
 
-/// The integer with this value, or nil. Not `Int(exactly:)`, which in debug builds needs libm.
+/// Converts `value` to an integer if that is exact. Avoids `Int(exactly:)`, which needs libm in
+/// debug builds.
 public func wholeNumber(_ value: Double) -> Int? {
     guard value.magnitude < 0x1p63 else { return nil }
     let integer = Int(value)

@@ -1,4 +1,4 @@
-/// The precision of a request's residual stream (Protocol.md, "Activation formats").
+/// The precision of a request's residual stream. Protocol.md specifies the activation formats.
 ///
 /// The stream is rounded after every layer, not only between stages, so the output does not depend
 /// on how the layers are split. The raw value is what goes on the wire.
@@ -9,10 +9,10 @@ public enum ActivationFormat: UInt8, Sendable, CaseIterable {
     /// 8-bit integers in blocks of 32, each block with a bfloat16 scale.
     case q8 = 2
 
-    /// Numbers in a block of `q8`.
+    /// The number of values in a `q8` block.
     public static let blockSize = 32
 
-    /// As options and JSON spell it.
+    /// The name used in command-line options and JSON.
     public var name: String {
         switch self {
         case .f32: "f32"
@@ -26,7 +26,7 @@ public enum ActivationFormat: UInt8, Sendable, CaseIterable {
         self = format
     }
 
-    /// The size of a hidden state of so many numbers between two stages.
+    /// The size in bytes of a hidden state of `numberCount` values when it is sent between stages.
     public func byteCount(of numberCount: Int) -> Int {
         switch self {
         case .f32: 4 * numberCount

@@ -1,12 +1,12 @@
-/// Why bytes could not be read. The network's mistake: callers count it and drop the input.
+/// An error in decoding bytes from the network. Callers count it and drop the input.
 public enum WireError: Error, Hashable, Sendable {
-    /// The input ended before the field did.
+    /// The input ended in the middle of a field.
     case truncated
     /// A field has a value that the format forbids.
     case invalid
     /// A count or a length is over its limit.
     case overLimit
-    /// Bytes follow where the format ends.
+    /// Extra bytes follow the last field.
     case trailing
 }
 
@@ -66,7 +66,7 @@ public struct ByteReader: Sendable {
         throw .invalid
     }
 
-    /// A varint that counts something, at most `limit`.
+    /// Reads a varint count of at most `limit`.
     public mutating func readCount(limit: Int) throws(WireError) -> Int {
         let value = try readVarint()
         guard value <= UInt64(limit) else { throw .overLimit }
@@ -79,12 +79,12 @@ public struct ByteReader: Sendable {
         return Array(bytes[index..<index + count])
     }
 
-    /// A varint length, then that many bytes, at most `limit`.
+    /// Reads a varint length of at most `limit`, then that many bytes.
     public mutating func readBlob(limit: Int) throws(WireError) -> [UInt8] {
         try readBytes(try readCount(limit: limit))
     }
 
-    /// A blob that must be UTF-8.
+    /// Reads a length-prefixed string, which must be valid UTF-8.
     public mutating func readString(limit: Int) throws(WireError) -> String {
         guard let text = String(validating: try readBlob(limit: limit), as: UTF8.self) else {
             throw .invalid
@@ -97,7 +97,7 @@ public struct ByteReader: Sendable {
         return Array(bytes[index..<end])
     }
 
-    /// The bytes from `start` to here: what a signature covers.
+    /// Returns the bytes read since `start`, such as those that a signature covers.
     public func bytesRead(from start: Int) -> [UInt8] { Array(bytes[start..<index]) }
 
     public mutating func read32<Value: Bytes32Value>(_ type: Value.Type) throws(WireError) -> Value
@@ -107,7 +107,7 @@ public struct ByteReader: Sendable {
         return Value(Bytes32(bytes[index..<index + 32]))
     }
 
-    /// Nineteen bytes: family (4 or 6), sixteen bytes of address, port.
+    /// Reads a 19-byte address: the family (4 or 6), 16 address bytes and the port.
     public mutating func readAddress() throws(WireError) -> PeerAddress {
         let family = try readUInt8()
         let high = UInt64(bigEndian: try readUInt64())

@@ -1,7 +1,8 @@
-/// Thirty-two bytes held as four words, so that tables compare and hash them without indirection.
+/// A 32-byte value stored as four words, so that tables can compare and hash it without
+/// indirection.
 ///
-/// The first byte on the wire is the most significant byte of `first`: comparing words in order
-/// compares bytes in order.
+/// The first byte on the wire is the most significant byte of `first`, so word order and byte order
+/// agree.
 public struct Bytes32: Hashable, Comparable, Sendable {
     public var first: UInt64
     public var second: UInt64
@@ -17,12 +18,12 @@ public struct Bytes32: Hashable, Comparable, Sendable {
 
     public static let zero = Bytes32(first: 0, second: 0, third: 0, fourth: 0)
 
-    /// The value of exactly 32 bytes; traps on any other count.
+    /// Traps unless `bytes` has exactly 32 elements.
     @inlinable
     public init(_ bytes: some Collection<UInt8>) {
         precondition(bytes.count == 32)
         self = .zero
-        // One word after another moves up until each stands in its place.
+        // Shift each byte in from the low end of the four words.
         for byte in bytes {
             first = first << 8 | second >> 56
             second = second << 8 | third >> 56
@@ -31,7 +32,7 @@ public struct Bytes32: Hashable, Comparable, Sendable {
         }
     }
 
-    /// Thirty-two bytes drawn from a generator: for tests, targets of lookups and simulated keys.
+    /// Draws 32 bytes from a generator, for tests, lookup targets and simulated keys.
     public init(random: inout SeededRandom) {
         self.init(
             first: random.next(), second: random.next(), third: random.next(), fourth: random.next()
@@ -65,7 +66,7 @@ public struct Bytes32: Hashable, Comparable, Sendable {
             third: left.third ^ right.third, fourth: left.fourth ^ right.fourth)
     }
 
-    /// How many leading bits are zero, 0 ... 256.
+    /// The number of leading zero bits, from 0 to 256.
     public var leadingZeroBitCount: Int {
         if first != 0 { return first.leadingZeroBitCount }
         if second != 0 { return 64 + second.leadingZeroBitCount }
@@ -73,17 +74,17 @@ public struct Bytes32: Hashable, Comparable, Sendable {
         return 192 + fourth.leadingZeroBitCount
     }
 
-    /// Sixty-four lower-case hexadecimal digits.
+    /// The value as 64 lowercase hexadecimal digits.
     public var hexadecimal: String { Primitives.hexadecimal(bytes) }
 
-    /// The value of 64 hexadecimal digits, or nil.
+    /// Parses exactly 64 hexadecimal digits.
     public init?(hexadecimal text: some StringProtocol) {
         guard let bytes = Primitives.bytes(hexadecimal: text), bytes.count == 32 else { return nil }
         self.init(bytes)
     }
 }
 
-/// Lower-case hexadecimal digits of bytes.
+/// Encodes bytes as lowercase hexadecimal.
 public func hexadecimal(_ bytes: some Sequence<UInt8>) -> String {
     let digits = Array("0123456789abcdef".utf8)
     var text: [UInt8] = []
@@ -94,7 +95,7 @@ public func hexadecimal(_ bytes: some Sequence<UInt8>) -> String {
     return String(decoding: text, as: UTF8.self)
 }
 
-/// The bytes that an even count of hexadecimal digits stands for, or nil.
+/// Decodes hexadecimal. Returns nil for an odd number of digits or any other character.
 public func bytes(hexadecimal text: some StringProtocol) -> [UInt8]? {
     var bytes: [UInt8] = []
     var high: UInt8?

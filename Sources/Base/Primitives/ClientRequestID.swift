@@ -1,5 +1,5 @@
-/// Names what a client asks, from its connection to its last answer. Whoever takes the request
-/// chooses the number; no two that are under way in one place have the same.
+/// Identifies a client's request from its arrival to the end of its response. The component that
+/// accepts the request picks the number, which is unique among its active requests.
 public struct ClientRequestID: Hashable, Comparable, Sendable {
     public let number: UInt64
 

@@ -1,26 +1,27 @@
-/// What every protocol core promises its driver.
+/// The interface between a sans-I/O protocol core and its driver.
 ///
-/// A core is a value. It owns no socket, clock, thread or entropy: datagrams, time and chance come
-/// in as arguments, and what it wants done goes out as data. Run to completion; mutate, drain,
-/// mutate: the driver empties what a core wrote before it speaks to that core again.
+/// A core is a value with no socket, clock, thread or entropy source. Datagrams, time and
+/// randomness come in as arguments, and effects go out as data. Each call runs to completion, and
+/// the driver drains the core's output before calling it again.
 public protocol Core: ~Copyable {
-    /// A datagram arrived. Malformed input is counted, never thrown.
+    /// Handles an incoming datagram. Malformed input is counted, never thrown.
     mutating func receive(
         _ bytes: Span<UInt8>, from address: PeerAddress, at now: Instant, into outbox: inout Outbox)
-    /// Time passed. Called at or after `nextDeadline`.
+    /// Runs expired timers. Called at or after `nextDeadline`.
     mutating func fire(at now: Instant, into outbox: inout Outbox)
-    /// The earliest moment at which `fire` has something to do; `never` when there is none.
+    /// The earliest time at which `fire` has work to do, or `never`.
     var nextDeadline: Instant { get }
 }
 
-/// A protocol that speaks in messages over sessions, below the composite.
+/// A sans-I/O protocol core that exchanges messages over sessions. The node's composite core drives
+/// it.
 public protocol MessageCore: ~Copyable {
-    /// A whole message from an authenticated peer; `bytes[0]` is its `MessageKind`. Malformed
-    /// input is counted, never thrown.
+    /// Handles a complete message from an authenticated peer. `bytes[0]` is its `MessageKind`.
+    /// Malformed input is counted, never thrown.
     mutating func receive(
         _ bytes: [UInt8], from peer: NodeID, at now: Instant, into outgoing: inout MessageQueue)
-    /// Time passed.
+    /// Runs expired timers.
     mutating func fire(at now: Instant, into outgoing: inout MessageQueue)
-    /// The earliest moment at which `fire` has something to do; `never` when there is none.
+    /// The earliest time at which `fire` has work to do, or `never`.
     var nextDeadline: Instant { get }
 }

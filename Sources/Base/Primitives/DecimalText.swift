@@ -1,4 +1,4 @@
-/// A number with a fixed count of decimals, without Foundation.
+/// Formats a number with a fixed number of decimal places, without Foundation.
 public func decimal(_ value: Double, _ digits: Int) -> String {
     guard value.isFinite else { return "0" }
     var scale = 1.0

@@ -1,8 +1,8 @@
-/// The events of a simulation in the order of their time; those of one moment in the order in which
-/// they were added.
+/// A priority queue of simulation events, ordered by time and then by insertion order.
 ///
-/// The heap moves small entries about, the events themselves stay in their slots.
+/// The heap moves only small entries, while the events stay in their slots.
 public struct EventQueue<Event> {
+    /// A heap entry: an event's ordering key and its slot.
     @usableFromInline
     struct Entry: Comparable {
         @usableFromInline var instant: Instant
@@ -30,7 +30,7 @@ public struct EventQueue<Event> {
 
     @inlinable public var count: Int { entries.count }
 
-    /// O(log n).
+    /// Schedules an event. O(log n).
     @inlinable
     public mutating func add(_ event: Event, at instant: Instant) {
         var slot = events.count
@@ -44,7 +44,7 @@ public struct EventQueue<Event> {
         sequence += 1
     }
 
-    /// Takes the earliest event that is due by `limit`. O(log n).
+    /// Removes and returns the earliest event that is due by `limit`. O(log n).
     @inlinable
     public mutating func next(before limit: Instant) -> (Instant, Event)? {
         guard let first = entries.first, first.instant <= limit else { return nil }

@@ -1,12 +1,12 @@
-/// Members that each leave at a moment of their own. At the limit, the one that would leave first
-/// makes room.
+/// A bounded set in which each member has its own expiry time. When the set is full, the member
+/// that expires first is evicted.
 public struct ExpiringSet<Member: Comparable & Sendable>: Sendable {
     private var deadlines = OrderedTable<Member, Instant>()
     private let limit: Int
 
     public init(limit: Int) { self.limit = limit }
 
-    /// How many there are, with those whose time is over until `removeExpired` is called.
+    /// The number of members, including expired ones until `removeExpired` is called.
     public var count: Int { deadlines.count }
 
     public func contains(_ member: Member, at now: Instant) -> Bool {
@@ -14,12 +14,12 @@ public struct ExpiringSet<Member: Comparable & Sendable>: Sendable {
         return now < deadline
     }
 
-    /// In order.
+    /// Returns the unexpired members in sorted order.
     public func members(at now: Instant) -> [Member] {
         deadlines.keys.filter { contains($0, at: now) }
     }
 
-    /// Adds a member, or changes how long it stays.
+    /// Adds a member, or updates its expiry time.
     public mutating func insert(_ member: Member, until deadline: Instant) {
         if !deadlines.contains(member), deadlines.count >= limit {
             var first = 0
@@ -30,11 +30,11 @@ public struct ExpiringSet<Member: Comparable & Sendable>: Sendable {
         deadlines[member] = deadline
     }
 
-    /// True where it was a member.
+    /// Removes a member and returns whether it was present.
     @discardableResult
     public mutating func remove(_ member: Member) -> Bool { deadlines.remove(member) != nil }
 
-    /// Removes those whose time is over, and returns them in order.
+    /// Removes the expired members and returns them in sorted order.
     @discardableResult
     public mutating func removeExpired(at now: Instant) -> [Member] {
         let expired = deadlines.keys.filter { !contains($0, at: now) }

@@ -1,4 +1,4 @@
-/// A binary heap: the least element comes out first. Elements that are equal come out in any order.
+/// A binary min-heap. Equal elements are removed in an unspecified order.
 public struct Heap<Element: Comparable> {
     @usableFromInline var elements: [Element] = []
 
@@ -6,10 +6,10 @@ public struct Heap<Element: Comparable> {
 
     @inlinable public var count: Int { elements.count }
     @inlinable public var isEmpty: Bool { elements.isEmpty }
-    /// The least element.
+    /// The smallest element.
     @inlinable public var first: Element? { elements.first }
 
-    /// O(log n).
+    /// Inserts an element. O(log n).
     @inlinable
     public mutating func insert(_ element: Element) {
         var place = elements.count
@@ -23,7 +23,7 @@ public struct Heap<Element: Comparable> {
         elements[place] = element
     }
 
-    /// Takes the least element. O(log n).
+    /// Removes and returns the smallest element. O(log n).
     @inlinable
     public mutating func popFirst() -> Element? {
         guard let first = elements.first, let last = elements.popLast() else { return nil }
@@ -31,7 +31,7 @@ public struct Heap<Element: Comparable> {
         return first
     }
 
-    /// Puts an element where the first one was, and lets it sink to its place.
+    /// Replaces the root with `element` and sifts it down.
     @inlinable
     mutating func sink(_ element: Element) {
         var place = 0

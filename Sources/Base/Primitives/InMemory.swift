@@ -1,9 +1,10 @@
-/// Keeps the value that has it as a member in memory, where it is worked on by its address.
+/// A marker field that forces the compiler to keep the enclosing value in memory and access it by
+/// address.
 ///
-/// Without it the compiler takes a core apart into all of its hundreds of fields wherever a method
-/// only reads it, and checks each of them for ownership: a build of the cores takes minutes more.
+/// Without it, the compiler splits a core into its hundreds of fields in every method that only
+/// reads it, and checks the ownership of each. That adds minutes to the build.
 public struct InMemory: Sendable {
-    /// The size of an existential is not known to the compiler's lowering: that is all it is for.
+    /// An existential has no known size during lowering, which is this field's only purpose.
     private let marker: (any Sendable)? = nil
 
     public init() {}

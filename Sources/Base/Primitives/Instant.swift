@@ -1,6 +1,7 @@
-/// A moment on one node's monotonic clock, in nanoseconds since an arbitrary origin.
+/// A point in time on one node's monotonic clock, in nanoseconds since an arbitrary origin.
 ///
-/// Instants of two nodes can't be compared. Cores never read a clock: an `Instant` is an argument.
+/// Instants from different nodes can't be compared. Cores never read a clock, and receive an
+/// `Instant` as an argument instead.
 public struct Instant: Hashable, Comparable, Sendable {
     public var nanoseconds: UInt64
 
@@ -8,7 +9,7 @@ public struct Instant: Hashable, Comparable, Sendable {
     public init(nanoseconds: UInt64) { self.nanoseconds = nanoseconds }
 
     public static let origin = Instant(nanoseconds: 0)
-    /// Later than every moment that a clock shows.
+    /// Later than any time that a clock can report.
     public static let never = Instant(nanoseconds: .max)
 
     @inline(always)
@@ -16,20 +17,20 @@ public struct Instant: Hashable, Comparable, Sendable {
         left.nanoseconds < right.nanoseconds
     }
 
-    /// The moment that is `interval` later; `never` stays `never`.
+    /// Adds an interval, saturating at `never`.
     @inline(always)
     public static func + (left: Instant, right: Interval) -> Instant {
         let (sum, overflow) = left.nanoseconds.addingReportingOverflow(right.nanoseconds)
         return overflow ? .never : Instant(nanoseconds: sum)
     }
 
-    /// The moment that is `interval` earlier; the origin where that is too long ago.
+    /// Subtracts an interval, saturating at the origin.
     @inline(always)
     public static func - (left: Instant, right: Interval) -> Instant {
         Instant(nanoseconds: left.since(.origin + right).nanoseconds)
     }
 
-    /// The time from `earlier` to this moment; zero where `earlier` is later.
+    /// The time elapsed since `earlier`, or zero if `earlier` is later.
     @inline(always)
     public func since(_ earlier: Instant) -> Interval {
         Interval(
@@ -37,7 +38,7 @@ public struct Instant: Hashable, Comparable, Sendable {
     }
 }
 
-/// A length of time, in nanoseconds; never negative.
+/// A non-negative duration in nanoseconds.
 public struct Interval: Hashable, Comparable, Sendable {
     public var nanoseconds: UInt64
 
@@ -63,7 +64,7 @@ public struct Interval: Hashable, Comparable, Sendable {
 
     public var microseconds: UInt64 { nanoseconds / 1_000 }
     public var milliseconds: UInt64 { nanoseconds / 1_000_000 }
-    /// For printing and for estimates only: protocol decisions stay in integers.
+    /// The duration in seconds, for display and estimates only. Protocol decisions use integers.
     public var seconds: Double { Double(nanoseconds) / 1e9 }
 
     @inline(always)

@@ -1,4 +1,4 @@
-/// Layers `lower ..< upper` of a model, counted from 0.
+/// The half-open range `lower ..< upper` of a model's layers, numbered from 0.
 public struct LayerRange: Hashable, Comparable, Sendable, CustomStringConvertible {
     public var lower: Int
     public var upper: Int

@@ -1,195 +1,196 @@
-/// What people and their programs meet: files that they fetch, schemas, requests, chats. The limits
-/// of the mesh and of models stand in `Limits.swift`.
+/// Limits that users and their programs can hit: downloads, schemas, requests and chats. The limits
+/// of the mesh and of models are in `Limits.swift`.
 extension Limits {
     // MARK: downloads
 
-    /// Connections over which one file comes; servers that want fewer get fewer.
+    /// Parallel connections per file. Fewer are used if the server asks for that.
     public static let downloadConnectionCount = 6
-    /// Parts of a file, and the smallest size of one: larger files have larger parts.
+    /// The maximum number of parts per file, and the minimum part size. Larger files get larger
+    /// parts.
     public static let downloadPartCount = 64
     public static let downloadPartByteCount = 16 * 1_024 * 1_024
-    /// Requests in a row that bring nothing, after which a download gives up: about two minutes.
+    /// Consecutive requests without progress before a download gives up, which takes about two
+    /// minutes.
     public static let downloadFailureCount = 9
-    /// A longer pause that a server asks for is cut to this.
+    /// The longest retry delay that a server can impose.
     public static let downloadPauseTime = Interval.minutes(5)
-    /// Metadata of a GGUF file end before this byte, in all known ones: the largest vocabularies
-    /// take 20 MB. Until so much is there, nobody can tell whether the model can be used.
+    /// The metadata of every known GGUF file ends before this offset, as the largest vocabularies
+    /// take 20 MB. A model's compatibility is checked once this much has been downloaded.
     public static let modelHeaderByteCount = 64 * 1_024 * 1_024
-    /// What a hub says about one repository, in bytes. A longer answer is refused.
+    /// The size of a repository's file listing. Larger responses are rejected.
     public static let listingByteCount = 64 * 1_024 * 1_024
-    /// An owner, a repository's name or a revision, in bytes. Longer ones are refused.
+    /// The length of an owner, repository name or revision. Longer ones are rejected.
     public static let repositoryNameByteCount = 128
-    /// Parts of one GGUF file. A name with more is taken for a file of its own.
+    /// Parts of a split GGUF file. A name that claims more is treated as a single file.
     public static let splitCount = 999
-    /// A file's size, in bytes. No disk has room for one that claims more.
+    /// The size of a model file. Anything larger would not fit on any disk.
     public static let modelFileByteCount = 1 << 46
-    /// Files of one repository. One with more is refused; the largest models have some hundreds.
+    /// Files per repository. More are rejected. The largest models have a few hundred.
     public static let repositoryFileCount = 50_000
-    /// The path of a file in a repository, in bytes. Files with longer ones are left out.
+    /// The length of a file's path in a repository. Files with longer paths are skipped.
     public static let repositoryPathByteCount = 1_024
-    /// A request about a model ends after this time; parts of files have no such end.
+    /// The timeout for metadata requests. It does not apply to file transfers.
     public static let listingTime = Interval.seconds(60)
 
-    // MARK: grammars: larger ones are refused
+    // MARK: grammars
 
-    /// What numbers are multiples of, without its point; a larger one is refused.
+    /// The value of `multipleOf`, ignoring its decimal point. Larger ones are rejected.
     public static let numberStepCount = 1_000
-    /// Allowed tokens that an answer remembers by state; beyond, they are found anew.
+    /// The size of a matcher's cache of allowed tokens per state. Beyond it they are recomputed.
     public static let allowedTokensByteCount = 2_000_000
-    /// Nodes of one schema's automaton; a larger schema is refused.
+    /// Nodes in a schema's automaton. Larger schemas are rejected.
     public static let grammarNodeCount = 100_000
-    /// Transitions and frames that an answer remembers of its grammar; beyond, it learns anew.
+    /// Transitions and frames that a matcher caches. Beyond these they are rebuilt.
     public static let grammarTransitionCount = 1_000_000
     public static let grammarFrameCount = 100_000
-    /// Ways in which one text may be read at the same time; more are left out.
+    /// Simultaneous parses of one text. More are dropped.
     public static let grammarPlaceCount = 4_096
-    /// Characters of a token that strings take without a look; longer ones are looked at.
+    /// Plain tokens of up to this many characters are accepted inside strings without matching.
+    /// Longer ones are matched byte by byte.
     public static let plainTokenLength = 32
-    /// Spaces that a new line of JSON begins with; no more are allowed.
+    /// Spaces of indentation allowed at the start of a line of JSON.
     public static let indentationByteCount = 40
-    /// Arrays and objects inside of each other where a schema allows any JSON; no more are allowed.
+    /// The nesting depth allowed where a schema accepts any JSON value.
     public static let anyValueDepth = 16
-    /// Digits before a number's point, and before that of a multiple; no more are allowed.
+    /// Digits allowed before the decimal point, in any number and in one with `multipleOf`.
     public static let wholeDigitCount = 18
     public static let multipleDigitCount = 12
-    /// Digits of a number with a fraction; no more are allowed. Float64 keeps so many apart.
+    /// Digits allowed in a number with a fraction. Float64 can distinguish this many.
     public static let exactDigitCount = 15
-    /// A pattern of a schema, in bytes; a longer one is refused.
+    /// The length of a schema's `pattern`. Longer ones are rejected.
     public static let patternByteCount = 8_192
-    /// Nodes of one pattern's network; a larger one is refused.
+    /// Nodes in a pattern's NFA. Larger patterns are rejected.
     public static let patternNodeCount = 10_000
-    /// Parts that are looked at while a schema becomes an automaton; one that needs more is
-    /// refused.
+    /// Subschemas visited while compiling a schema. A schema that needs more is rejected.
     public static let schemaWorkCount = 100_000
-    /// Values of a list without repetitions; more are refused.
+    /// Possible values in an array with `uniqueItems`. More are rejected.
     public static let uniqueValueCount = 8
-    /// Parts of a schema that hold for one value at the same time; more are refused.
+    /// Subschemas that apply to one value at once. More are rejected.
     public static let schemaPartCount = 256
-    /// Pairs of values that are compared where two lists of them hold together; more are refused.
+    /// Pairs compared when two lists of allowed values are intersected. More are rejected.
     public static let comparedValueCount = 1_000_000
-    /// Schemas of a `oneOf`, which are all compared with each other; more are refused.
+    /// Alternatives in a `oneOf`, which are compared pairwise. More are rejected.
     public static let exclusiveWayCount = 100
-    /// Steps into a value and through references, inside of each other and in all, while values are
-    /// checked; a schema that needs more is refused.
+    /// The depth and total number of steps, into values and through references, during validation.
+    /// A schema that needs more is rejected.
     public static let validationDepth = 200
     public static let validationStepCount = 100_000
-    /// States of the automaton of a text's patterns, and steps on the way to it; more are refused.
+    /// States in the DFA for a string's patterns, and steps spent building it. More are rejected.
     public static let patternStateCount = 4_000
     public static let patternWorkCount = 300_000
 
     // MARK: gateway
 
-    /// Models that the error for an unknown one names. Of more it says that there are more.
+    /// Models listed in the error for an unknown model. The error mentions that there are more.
     public static let namedModelCount = 20
-    /// Messages of one chat, or items. More are refused.
+    /// Messages or input items in one chat. More are rejected.
     public static let messageCount = 10_000
-    /// A chat whose tokens would need more bytes than this on average is not read. Usual texts have
-    /// four, and many blanks in a row some more.
+    /// A chat is not tokenized if it could fit the context only at more than this many bytes per
+    /// token. Typical text has four, and runs of spaces somewhat more.
     public static let meanTokenByteCount = 32
-    /// Bodies of requests up to this size are read where they come in, which takes less than a
-    /// millisecond; longer ones wait for a thread that takes one client after the other.
+    /// Request bodies up to this size are parsed on the receiving thread, which takes under a
+    /// millisecond. Larger ones wait for a worker thread that serves clients in turn.
     public static let briefBodyByteCount = 32 * 1_024
-    /// Answers that one request may ask for, over all its prompts. More are refused.
+    /// Completions per request, across all its prompts. More are rejected.
     public static let answersPerRequest = 1_024
-    /// Texts of one request for embeddings. More are refused.
+    /// Inputs per embeddings request. More are rejected.
     public static let textsPerEmbeddingRequest = 2_048
-    /// Calls that one answer may have where it has nothing but calls.
+    /// Tool calls allowed in a response that consists only of tool calls.
     public static let callsPerAnswer = 32
-    /// Grammars that are kept; the one that was used longest ago goes first.
+    /// Compiled grammars in the cache. The least recently used is evicted.
     public static let cachedGrammarCount = 16
-    /// Tools of one request. More are refused.
+    /// Tools per request. More are rejected.
     public static let toolCount = 512
-    /// A tool's name. Longer ones are refused.
+    /// The length of a tool's name. Longer ones are rejected.
     public static let toolNameByteCount = 256
 
-    // MARK: answers of the gateway
+    // MARK: gateway responses
 
-    /// Requests that a service has at once; more are told to come back.
+    /// Concurrent requests in a service. Further clients are told to retry.
     public static let openRequestCount = 256
-    /// Answers of these requests that wait until fewer are computed. A request that would add more
-    /// is told to come back.
+    /// Queued completions across all open requests. A client whose request would exceed this is
+    /// told to retry.
     public static let waitingAnswerCount = 4 * answersPerRequest
-    /// Messages that wait for the thread of the answers. Requests are refused where they would take
-    /// the last half, which is for those that end or hold one.
+    /// Messages queued for the generation thread. New requests may use only half, which reserves
+    /// the rest for messages that end or pause a request.
     public static let answerMessageCount = 65_536
-    /// Events of answers that wait for the thread that tells them to a client or a person. Each
-    /// open request has one for a token at most, and so there is room for all.
+    /// Response events queued for the thread that delivers them to clients. Each open request has
+    /// at most one per token, so the queue cannot overflow.
     public static let answerEventCount = openRequestCount * longCachePositionCount
-    /// So many answers at least are computed in two halves, one here while the other is at the
-    /// stages.
+    /// From this many responses on, they are computed in two halves, so that one half is here while
+    /// the other is at the stages.
     public static let halvedAnswerCount = 4
-    /// Grammars of one model whose states are kept; the one that was used longest ago goes first.
+    /// Grammars per model whose matcher states are cached. The least recently used is evicted.
     public static let keptGrammarCount = 16
-    /// Requests whose times are measured at once; those beyond are answered and not counted.
+    /// Requests that are timed at once. Further ones are served but not measured.
     public static let metricsRequestCount = 4_096
-    /// Models with metrics of their own; those beyond are counted together, as `other`.
+    /// Models with their own metrics. The rest are aggregated as `other`.
     public static let metricsModelCount = 64
-    /// Connections of those who watch a node; others wait.
+    /// Connections to the metrics server. Further clients wait.
     public static let metricsConnectionCount = 16
-    /// Rows whose logits a service computes together: at a vocabulary of 150,000 their buffer has
-    /// 19 MB.
+    /// Tokens per batch in the output head. With a vocabulary of 150,000, their logits take 19 MB.
     public static let endsBatchRowCount = 32
-    /// While so many answers wait or are under way, a new one is drafted for without an MTP layer.
+    /// Once this many responses are queued or running, new ones draft without the MTP layer.
     public static let mtpAnswerCount = 4
 
     // MARK: HTTP
 
-    /// What is read of an answer that only tells whether a server is there.
+    /// Bytes read from a response when only probing whether a server is there.
     public static let httpProbeByteCount = 64 * 1_024
-    /// The first line and the headers of a request over HTTP; longer ones are refused.
+    /// The size of a request line and its headers. Larger ones are rejected.
     public static let httpHeaderByteCount = 64 * 1_024
-    /// The body of a request over HTTP; longer ones are refused. No model's context is so long.
+    /// The size of a request body. Larger ones are rejected, as no model's context is that long.
     public static let httpBodyByteCount = 16 * 1_024 * 1_024
-    /// What has come of the bodies of all requests that aren't whole yet, and in the same measure
-    /// what waits to be read. Beyond, the longest body is refused.
+    /// The total size of all incomplete request bodies, and separately of all bodies waiting to be
+    /// parsed. Beyond it, the largest body is rejected.
     public static let httpBodiesByteCount = 128 * 1_024 * 1_024
-    /// Connections of clients at once. Beyond, the one that was silent for the longest time is
-    /// closed; where none is silent, others wait in the system's queue.
+    /// Concurrent client connections. At the limit, the longest-idle one is closed. If none is
+    /// idle, new clients wait in the listen backlog.
     public static let httpConnectionCount = 512
-    /// Connections that the system keeps for us until we take them; it refuses others.
+    /// The listen backlog. The kernel refuses connections beyond it.
     public static let httpBacklogCount = 1_024
-    /// How long a connection may stay silent between requests, and within one.
+    /// How long a connection may be idle, between requests or within one.
     public static let httpIdleTime = Interval.seconds(75)
-    /// How long a request's first line and its headers may take.
+    /// The timeout for receiving a request line and its headers.
     public static let httpHeadTime = Interval.seconds(10)
-    /// How long its body may take. 16 MiB need half a megabit a second.
+    /// The timeout for receiving a request body. 16 MiB needs half a megabit per second.
     public static let httpRequestTime = Interval.minutes(5)
-    /// How long a client may take nothing of its answer.
+    /// How long a client may go without reading any of its response.
     public static let httpStallTime = Interval.minutes(5)
-    /// Bytes of a streamed answer that wait for its client, before its author should wait, too.
+    /// Unsent bytes of a streamed response before backpressure applies to its producer.
     public static let httpUnsentByteCount = 256 * 1_024
-    /// Requests that one client may send ahead while it gets an answer, in bytes. The rest stays
-    /// in the network.
+    /// Bytes of pipelined requests that are read while a response is in progress. The rest stay in
+    /// the network.
     public static let httpAheadByteCount = 64 * 1_024
-    /// How often a client that sends nothing more is looked after: has it gone?
+    /// How often the server checks whether a client that has stopped sending has disconnected.
     public static let httpPresenceTime = Interval.milliseconds(50)
-    /// How long a closed connection swallows what its client still sends.
+    /// How long a closing connection keeps discarding what its client sends (lingering close).
     public static let httpFarewellTime = Interval.seconds(2)
 
     // MARK: chat and batch
 
-    /// A line of a batch; a longer one is refused.
+    /// The length of a line in a batch file. Longer ones are rejected.
     public static let batchLineByteCount = 16 * 1_024 * 1_024
-    /// Lines of a batch; a longer one is refused, and can be split.
+    /// Lines in a batch file. A longer file is rejected and can be split.
     public static let batchRequestCount = 1_000_000
-    /// Lines of a batch that are named when they can't be asked; the others are counted.
+    /// Invalid lines of a batch that are reported individually. The rest are only counted.
     public static let shownProblemCount = 10
-    /// How long a batch waits for a mesh that answers nothing; then it ends, and can go on later.
+    /// How long a batch waits for an unresponsive mesh before exiting. It can be resumed later.
     public static let batchPatience = Interval.minutes(24 * 60)
-    /// The longest time between two tries.
+    /// The longest delay between retries.
     public static let batchRestSeconds = 60
-    /// How often a log is told of the progress.
+    /// How often progress is written to a log.
     public static let batchNoteInterval = Interval.minutes(1)
-    /// Requests of a batch that are answered at once, at most.
+    /// Concurrent requests in a batch.
     public static let batchAtOnceCount = 64
-    /// What is read of the history, its newest part. A file of twice this size is cut to it.
+    /// Bytes read from the end of the chat history. A file twice this size is truncated to it.
     public static let historyByteCount = 1_024 * 1_024
-    /// Longer messages are not kept in it.
+    /// Longer messages are not saved in the history.
     public static let historyLineByteCount = 64 * 1_024
-    /// Characters of one typed or pasted message; the rest of a longer one is left out.
+    /// Characters in a typed or pasted message. The rest are dropped.
     public static let typedCharacterCount = 1_000_000
-    /// Lines that the arrow keys bring back; the oldest are forgotten.
+    /// History lines that the arrow keys can recall. The oldest are dropped.
     public static let historyLineCount = 1_000
-    /// A line of piped input; a longer one is refused.
+    /// The length of a line of piped input. Longer ones are rejected.
     public static let pipedLineByteCount = 16 * 1_024 * 1_024
 }

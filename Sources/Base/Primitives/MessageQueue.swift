@@ -2,18 +2,19 @@
 public enum Priority: UInt8, Sendable, CaseIterable {
     /// Steps of running requests.
     case activation = 0
-    /// Everything small that keeps the mesh together.
+    /// Small messages that maintain the mesh.
     case control = 1
-    /// Pieces of models.
+    /// Model pieces.
     case bulk = 2
 }
 
-/// One message for one peer. Its first byte is its `MessageKind`.
+/// A message addressed to one peer. Its first byte is its `MessageKind`.
 public struct OutgoingMessage: Sendable {
     public var recipient: NodeID
     public var priority: Priority
     public var bytes: [UInt8]
-    /// The next token waits for this message, so a retransmission would be noticed.
+    /// Whether the next token depends on this message, so that a retransmission would be
+    /// noticeable.
     public var isUrgent: Bool
 
     public init(to recipient: NodeID, priority: Priority, bytes: [UInt8], isUrgent: Bool = false) {
@@ -24,11 +25,11 @@ public struct OutgoingMessage: Sendable {
     }
 }
 
-/// Messages that protocol cores want delivered, in order; the composite drains it after each input
-/// and gives each one to the recipient's session.
+/// An ordered queue of the messages that protocol cores want to send. The composite core drains it
+/// after each input and passes each message to its recipient's session.
 public struct MessageQueue: ~Copyable {
     private var messages: Ring<OutgoingMessage>
-    /// Of all messages so far.
+    /// The total size of all messages queued so far.
     public private(set) var sentByteCount = 0
 
     public init(capacity: Int = Limits.messageQueueCount) { messages = Ring(capacity: capacity) }
@@ -37,7 +38,8 @@ public struct MessageQueue: ~Copyable {
     public var isEmpty: Bool { messages.isEmpty }
     public var room: Int { messages.capacity - messages.count }
 
-    /// Adds a message; traps when full, because `Limits` derives the size from the largest fan-out.
+    /// Queues a message. Traps if the queue is full, because `Limits` sizes it for the largest
+    /// fan-out.
     public mutating func send(
         _ bytes: [UInt8], to recipient: NodeID, priority: Priority = .control,
         isUrgent: Bool = false

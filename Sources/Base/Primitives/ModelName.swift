@@ -1,13 +1,14 @@
-/// Names of models as people type them. To a person `Qwen3`, ` qwen3` and `QWEN3` are one name, and
-/// to Ollama's clients `qwen3` and `qwen3:latest`.
+/// Matches model names as users type them. `Qwen3`, ` qwen3` and `QWEN3` are the same name, and so
+/// is Ollama's `qwen3:latest`.
 public enum ModelName {
-    /// Equal for names that differ in nothing but letter case and blanks around them.
+    /// Normalizes a name by lowercasing it and trimming surrounding whitespace.
     public static func folded(_ name: String) -> String { name.trimmingSpaces.lowercased() }
 
-    /// The models that a name means: those that are called exactly so, or else those that come
-    /// nearest. None where none does; several where models share a name.
+    /// Returns the models whose name matches exactly, or failing that, the closest matches. The
+    /// result is empty if nothing matches, and has several models if they share a name.
     ///
-    /// - Parameter nameOf: the name as the model's owner wrote it, which is the one to show.
+    /// - Parameter nameOf: returns a model's name as its owner wrote it, which is the form to
+    ///   display.
     public static func find<Model>(
         _ typed: String, among models: some Sequence<Model>, by nameOf: (Model) -> String
     ) -> [Model] {
@@ -21,7 +22,7 @@ public enum ModelName {
         return []
     }
 
-    /// The name among `names` that a typed one means, or nil.
+    /// Returns the element of `names` that matches a typed name, or nil.
     public static func find(_ typed: String, among names: some Sequence<String>) -> String? {
         find(typed, among: names) { $0 }.first
     }

@@ -1,6 +1,6 @@
-/// What a module has counted since it began.
+/// A module's cumulative event counters.
 public protocol NamedCounters: Sendable {
-    /// Every count under the name that `bored counters` and Prometheus show. Other people's
-    /// programs read these names: they stay, whatever the properties are called.
+    /// Each counter under the name that `bored counters` and Prometheus show. These names are a
+    /// public interface and must not change when properties are renamed.
     var named: KeyValuePairs<String, UInt64> { get }
 }

@@ -1,4 +1,4 @@
-/// A value that is thirty-two bytes and nothing else: an id, a digest, a public key.
+/// A type that wraps exactly 32 bytes, such as an ID, a digest or a public key.
 public protocol Bytes32Value: Hashable, Comparable, Sendable, CustomStringConvertible {
     var raw: Bytes32 { get }
     init(_ raw: Bytes32)
@@ -10,14 +10,14 @@ extension Bytes32Value {
 
     public var bytes: [UInt8] { raw.bytes }
 
-    /// The first eight hexadecimal digits: enough for a person, too few for a protocol.
+    /// The first eight hexadecimal digits, for display only.
     public var short: String { String(raw.hexadecimal.prefix(8)) }
 
     public var description: String { raw.hexadecimal }
 }
 
-/// A node's position in the key space: BLAKE2b-256 over its key and the work done for it
-/// (Protocol.md, "Identity"; S/Kademlia section 4.1).
+/// A node's position in the key space: a BLAKE2b-256 digest of its key and proof of work. See the
+/// section on identity in Protocol.md, and S/Kademlia section 4.1.
 public struct NodeID: Bytes32Value {
     public var raw: Bytes32
 
@@ -28,14 +28,15 @@ public struct NodeID: Bytes32Value {
     @inline(always)
     public func distance(to other: NodeID) -> Bytes32 { raw ^ other.raw }
 
-    /// 256 for the farthest half of the space, 1 for the nearest neighbour, 0 for this node itself.
+    /// The bit length of the XOR distance: 256 for the far half of the key space, 1 for the nearest
+    /// neighbor and 0 for the ID itself.
     @inline(always)
     public func logDistance(to other: NodeID) -> Int {
         256 - distance(to: other).leadingZeroBitCount
     }
 }
 
-/// A BLAKE2b-256 digest; models, pieces and chunks are named by theirs.
+/// A BLAKE2b-256 digest, which identifies a model, piece or chunk.
 public struct Digest: Bytes32Value {
     public var raw: Bytes32
 

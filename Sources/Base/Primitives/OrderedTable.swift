@@ -1,7 +1,7 @@
-/// A map that is walked in key order: what cores use where a walk may reach the wire.
+/// A map that iterates in key order. Cores use it wherever iteration order can affect what is sent.
 ///
-/// A sorted array: look-up O(log n), insertion O(n), which for the tables of a node (hundreds of
-/// entries) is faster than a tree.
+/// It is a sorted array with O(log n) lookup and O(n) insertion, which beats a tree for a node's
+/// tables of a few hundred entries.
 public struct OrderedTable<Key: Comparable & Sendable, Value> {
     @usableFromInline var sortedKeys: [Key] = []
     @usableFromInline var valuesByKey: [Value] = []
@@ -9,12 +9,12 @@ public struct OrderedTable<Key: Comparable & Sendable, Value> {
     @inlinable public init() {}
 
     @inlinable public var keys: [Key] { sortedKeys }
-    /// In the order of their keys.
+    /// The values in key order.
     @inlinable public var values: [Value] { valuesByKey }
     @inlinable public var count: Int { sortedKeys.count }
     @inlinable public var isEmpty: Bool { sortedKeys.isEmpty }
 
-    /// Where `key` is, or where it would be.
+    /// Returns the index of `key`, or its insertion point.
     @inlinable
     public func position(of key: Key) -> (index: Int, isPresent: Bool) {
         var (low, high) = (0, sortedKeys.count)
@@ -48,14 +48,14 @@ public struct OrderedTable<Key: Comparable & Sendable, Value> {
         }
     }
 
-    /// Changes the value of `key` in place; does nothing where it is absent.
+    /// Mutates the value for `key` in place. Does nothing if the key is absent.
     @inlinable
     public mutating func update(_ key: Key, _ change: (inout Value) -> Void) {
         let (index, isPresent) = position(of: key)
         if isPresent { change(&valuesByKey[index]) }
     }
 
-    /// Changes the value at a position in key order.
+    /// Mutates the value at an index in key order.
     @inlinable
     public mutating func update(at index: Int, _ change: (inout Value) -> Void) {
         change(&valuesByKey[index])

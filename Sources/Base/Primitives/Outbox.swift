@@ -1,5 +1,5 @@
-/// Datagrams that a core wants sent: one slab, filled by a core and drained by its driver before
-/// the next input. The slab grows to the most that one input ever left, up to the limit.
+/// A buffer of outgoing datagrams, filled by a core and drained by its driver before the next
+/// input. The datagrams share one slab, which grows on demand up to the capacity.
 public struct Outbox: ~Copyable {
     private var slab: [UInt8] = []
     private var sizes: [Int] = []
@@ -7,13 +7,14 @@ public struct Outbox: ~Copyable {
     public private(set) var count = 0
     public let capacity: Int
 
-    /// Room for `capacity` datagrams; more trap.
+    /// Creates an outbox for up to `capacity` datagrams.
     public init(capacity: Int = Limits.outboxDatagramCount) { self.capacity = capacity }
 
     public var isFull: Bool { count == capacity }
     public var room: Int { capacity - count }
 
-    /// Copies one datagram in. Traps when full: a core looks at `room` before it pumps.
+    /// Copies a datagram into the outbox. Traps if the outbox is full, so a core checks `room`
+    /// first.
     public mutating func append(_ bytes: Span<UInt8>, to address: PeerAddress) {
         precondition(count < capacity && bytes.count <= Limits.datagramByteCount)
         if count == sizes.count { grow() }
@@ -36,7 +37,7 @@ public struct Outbox: ~Copyable {
         targets.append(contentsOf: repeatElement(nobody, count: added))
     }
 
-    /// Calls `send` with each datagram in order, then forgets them all.
+    /// Calls `send` with each datagram in order, then empties the outbox.
     public mutating func drain(_ send: (Span<UInt8>, PeerAddress) -> Void) {
         for index in 0..<count {
             let start = index * Limits.datagramByteCount

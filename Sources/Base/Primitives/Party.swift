@@ -1,25 +1,25 @@
-/// Who is charged for something: a peer, and its network. Ids cost next to nothing, so all peers of
-/// one /24 or /48 together get one share.
+/// The unit of fair sharing: a peer and its network. Node IDs are nearly free, so all peers in one
+/// /24 or /48 get a single share.
 public struct Party: Hashable, Comparable, Sendable {
     public let network: UInt64
     public let peer: NodeID
 
-    /// On this computer and in private networks each peer stands for itself.
+    /// A peer on loopback or a private network counts as a network of its own.
     public init(_ peer: NodeID, at address: PeerAddress? = nil) {
         self.peer = peer
         network = address.flatMap { $0.isPrivate ? nil : $0.prefix } ?? peer.raw.first
     }
 
-    /// Whether it is outside of private networks.
+    /// Whether the peer has a public address.
     public var isPublic: Bool { network != peer.raw.first }
 
     public static func < (left: Party, right: Party) -> Bool {
         left.network != right.network ? left.network < right.network : left.peer < right.peer
     }
 
-    /// Who gives way where something is short, be it places or bytes (max-min fairness): the peer
-    /// that has most in the network that has most, or else in this party's own. Nil where nobody
-    /// has more than this party would have with what it wants.
+    /// Chooses the party to evict when slots or bytes run out, by max-min fairness: the heaviest
+    /// peer in the heaviest network, or else in this party's own network. Returns nil if no party
+    /// holds more than this one would after receiving `wanting`.
     public func greedier(among claims: [(party: Party, amount: Int)], wanting: Int) -> Party? {
         let networks = Self.sums(claims.map { ($0.party.network, $0.amount) })
         let richest = Self.most(networks, above: (networks[network] ?? 0) + wanting)

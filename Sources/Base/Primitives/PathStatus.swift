@@ -1,13 +1,13 @@
 /// What a session has measured about the path to a peer.
 public struct PathStatus: Hashable, Sendable {
-    /// When the last packet of the peer arrived, be it only an acknowledgement.
+    /// When the last packet from the peer arrived, including bare acknowledgments.
     public var heardAt: Instant
     /// When the last fragment of a model download arrived.
     public var bulkReceivedAt = Instant.origin
     /// How long an acknowledgement may take before the session sends a probe.
     public var probeTimeout: Interval
     public var roundTrip: Interval
-    /// Towards the peer; nil until enough was sent to measure it.
+    /// The send rate to the peer, or nil until there was enough traffic to measure it.
     public var bytesPerSecond: Int?
     public var lossPerMillion = 0
 
@@ -18,12 +18,12 @@ public struct PathStatus: Hashable, Sendable {
     }
 }
 
-/// How a protocol core asks about a path. Nil if there is no established session with the peer.
+/// Looks up the path to a peer for a protocol core. Returns nil if there is no established session.
 public typealias PathLookup = (NodeID) -> PathStatus?
 
-/// Conversions between times, byte counts and rates in bytes per second. They saturate.
+/// Saturating conversions between durations, byte counts and rates in bytes per second.
 extension Interval {
-    /// A path with a shorter round trip is taken to stay inside the local network.
+    /// A path with a shorter round-trip time is assumed to be within the local network.
     public static let wideAreaRoundTrip = Interval.milliseconds(4)
 
     public static func sending(_ byteCount: Int, at bytesPerSecond: Int) -> Interval {

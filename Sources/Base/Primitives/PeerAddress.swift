@@ -11,7 +11,7 @@ public struct PeerAddress: Hashable, Comparable, Sendable, CustomStringConvertib
         self.port = port
     }
 
-    /// An IPv4 address from its four bytes in reading order.
+    /// Creates an IPv4 address from its four octets.
     public init(_ a: UInt8, _ b: UInt8, _ c: UInt8, _ d: UInt8, port: UInt16) {
         let word = UInt64(a) << 24 | UInt64(b) << 16 | UInt64(c) << 8 | UInt64(d)
         self.init(high: 0, low: 0x0000_FFFF_0000_0000 | word, port: port)
@@ -24,12 +24,13 @@ public struct PeerAddress: Hashable, Comparable, Sendable, CustomStringConvertib
         isIPv4 ? (low >> 24) & 0xFF == 127 : high == 0 && low == 1
     }
 
-    /// Nobody can be reached at 0.0.0.0, at ::, or at port 0.
+    /// Whether the address is 0.0.0.0 or ::, or the port is 0. No peer can be reached there.
     public var isUnspecified: Bool {
         port == 0 || (high == 0 && (low == 0 || low == 0x0000_FFFF_0000_0000))
     }
 
-    /// Multicast, broadcast, and what IPv4 reserves behind them or at its beginning: never a peer.
+    /// Whether the address is multicast, broadcast, or in IPv4's reserved 0.0.0.0/8 or 240.0.0.0/4.
+    /// No peer has such an address.
     public var isOfNoHost: Bool {
         isIPv4 ? !(1..<224).contains((low >> 24) & 0xFF) : high >> 56 == 0xFF
     }
@@ -43,7 +44,7 @@ public struct PeerAddress: Hashable, Comparable, Sendable, CustomStringConvertib
             || (a == 169 && b == 254) || (a == 100 && b & 0xC0 == 64)
     }
 
-    /// The /24 of an IPv4 address or the /48 of an IPv6 one: hosts that may have one owner.
+    /// The /24 of an IPv4 address or the /48 of an IPv6 address, whose hosts may share an owner.
     public var prefix: UInt64 { isIPv4 ? low >> 8 : high >> 16 | 1 << 63 }
 
     /// Compares the IP addresses without their ports.
@@ -67,7 +68,7 @@ public struct PeerAddress: Hashable, Comparable, Sendable, CustomStringConvertib
         let groups = [high, low].flatMap { word in
             [48, 32, 16, 0].map { (word >> UInt64($0)) & 0xFFFF }
         }
-        // The first of the longest runs of zeros, of two at least, becomes "::".
+        // The first longest run of two or more zero groups becomes "::".
         var zeros = 0..<1
         for start in groups.indices {
             let end = groups[start...].firstIndex { $0 != 0 } ?? groups.count
@@ -80,7 +81,7 @@ public struct PeerAddress: Hashable, Comparable, Sendable, CustomStringConvertib
         return "[\(text(groups[..<zeros.lowerBound]))::\(text(groups[zeros.upperBound...]))]"
     }
 
-    /// Reads `a.b.c.d:port` and `[v6]:port`; nil where the text is neither. Names are not resolved.
+    /// Parses `a.b.c.d:port` or `[v6]:port`. Host names are not resolved.
     public init?(_ text: some StringProtocol) {
         guard let colon = text.lastIndex(of: ":"),
             let port = UInt16(text[text.index(after: colon)...])
@@ -99,7 +100,7 @@ public struct PeerAddress: Hashable, Comparable, Sendable, CustomStringConvertib
     }
 }
 
-/// The two words of an IPv6 address in text form (RFC 4291 section 2.2), or nil.
+/// Parses an IPv6 address (RFC 4291 section 2.2) into its high and low words.
 private func parseIPv6(_ text: some StringProtocol) -> (UInt64, UInt64)? {
     let halves = String(text).split(separator: "::", omittingEmptySubsequences: false)
     guard halves.count <= 2 else { return nil }

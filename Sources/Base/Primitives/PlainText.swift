@@ -1,6 +1,6 @@
 extension String {
-    /// Whether it has no control characters, nor marks that turn the text around them: names that
-    /// strangers choose are printed on terminals.
+    /// Whether the string is free of control characters and bidirectional marks. Names chosen by
+    /// untrusted peers are printed on terminals.
     public var isPlain: Bool {
         unicodeScalars.allSatisfy { scalar in
             scalar.properties.generalCategory != .control && !scalar.properties.isBidiControl
@@ -9,7 +9,7 @@ extension String {
 }
 
 extension StringProtocol {
-    /// Without the white space at both ends.
+    /// The string without leading and trailing whitespace.
     public var trimmingSpaces: SubSequence {
         let start = firstIndex { !$0.isWhitespace } ?? endIndex
         let end = lastIndex { !$0.isWhitespace }.map { index(after: $0) } ?? start
@@ -18,7 +18,7 @@ extension StringProtocol {
 }
 
 extension Substring {
-    /// A part of an address, its percent signs undone; what is no escape stays as it is.
+    /// The URL component with its percent escapes decoded. Invalid escapes are left unchanged.
     public var percentDecoded: String {
         var bytes: [UInt8] = []
         var rest = Array(utf8)[...]

@@ -1,12 +1,12 @@
-/// A rate for each of many keys, as the moment until which its credit is spent (the generic cell
-/// rate algorithm). At the limit of keys, the one that owes least is forgotten.
+/// A per-key rate limiter that stores the time until which each key's credit is spent (the generic
+/// cell rate algorithm). When the table is full, the key with the least debt is evicted.
 public struct RateLimits<Key: Comparable & Sendable>: Sendable {
     private var spentUntil = OrderedTable<Key, Instant>()
     private let limit: Int
 
     public init(limit: Int) { self.limit = limit }
 
-    /// How far ahead of its rate a key is.
+    /// How far a key is ahead of its allowed rate.
     public func debt(of key: Key, at now: Instant) -> Interval {
         spentUntil[key]?.since(now) ?? .zero
     }
@@ -20,7 +20,8 @@ public struct RateLimits<Key: Comparable & Sendable>: Sendable {
         spentUntil[key] = now + debt(of: key, at: now) + cost
     }
 
-    /// One use of `burst` at once, and then of one each `cost`; false where there is none left.
+    /// Charges one use, allowing `burst` uses at once and then one per `cost`. Returns false if the
+    /// key is over its limit.
     public mutating func take(_ key: Key, burst: Int, each cost: Interval, at now: Instant) -> Bool
     {
         guard debt(of: key, at: now) + cost <= cost * burst else { return false }

@@ -1,7 +1,7 @@
-/// A first-in first-out queue with a limit. Its storage doubles as it fills, from nothing up to the
-/// limit: a node holds dozens of these, and most of them stay short.
+/// A bounded FIFO queue. Its storage starts empty and doubles on demand, because a node has dozens
+/// of these queues and most stay short.
 public struct Ring<Element>: ~Copyable {
-    /// How many elements it takes; more are refused.
+    /// The maximum number of elements.
     public let capacity: Int
     @usableFromInline var slots: [Element?] = []
     @usableFromInline var head = 0
@@ -17,7 +17,8 @@ public struct Ring<Element>: ~Copyable {
     @inlinable public var isFull: Bool { usedCount == capacity }
     @inlinable public var first: Element? { isEmpty ? nil : slots[head] }
 
-    /// Adds at the end; false when full, and then nothing changed. O(1) over many calls.
+    /// Appends an element in amortized O(1). Returns false and changes nothing if the queue is
+    /// full.
     @discardableResult
     @inlinable
     public mutating func append(_ element: Element) -> Bool {
@@ -29,7 +30,7 @@ public struct Ring<Element>: ~Copyable {
         return true
     }
 
-    /// Takes the oldest element, or nil. O(1).
+    /// Removes and returns the oldest element. O(1).
     @inlinable
     public mutating func popFirst() -> Element? {
         guard usedCount > 0 else { return nil }

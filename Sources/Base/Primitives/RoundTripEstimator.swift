@@ -1,10 +1,11 @@
-/// A smoothed time and how much it varies, from samples (RFC 6298 section 2), in integers.
+/// Estimates a smoothed round-trip time and its variation (RFC 6298 section 2) in integer
+/// arithmetic.
 public struct RoundTripEstimator: Hashable, Sendable {
     public private(set) var smoothed: Interval
     public private(set) var variation: Interval
     public private(set) var isMeasured = false
 
-    /// What to assume before the first sample.
+    /// `initial` is the estimate until the first sample arrives.
     public init(initial: Interval = .zero) {
         smoothed = initial
         variation = initial / 2

@@ -1,6 +1,6 @@
 extension Int {
-    /// `self * numerator / denominator`, or `Int.max` where that is too large: other nodes may have
-    /// chosen the numbers.
+    /// Computes `self * numerator / denominator`, saturating at `Int.max` because the operands may
+    /// come from peers.
     public func scaled(by numerator: Int, over denominator: Int) -> Int {
         precondition(self >= 0 && numerator >= 0 && denominator > 0)
         let product = magnitude.multipliedFullWidth(by: numerator.magnitude)

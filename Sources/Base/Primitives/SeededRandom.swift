@@ -1,7 +1,7 @@
-/// A generator whose whole sequence follows from its seed: SplitMix64 (Steele, Lea, Flood 2014).
+/// A deterministic pseudorandom generator: SplitMix64 (Steele, Lea, Flood 2014).
 ///
-/// Cores draw every random decision from one of these, so a run is repeated by its seed. Not for
-/// keys: keys come in from the shell.
+/// Cores make every random decision with one of these, so a seed reproduces a run. It is not
+/// suitable for keys, which the shell supplies.
 public struct SeededRandom: RandomNumberGenerator, Sendable {
     private var state: UInt64
 
@@ -21,10 +21,10 @@ public struct SeededRandom: RandomNumberGenerator, Sendable {
         return Int(next().multipliedFullWidth(by: UInt64(bound)).high)
     }
 
-    /// True with the given chance in a million.
+    /// Returns true with a probability of `perMillion` in a million.
     public mutating func chance(perMillion: Int) -> Bool { below(1_000_000) < perMillion }
 
-    /// An interval drawn evenly from `lowest ... highest`.
+    /// Returns an interval drawn uniformly from `lowest ... highest`.
     public mutating func interval(_ lowest: Interval, _ highest: Interval) -> Interval {
         guard highest > lowest else { return lowest }
         let span = highest.nanoseconds - lowest.nanoseconds
@@ -32,12 +32,13 @@ public struct SeededRandom: RandomNumberGenerator, Sendable {
             nanoseconds: lowest.nanoseconds + next().multipliedFullWidth(by: span &+ 1).high)
     }
 
-    /// `interval` changed by up to a tenth either way, so that timers of many nodes drift apart.
+    /// Adds up to ±10% of jitter to `interval`, so that the timers of different nodes drift apart.
     public mutating func jittered(_ interval: Interval) -> Interval {
         let tenth = interval / 10
         return self.interval(interval - tenth, interval + tenth)
     }
 
-    /// A generator for a part of the whole, independent of how often the others draw.
+    /// Returns a child generator whose sequence does not depend on how often other generators are
+    /// used.
     public mutating func split() -> SeededRandom { SeededRandom(seed: next()) }
 }

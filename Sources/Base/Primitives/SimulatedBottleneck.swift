@@ -4,19 +4,19 @@ public struct SimulatedBottleneck: Sendable {
     public var bytesPerSecond: Int
     /// A packet that would wait longer than this is dropped.
     public var queue: Interval
-    /// The most extra delay, as from the retries and scheduling of a radio.
+    /// The maximum extra delay, modeling a radio's retries and scheduling.
     public var jitter: Interval
     /// The long-run share of lost packets, and the mean length of a loss burst (Gilbert's model).
     public var lossPerMillion: Int
     public var lossBurstLength: Int
-    /// Nothing passes before this moment.
+    /// The link drops every packet until this time.
     public var downUntil = Instant.origin
 
     private var freeAt = Instant.origin
     private var lastArrival = Instant.origin
     private var isLosing = false
 
-    /// The headers of IPv4 and UDP.
+    /// The size of the IPv4 and UDP headers.
     private static let headerByteCount = 28
 
     public init(
@@ -31,10 +31,10 @@ public struct SimulatedBottleneck: Sendable {
         self.lossBurstLength = lossBurstLength
     }
 
-    /// How long a packet that came now would wait behind others.
+    /// The queueing delay for a packet that arrives now.
     public func queueDelay(at now: Instant) -> Interval { freeAt.since(now) }
 
-    /// When a datagram has crossed the link; nil if it is dropped.
+    /// Returns the time at which a datagram finishes crossing the link, or nil if it is dropped.
     public mutating func pass(_ byteCount: Int, at now: Instant, random: inout SeededRandom)
         -> Instant?
     {
@@ -43,7 +43,8 @@ public struct SimulatedBottleneck: Sendable {
         let isRunContinued = isLosing && random.below(lossBurstLength) > 0
         isLosing = isRunContinued || random.chance(perMillion: lossPerMillion / lossBurstLength)
         guard !isLosing else { return nil }
-        // A radio delivers in batches: a packet that is ready before the last one left joins it.
+        // A radio delivers in batches, so a packet that is ready before the previous one arrives
+        // joins its batch.
         if freeAt > lastArrival { lastArrival = freeAt + random.interval(.zero, jitter) }
         return lastArrival
     }

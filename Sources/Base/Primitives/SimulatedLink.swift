@@ -1,15 +1,15 @@
-/// How long a simulated link takes, and how often it fails. Everything is drawn from the seed of
-/// the simulation.
+/// The latency and fault rates of a simulated link. All randomness comes from the simulation's
+/// seed.
 public struct SimulatedLink: Hashable, Sendable {
-    /// One way.
+    /// The one-way latency.
     public var latency: Interval
-    /// The most that chance adds to the latency: datagrams overtake each other.
+    /// The maximum random extra latency, which can reorder datagrams.
     public var jitter: Interval
-    /// The chance that a datagram is lost, in a million.
+    /// The probability that a datagram is lost, in parts per million.
     public var lossPerMillion: Int
-    /// The chance that it arrives twice.
+    /// The probability that a datagram arrives twice.
     public var duplicationPerMillion: Int
-    /// The chance that one of its bits is flipped.
+    /// The probability that one bit of a datagram is flipped.
     public var corruptionPerMillion: Int
 
     public init(
@@ -23,7 +23,7 @@ public struct SimulatedLink: Hashable, Sendable {
         self.corruptionPerMillion = corruptionPerMillion
     }
 
-    /// Draws how many copies of a datagram arrive, and corrupts it where its turn has come.
+    /// Draws the number of copies of a datagram that arrive, and may corrupt the datagram.
     public func copyCount(of datagram: inout [UInt8], random: inout SeededRandom) -> Int {
         guard !random.chance(perMillion: lossPerMillion) else { return 0 }
         if random.chance(perMillion: corruptionPerMillion), !datagram.isEmpty {
@@ -32,7 +32,7 @@ public struct SimulatedLink: Hashable, Sendable {
         return random.chance(perMillion: duplicationPerMillion) ? 2 : 1
     }
 
-    /// Draws how long one copy is under way.
+    /// Draws the delay of one copy.
     public func delay(random: inout SeededRandom) -> Interval {
         latency + random.interval(.zero, jitter)
     }

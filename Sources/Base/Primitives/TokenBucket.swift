@@ -1,12 +1,12 @@
-/// Credit that time earns and uses spend: bursts up to a limit, then a steady rate.
+/// A token bucket rate limiter, which allows a burst and then a steady rate.
 public struct TokenBucket: Sendable {
     private let cost: Interval
     private let limit: Interval
     private var credit: Interval
-    /// When credit was last earned.
+    /// When the bucket was last refilled.
     public private(set) var usedAt: Instant
 
-    /// Full at first: `burst` uses at once, then one for each `cost`.
+    /// Creates a full bucket that allows `burst` uses at once, then one per `cost`.
     public init(burst: Int, each cost: Interval, at now: Instant) {
         self.cost = cost
         limit = cost * burst
@@ -14,7 +14,7 @@ public struct TokenBucket: Sendable {
         usedAt = now
     }
 
-    /// True where the credit sufficed; then it is spent.
+    /// Spends the credit for one use. Returns false if there is not enough.
     public mutating func take(at now: Instant) -> Bool {
         earn(at: now)
         guard credit >= cost else { return false }
@@ -22,7 +22,7 @@ public struct TokenBucket: Sendable {
         return true
     }
 
-    /// The first moment at which `take` succeeds.
+    /// The earliest time at which `take` would succeed.
     public mutating func nextAt(_ now: Instant) -> Instant {
         earn(at: now)
         return now + (cost - credit)

@@ -1,16 +1,18 @@
 public import Identity
 public import Primitives
 
-/// "I hold layers a..<b of model M": signed, expiring, stored in the DHT under its topics, so that
-/// holders are found beyond anybody's neighbourhood.
+/// A provider record: a node's signed, expiring statement that it holds a range of a model's
+/// layers. It is stored in the DHT under its topics, so that holders can be found outside a node's
+/// neighborhood.
 public struct Ad: Hashable, Sendable {
     public let record: NodeRecord
-    /// A later ad of the same node for the same model replaces an earlier one.
+    /// A record with a higher sequence number replaces the same node's earlier record for the
+    /// model.
     public let sequence: UInt64
-    /// How long the ad is good for after it was made, in seconds.
+    /// How long the record is valid after its creation.
     public let lifetimeSeconds: UInt32
     public let holding: Holding
-    /// The whole ad as it crosses the wire, signature included.
+    /// The whole provider record in wire format, including the signature.
     public let encoded: [UInt8]
 
     public init(
@@ -31,7 +33,7 @@ public struct Ad: Hashable, Sendable {
         encoded = writer.bytes
     }
 
-    /// Reads an ad; signatures are not looked at: `isAuthentic` does.
+    /// Decodes a provider record without verifying its signatures. Use `isAuthentic` for that.
     public init(decoding bytes: [UInt8]) throws(WireError) {
         guard bytes.count <= Limits.adByteCount else { throw .overLimit }
         var reader = ByteReader(bytes)
@@ -43,7 +45,7 @@ public struct Ad: Hashable, Sendable {
         encoded = bytes
     }
 
-    /// Whether the holder signed this ad, and its record is its own.
+    /// Whether the node record is authentic and its owner signed this provider record.
     public func isAuthentic(suite: CryptoSuite, puzzleBitCount: Int) -> Bool {
         record.isAuthentic(suite: suite, puzzleBitCount: puzzleBitCount)
             && suite.verify(
@@ -52,26 +54,27 @@ public struct Ad: Hashable, Sendable {
     }
 }
 
-/// Where ads are filed: keys of the same space as node ids.
+/// Derives the DHT keys under which provider records are stored. They share the key space of node
+/// IDs.
 public enum Topic {
-    /// Layers that share one topic: an ad is filed under each block that its range touches.
+    /// Layers per topic. A provider record is stored under every block that its range overlaps.
     public static let layersPerBlock = 8
 
     public static func layers(of model: Digest, block: Int) -> NodeID {
         NodeID(Digest.of(model, block, for: .layerTopic).raw)
     }
 
-    /// Where a model is found by its name.
+    /// The topic for looking up a model by name.
     public static func name(_ name: String) -> NodeID {
         NodeID(Digest.of(Array(name.utf8), for: .nameTopic).raw)
     }
 
-    /// A block of layers of one model: what one topic is for.
+    /// The block of a model's layers that one topic covers.
     public struct Block: Hashable, Sendable {
         public let model: Digest
         public let number: Int
 
-        /// Which of the block's layers are among those held; empty for another model.
+        /// The held layers as offsets within this block. Empty if the holding is for another model.
         public func places(of holding: Holding) -> Range<Int> {
             let first = number * layersPerBlock
             guard holding.model == model else { return 0..<0 }
@@ -81,7 +84,7 @@ public enum Topic {
         }
     }
 
-    /// The block of these layers that a topic is for; nil where it is for none of them.
+    /// Returns the block of `holding` that `topic` covers, or nil if there is none.
     public static func block(of topic: NodeID, among holding: Holding) -> Block? {
         guard !holding.layers.isEmpty else { return nil }
         let last = (holding.layers.upper - 1) / layersPerBlock
@@ -90,7 +93,7 @@ public enum Topic {
             .map { Block(model: holding.model, number: $0) }
     }
 
-    /// Every layer topic of a range, in order.
+    /// Returns the topics of all blocks that `holding` overlaps, in order.
     public static func layers(of holding: Holding) -> [NodeID] {
         guard !holding.layers.isEmpty else { return [] }
         let last = (holding.layers.upper - 1) / layersPerBlock

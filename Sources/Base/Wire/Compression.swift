@@ -1,15 +1,15 @@
 internal import CLZ4
 public import Primitives
 
-/// LZ4 blocks (lz4's block format) around messages, where they shrink.
+/// Compresses messages in the LZ4 block format when that makes them smaller.
 public enum Compression {
-    /// The compressed bytes, or nil where they would not be at least an eighth smaller.
+    /// Returns the compressed bytes, or nil unless they are at least one eighth smaller.
     public static func compress(_ bytes: [UInt8]) -> [UInt8]? {
         guard bytes.count >= 128, bytes.count <= Limits.messageByteCount else { return nil }
         let capacity = bytes.count - bytes.count / 8
         var failed = false
         let output = unsafe [UInt8](unsafeUninitializedCapacity: capacity) { buffer, count in
-            // LZ4 writes at most `capacity` bytes and returns 0 when they do not suffice.
+            // LZ4 writes at most `capacity` bytes, and returns 0 if that is not enough.
             let written = unsafe bytes.withUnsafeBytes { source in
                 unsafe LZ4_compress_default(
                     source.baseAddress?.assumingMemoryBound(to: CChar.self),
@@ -23,7 +23,7 @@ public enum Compression {
         return failed ? nil : output
     }
 
-    /// Exactly `byteCount` bytes, which must be within `Limits.messageByteCount`.
+    /// Decompresses to exactly `byteCount` bytes, which must not exceed `Limits.messageByteCount`.
     public static func decompress(_ bytes: [UInt8], byteCount: Int) throws(WireError) -> [UInt8] {
         guard byteCount > 0, byteCount <= Limits.messageByteCount else { throw .overLimit }
         var written: Int32 = -1

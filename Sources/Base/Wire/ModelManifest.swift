@@ -1,7 +1,8 @@
 public import Identity
 public import Primitives
 
-/// One content-addressed part of a model: its ends, one layer, or its MTP layer.
+/// A manifest's entry for one content-addressed piece: the embedding and output head, one layer, or
+/// the MTP layer.
 public struct PieceEntry: Hashable, Sendable {
     public var byteCount: UInt64
     /// BLAKE2b-256 over the digests of the piece's chunks, in order.
@@ -16,7 +17,7 @@ public struct PieceEntry: Hashable, Sendable {
         Int((byteCount + UInt64(Limits.chunkByteCount) - 1) / UInt64(Limits.chunkByteCount))
     }
 
-    /// The bytes of one chunk: all are `chunkByteCount` long but the last.
+    /// The size of a chunk. Every chunk but the last is `Limits.chunkByteCount` long.
     public func byteCount(ofChunk index: Int) -> Int {
         let start = UInt64(index) * UInt64(Limits.chunkByteCount)
         return Int(min(UInt64(Limits.chunkByteCount), byteCount - start))
@@ -32,10 +33,10 @@ public struct PieceEntry: Hashable, Sendable {
     }
 }
 
-/// What a model is made of. Its digest is the model's name in the mesh.
+/// Describes a model's shape and pieces. The manifest's digest identifies the model in the mesh.
 public struct ModelManifest: Hashable, Sendable {
-    /// Nodes that know the first version alone drop a manifest of the second, and so pass by models
-    /// whose layers they can't compute.
+    /// The supported versions. Nodes that know only version 1 drop version 2 manifests, and so
+    /// ignore models whose layers they can't compute.
     public static let versions: ClosedRange<UInt8> = 1...2
 
     public let version: UInt8
@@ -43,11 +44,11 @@ public struct ModelManifest: Hashable, Sendable {
     public let license: String
     public let scheme: UInt8
     public let layerCount: Int
-    /// Floats in one position of the residual stream.
+    /// The number of floats per position in the residual stream.
     public let hiddenSize: Int
     /// The model's shape as Transformers encodes it; opaque to the network.
     public let shape: [UInt8]
-    /// The ends first, then each layer, then the MTP layer of a model that has one.
+    /// The embedding and output head, then each layer, then the MTP layer if the model has one.
     public let pieces: [PieceEntry]
     public let encoded: [UInt8]
     public let digest: Digest
@@ -89,7 +90,7 @@ public struct ModelManifest: Hashable, Sendable {
         version = try reader.readUInt8()
         guard Self.versions.contains(version) else { throw .invalid }
         scheme = try reader.readUInt8()
-        // A model in another arithmetic would give other bits here.
+        // This node could not reproduce the bits of a model in an unknown arithmetic scheme.
         guard ArithmeticScheme(rawValue: scheme) != nil else { throw .invalid }
         name = try reader.readString(limit: Limits.modelNameByteCount)
         license = try reader.readString(limit: Limits.modelNameByteCount)
@@ -118,13 +119,13 @@ public struct ModelManifest: Hashable, Sendable {
 
     public var layerPieces: ArraySlice<PieceEntry> { pieces[1...layerCount] }
 
-    /// Where the MTP layer is: it drafts tokens for whoever asks the model, and answers need none
-    /// (multi-token prediction). Nil where the model has none.
+    /// The index of the multi-token prediction (MTP) piece, or nil if the model has none. Clients
+    /// use this layer to draft tokens, and can generate without it.
     public var mtpIndex: Int? { pieces.count > layerCount + 1 ? layerCount + 1 : nil }
 }
 
-/// A manifest with the signature of whoever imported the model. The model's digest covers the
-/// manifest alone: two people who import the same file name the same model.
+/// A manifest signed by the key that imported the model. The model's digest covers only the
+/// manifest, so two users who import the same file get the same model.
 public struct SignedManifest: Hashable, Sendable {
     public let manifest: ModelManifest
     public let publisher: PublicKey

@@ -1,17 +1,17 @@
 public import Identity
 public import Primitives
 
-/// Whether a node works for others just now, and if not, why: BOINC's vocabulary, and bytes on the
-/// wire.
+/// Whether a node is currently available to work for others, and if not, why. The reasons follow
+/// BOINC's, and the raw values go on the wire.
 public enum Presence: UInt8, Sendable, CaseIterable {
     case idle = 0
-    /// Somebody is at the keyboard.
+    /// Someone is using the computer.
     case userActive = 1
     /// The owner paused the node.
     case paused = 2
-    /// The process is about to end.
+    /// The process is about to exit.
     case leaving = 3
-    /// Other programs keep the processor busy.
+    /// Other processes are keeping the CPU busy.
     case foreignLoad = 4
     case batteryLow = 5
     case notCharging = 6
@@ -21,7 +21,7 @@ public enum Presence: UInt8, Sendable, CaseIterable {
     case outsideHours = 10
     case vehicleMoving = 11
 
-    /// As people and programs read it.
+    /// The name shown to users and in machine-readable output.
     public var word: String {
         switch self {
         case .idle: "idle"
@@ -40,15 +40,15 @@ public enum Presence: UInt8, Sendable, CaseIterable {
     }
 }
 
-/// Layers of one model that a node has ready.
+/// A range of one model's layers that a node has loaded.
 public struct Holding: Hashable, Sendable {
     public var model: Digest
     public var layers: LayerRange
-    /// All layers of the model, so that an observer can tell what is missing.
+    /// The model's total number of layers, so that an observer can tell which are missing.
     public var layerCount: Int
-    /// Whether the node also has the ends, for peers that want to fetch them.
+    /// Whether peers can also fetch the embedding and output head from the node.
     public var hasEnds: Bool
-    /// Whether every piece of the model lies on the node's disk, loaded or not.
+    /// Whether every piece of the model is on the node's disk, loaded or not.
     public var hasAllPieces: Bool
 
     public init(
@@ -63,11 +63,12 @@ public struct Holding: Hashable, Sendable {
     }
 }
 
-/// A Vivaldi coordinate with height (Dabek 2004), in units of 10 microseconds of round trip.
+/// A Vivaldi network coordinate with height (Dabek 2004), in units of 10 microseconds of round-trip
+/// time.
 public struct Coordinate: Hashable, Sendable {
     public var axes: [Int16]
     public var height: UInt16
-    /// Confidence: 255 says nothing is known.
+    /// The estimated error. 255 means that the coordinate is unknown.
     public var error: UInt8
 
     public static let axisCount = 4
@@ -82,26 +83,27 @@ public struct Coordinate: Hashable, Sendable {
     }
 }
 
-/// What a node tells its neighbourhood of itself, signed, replaced by the next sequence.
+/// The state that a node signs and gossips to its neighborhood. A higher sequence number replaces a
+/// lower one.
 public struct NodeState: Hashable, Sendable {
     public var id: NodeID
-    /// Rises with each change; a restarted node begins above what it said before.
+    /// Increases with every change. After a restart, a node continues above its previous number.
     public var sequence: UInt64
     public var presence: Presence
-    /// Requests being served here.
+    /// The number of requests that the node is serving.
     public var activeRequestCount: Int
-    /// Memory lent for weights, and what of it is taken, in mebibytes.
+    /// The memory offered for weights, and how much of it is in use.
     public var memoryMebibytes: Int
     public var memoryUsedMebibytes: Int
-    /// Measured time to run one layer for one position, by model; 0 where nothing was measured.
+    /// The measured time to run one layer for one position, or 0 if it has not been measured.
     public var layerMicroseconds: Int
     public var coordinate: Coordinate
     public var holdings: [Holding]
-    /// Layers the node has chosen and is fetching or loading: not usable, but spoken for. An empty
-    /// range: the node is about to give up what it holds of the model.
+    /// Layers that the node has claimed and is still fetching or loading. An empty range means that
+    /// the node is about to drop its layers of that model.
     public var pending: [Holding]
-    /// For each holding, the mean number of requests served at once of late, in tenths; what is
-    /// missing at the end is 0.
+    /// The recent mean number of concurrent requests for each holding, in tenths. Missing trailing
+    /// values are 0.
     public var demands: [Int]
 
     public init(id: NodeID, sequence: UInt64) {
@@ -121,11 +123,12 @@ public struct NodeState: Hashable, Sendable {
     public func holding(of model: Digest) -> Holding? { holdings.first { $0.model == model } }
 }
 
-/// A state with its owner's record and signature: what travels two hops.
+/// A node state with its owner's record and signature, the form in which gossip forwards it for two
+/// hops.
 public struct SignedState: Hashable, Sendable {
     public let record: NodeRecord
     public let state: NodeState
-    /// State bytes and signature, without the record.
+    /// The encoded state and its signature, without the record.
     public let encoded: [UInt8]
 
     public init(_ state: NodeState, record: NodeRecord, keys: NodeKeys) {
@@ -141,7 +144,7 @@ public struct SignedState: Hashable, Sendable {
         encoded = writer.bytes
     }
 
-    /// Reads a record and a state; signatures are not looked at.
+    /// Decodes a record and a state without verifying their signatures.
     public init(from reader: inout ByteReader) throws(WireError) {
         record = try reader.readRecord()
         let bytes = try reader.readBlob(limit: Limits.stateByteCount)
@@ -158,7 +161,8 @@ public struct SignedState: Hashable, Sendable {
         writer.writeBlob(encoded)
     }
 
-    /// Whether the record's owner signed this state. The record is checked apart, once.
+    /// Whether the record's owner signed this state. The record itself is verified separately,
+    /// once.
     public func isAuthentic(suite: CryptoSuite) -> Bool {
         suite.verify(
             Signature(Array(encoded.suffix(64))), of: Array(encoded.dropLast(64)),
