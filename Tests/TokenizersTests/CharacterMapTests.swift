@@ -2,9 +2,9 @@ import Primitives
 import Testing
 import Tokenizers
 
-/// Tables of replacements may come from a stranger.
+/// Tests malformed replacement tables, which may come from an untrusted peer.
 struct CharacterMapTests {
-    /// A table with this one key of one byte.
+    /// A table with a single one-byte key.
     private func table(_ key: UInt8, _ replacement: String) -> [UInt8] {
         // The root's children are at 256, so that the key's unit is at 256 xor key; its value is at
         // 768.

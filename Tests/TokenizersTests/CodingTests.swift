@@ -4,7 +4,7 @@ import Testing
 import Tokenizers
 
 struct CodingTests {
-    /// Vocabularies of a few tokens, whose bytes stand in Tests/Vectors/tokenizer.json.
+    /// A vocabulary of a few tokens, whose encoding is in Tests/Vectors/tokenizer.json.
     static func tiny() -> TokenizerModel {
         var model = TokenizerModel(
             kind: .bytePairs,
@@ -93,16 +93,16 @@ struct CodingTests {
             ("special token 5", { $0.tokens[5] = [0xC3] }),
             ("traits", { $0.traits.removeLast() }),
             ("types", { $0.types.removeLast() }), ("scores", { $0.scores = [1] }),
-            ("merge", { $0.merges[0].result = 6 }), ("special ids", { $0.bosID = 6 }),
-            ("special ids", { $0.eosIDs = [-1] }), ("end ids", { $0.eosIDs = Array(0..<65) }),
-            ("special ids", { $0.suffixIDs = [6] }),
-            ("around", { $0.prefixIDs = Array(repeating: 0, count: 9) }),
+            ("merge", { $0.merges[0].result = 6 }), ("special token IDs", { $0.bosID = 6 }),
+            ("special token IDs", { $0.eosIDs = [-1] }), ("EOS IDs", { $0.eosIDs = Array(0..<65) }),
+            ("special token IDs", { $0.suffixIDs = [6] }),
+            ("prefix and suffix", { $0.prefixIDs = Array(repeating: 0, count: 9) }),
             ("pattern", { $0.splittings = [.pattern("(un", .isolated, isInverted: false)] }),
             ("pattern", { $0.normalizations = [.replacedMatches("(un", by: "")] }),
             ("steps", { $0.splittings = Array(repeating: .spacePrefix, count: 17) }),
             ("longest word", { $0.wordCharacterCount = -1 }),
             (
-                "table of replacements",
+                "replacement table",
                 {
                     let table = [UInt8](repeating: 0, count: 1_048_577)
                     $0.normalizations = [.replacedByTable(table, .longest)]

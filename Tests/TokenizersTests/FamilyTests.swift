@@ -4,7 +4,7 @@ import JSON
 import Testing
 import Tokenizers
 
-/// Tokenizers as the files of each model family have them.
+/// Tests the tokenizer configurations of each model family.
 struct FamilyTests {
     private static let vectors: JSONValue = {
         let path =

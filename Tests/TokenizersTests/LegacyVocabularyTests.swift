@@ -4,8 +4,8 @@ import Primitives
 import Testing
 import Tokenizers
 
-/// Folders with `vocab.json` and `merges.txt`, or `vocab.txt`, against what transformers made of
-/// them (Tests/Vectors/older-vocabularies.py).
+/// Tests `vocab.json` with `merges.txt`, and `vocab.txt`, against the output of transformers
+/// (Tests/Vectors/older-vocabularies.py).
 struct LegacyVocabularyTests {
     static let cases = TokenizerVectors.cases("older-vocabularies")
 

@@ -2,7 +2,8 @@ import Primitives
 import Testing
 import Tokenizers
 
-/// Steps may come from a stranger, and each one gets what the last one made.
+/// Tests the limits on normalization steps, which may come from an untrusted peer and compound each
+/// other's output.
 struct NormalizationTests {
     private func ids(_ text: String, _ steps: [Normalization]) throws -> [Int] {
         var model = SmallModels.bytePairs()
@@ -16,7 +17,7 @@ struct NormalizationTests {
         for step in [
             Normalization.replaced("a", by: long), .replacedMatches("a", by: long), .prefixed(long),
         ] {
-            // 32 x 200 + 256 bytes hold one of these, and not the next.
+            // The limit of 32 x 200 + 256 bytes fits one of these replacements, but not the next.
             let text = "a" + String(repeating: "b", count: 199)
             let count = try ids(text, [step, step, step]).count
             #expect(4_000..<6_656 ~= count, "\(step): \(count)")

@@ -3,8 +3,8 @@ import JSON
 import Testing
 import Tokenizers
 
-/// Regular expressions of `tokenizer.json`, against the words that the tokenizers library cuts by
-/// them (Tests/Vectors/tokenizer-patterns.py).
+/// Tests the regular expressions of `tokenizer.json` against the splits of the tokenizers library
+/// (Tests/Vectors/tokenizer-patterns.py).
 struct PatternTests {
     private static let vectors: JSONValue? = {
         let path =
@@ -57,7 +57,7 @@ struct PatternTests {
         #expect(text.isEmpty || text.contains("expression"), "\(text)")
     }
 
-    /// Each letter of a word doubles the steps until the matcher knows that there is no match.
+    /// Each letter of a word doubles the steps that the matcher needs to rule out a match.
     @Test(.timeLimit(.minutes(1)))
     func `a pattern that takes too long for a text is named, and ends nevertheless`() throws {
         var model = SmallModels.bytePairs()
@@ -71,7 +71,7 @@ struct PatternTests {
             try tokenizer.encodeWhole(text, addSpecial: false, parseSpecial: false)
         }
         #expect(error == .tooSlow && "\(TokenizerError.tooSlow)".contains("tokenizer"))
-        // Whoever can't be told gets the text in longer words.
+        // The non-throwing `encode` falls back to longer words.
         let ids = tokenizer.encode(text, addSpecial: false, parseSpecial: false)
         #expect(tokenizer.decode(ids, skipSpecial: false) == text)
     }

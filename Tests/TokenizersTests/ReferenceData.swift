@@ -3,7 +3,7 @@ import Foundation
 import JSON
 import Testing
 
-/// Where reference models are, or nil where there are none: tests that need them then skip loudly.
+/// Locates the reference models. If they are absent, tests that need them report a skip.
 enum ReferenceData {
     static let root: String? = {
         let path = ProcessInfo.processInfo.environment["BORED_REFERENCE"] ?? "../shared/models"

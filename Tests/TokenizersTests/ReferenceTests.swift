@@ -19,7 +19,8 @@ struct ReferenceTests {
         ("bert-wpm", "vocabs/ggml-vocab-bert-bge.gguf"),
     ]
 
-    /// In the order of `vocabularies`, read once: the large ones take seconds.
+    /// The tokenizers in the order of `vocabularies`. They are loaded once, because large ones take
+    /// seconds.
     private static let tokenizers: [Result<Tokenizer, any Error>] = vocabularies.map { _, path in
         Result { try Tokenizer(TokenizerModel(ReferenceData.gguf(path))) }
     }
@@ -109,7 +110,7 @@ struct ReferenceTests {
         let path = "random/rand-\(name)/"
         let gguf = try ReferenceData.gguf(path + "rand-\(name)-F16.gguf")
         let reference = try ReferenceData.json("reference/rand-\(name).json")
-        // Only the weights of the other format are of a type of their own.
+        // Skip gpt-oss's other format, whose weights have a special element type.
         let others = name == "gptoss" ? [] : [try ReferenceData.directory(path + "hf")]
         for checkpoint in [gguf] + others {
             let tokenizer = try Tokenizer(TokenizerModel(checkpoint))
@@ -122,7 +123,7 @@ struct ReferenceTests {
         }
     }
 
-    /// Ids from transformers 5.24, which reads both forms alike.
+    /// The expected IDs are from transformers 5.24, which treats both forms alike.
     @Test(arguments: [false, true]) func `tokens beside a tokenizer.model follow it`(isOlder: Bool)
         throws
     {
@@ -166,7 +167,7 @@ struct ReferenceTests {
     func `a rebuilt tokenizer.json equals the GGUF it came from`(
         name: String, reference: String
     ) throws {
-        // Only the tokenizer's file is real; a configuration and one tensor make it a model.
+        // Only the tokenizer file is real. A configuration and one tensor turn it into a model.
         let files = [
             NamedRegion(name: "config.json", region: Region(Array("{\"model_type\":\"x\"}".utf8))),
             NamedRegion(
@@ -197,7 +198,7 @@ struct ReferenceTests {
             let text = try #require(row["text"]?.string)
             let ids = tokenizer.encode(text, addSpecial: true, parseSpecial: false)
             let decoded = tokenizer.decode(ids, skipSpecial: true)
-            // WordPiece keeps neither cases nor spaces.
+            // WordPiece preserves neither case nor spacing.
             let expected = tokenizer.model.kind == .wordPiece ? decoded : text
             #expect(decoded == expected, "\(text.debugDescription)")
             var decoder = StreamingDecoder(tokenizer, startsText: true)

@@ -2,7 +2,7 @@ import Tokenizers
 
 /// Vocabularies small enough to merge by hand.
 enum SmallModels {
-    /// Words of a, b and spaces; bytes for everything else.
+    /// Tokens made of a, b and spaces, with byte fallback for everything else.
     static func sentencePiece() -> TokenizerModel {
         let texts = ["<unk>", "<s>", "</s>", "▁", "a", "b", "▁a", "ab", "▁ab", "é"]
         let bytes = (0..<256).map { byte in
@@ -38,7 +38,7 @@ enum SmallModels {
     }
 }
 
-/// What `body` throws, or nil.
+/// The error that `body` throws, or nil.
 func failure<Value>(_ body: () throws(TokenizerError) -> Value) -> TokenizerError? {
     do throws(TokenizerError) {
         _ = try body()

@@ -3,7 +3,8 @@ import Testing
 import Tokenizers
 
 struct SpecialTokenTests {
-    /// The 256 bytes, and then special tokens; plain text becomes its bytes.
+    /// A vocabulary of the 256 bytes followed by special tokens, so plain text encodes to its
+    /// bytes.
     private func model(
         _ specials: [(text: String, type: TokenizerModel.TokenType)], longestFirst: Bool
     ) -> TokenizerModel {
@@ -15,7 +16,7 @@ struct SpecialTokenTests {
         return model
     }
 
-    /// By Protocol.md's words, token by token.
+    /// A reference implementation that follows Protocol.md literally, one token at a time.
     private func expected(_ text: [UInt8], _ model: TokenizerModel, parses: Bool) -> [Int] {
         let specials = (256..<max(256, model.tokens.count)).filter { !model.tokens[$0].isEmpty }
         func counts(_ id: Int) -> Bool { parses || model.types[id] == .userDefined }
@@ -37,7 +38,7 @@ struct SpecialTokenTests {
             }
             return ids
         }
-        // Bytes that no token has taken yet, and tokens as negative numbers.
+        // Unmatched bytes, and matched tokens as negative numbers.
         var symbols = text.map { Int($0) }
         for count in Set(specials.map { model.tokens[$0].count }).sorted(by: >) {
             var index = 0
@@ -81,7 +82,7 @@ struct SpecialTokenTests {
     func `thousands of special tokens that begin alike take no time of their own`(
         longestFirst: Bool
     ) throws {
-        // As Gemma's.
+        // The same special tokens as Gemma has.
         let specials = (0..<6_242).map { ("<unused\($0)>", TokenizerModel.TokenType.userDefined) }
         let tokenizer = try Tokenizer(model(specials, longestFirst: longestFirst))
         let text = String(repeating: "<p class='x'><b></b></p><unused", count: 40_000)
@@ -90,7 +91,7 @@ struct SpecialTokenTests {
             ids = tokenizer.encode(text + "<unused6241>", addSpecial: false, parseSpecial: true)
         }
         #expect(ids.last == 256 + 6_241 && ids.count == text.utf8.count + 1)
-        // A tenth of a second; token by token it was six and ten.
+        // This takes about 0.1 s. Searching token by token takes 6 to 10 s.
         #expect(time < .seconds(5), "\(time)")
     }
 }

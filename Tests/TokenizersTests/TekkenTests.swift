@@ -4,7 +4,7 @@ import Primitives
 import Testing
 import Tokenizers
 
-/// Mistral's `tekken.json`, against what mistral-common made of it (Tests/Vectors/tekken.py).
+/// Tests Mistral's `tekken.json` against mistral-common's output (Tests/Vectors/tekken.py).
 struct TekkenTests {
     static let cases = TokenizerVectors.cases("tekken")
 
@@ -77,7 +77,7 @@ struct TekkenTests {
         (#""vocab": ["#, #""words": ["#, "vocab"),
         (#""pattern": "#, #""patterns": "#, "config.pattern"),
         (#""default_num_special_tokens": 24"#, #""default_num_special_tokens": 9999"#, "9999"),
-        (#""default_vocab_size": "#, #""default_vocab_size": 9"#, "tokens or more"),
+        (#""default_vocab_size": "#, #""default_vocab_size": 9"#, "an array of at least"),
         (#""default_vocab_size": "#, #""default_vocab_size": -"#, "default_vocab_size"),
         (#""rank": 7,"#, #""rank": 8,"#, "the rank 7"),
         (#""token_bytes": "Bw==""#, #""token_bytes": "Bw=""#, "base64"),
@@ -86,10 +86,10 @@ struct TekkenTests {
         (#""token_bytes": "Bw==""#, #""token_bytes": "B===""#, "base64"),
         (#""token_bytes": "Bw==""#, #""token_bytes": "Bw== ""#, "base64"),
         (#""token_bytes": "Bw==""#, #""token_bytes": "Bw==Bw==""#, "base64"),
-        // Bits that fill up the last digit, and the digits of URLs.
+        // Nonzero padding bits, and the URL-safe alphabet.
         (#""token_bytes": "Bw==""#, #""token_bytes": "Bx==""#, "base64"),
         (#""token_bytes": "Bw==""#, #""token_bytes": "_w==""#, "base64"),
-        (#""token_bytes": "Bw==""#, #""token_bytes": "Bg==""#, "twice"),
+        (#""token_bytes": "Bw==""#, #""token_bytes": "Bg==""#, "a duplicate"),
         (#""vocab": ["#, #""special_tokens": [{"rank": 24}], "vocab": ["#, "special_tokens"),
     ])
     func `a bad file is named, and what is wrong in it`(

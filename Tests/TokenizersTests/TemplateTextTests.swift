@@ -4,7 +4,8 @@ import Templates
 import Testing
 import Tokenizers
 
-/// What chat templates of Hugging Face folders know by name, as transformers has it.
+/// Tests that chat templates from Hugging Face directories get the same named strings as in
+/// transformers.
 struct TemplateTextTests {
     private static let tokenizer = """
         {"added_tokens": [
@@ -60,7 +61,7 @@ struct TemplateTextTests {
         let configuration = "{" + Self.both + "}"
         #expect(try rendered(configuration, others: Self.ends) == "[<s>][<|end|>][]")
         #expect(try model(configuration, others: Self.ends).templateTexts == nil)
-        // An older file says some of them.
+        // Some of the strings come from a legacy file.
         let older = (name: "special_tokens_map.json", text: #"{"eos_token": "</s>"}"#)
         #expect(try rendered(configuration, others: Self.ends + [older]) == "[<s>][</s>][]")
     }
@@ -88,7 +89,7 @@ struct TemplateTextTests {
         #expect(try rendered(configuration) == "D")
         let tools = JSONValue.array([.integer(1)])
         #expect(try rendered(configuration, tools: tools) == "T1")
-        // A template in a file of its own is newer than every one of the configuration.
+        // A template in its own file takes precedence over all those in the configuration.
         #expect(try rendered(configuration, others: [own], tools: tools) == "J")
         #expect(try rendered(configuration, others: [own, file], tools: tools) == "F")
     }

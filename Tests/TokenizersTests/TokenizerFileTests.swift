@@ -5,7 +5,7 @@ import Primitives
 import Testing
 import Tokenizers
 
-/// `tokenizer.json` in its many forms, against what the tokenizers library made of them
+/// Tests the many forms of `tokenizer.json` against the output of the tokenizers library
 /// (Tests/Vectors/tokenizer-files.py).
 struct TokenizerFileTests {
     static let cases = TokenizerVectors.cases("tokenizer-files")
@@ -56,7 +56,7 @@ struct TokenizerFileTests {
         #expect(refusedCount > 20, "seed \(seed)")
     }
 
-    /// As transformers 5.24 reads them; it adds what is new in order.
+    /// This matches transformers 5.24, which adds new tokens in order.
     @Test func `tokens of tokenizer_config.json are added, and their traits count more`() throws {
         let texts = [
             (
@@ -82,8 +82,8 @@ struct TokenizerFileTests {
 
     @Test(arguments: [
         (#"{"model":{"type":"WordLevel","vocab":{}}}"#, "WordLevel"),
-        (#"{"model":{"type":"BPE","vocab":{"a":-1},"merges":[]}}"#, "ids from 0"),
-        (#"{"model":{"type":"BPE","vocab":{"a":99999999},"merges":[]}}"#, "ids from 0"),
+        (#"{"model":{"type":"BPE","vocab":{"a":-1},"merges":[]}}"#, "IDs from 0"),
+        (#"{"model":{"type":"BPE","vocab":{"a":99999999},"merges":[]}}"#, "IDs from 0"),
         (#"{"model":{"type":"BPE","vocab":{"a":1000000},"merges":[]}}"#, "large gaps"),
         (#"{"model":{"type":"BPE","vocab":{},"merges":[]}}"#, "1 to"),
         (#"{"model":{"type":"BPE","vocab":{"a":0}}}"#, "merges"),
@@ -105,15 +105,15 @@ struct TokenizerFileTests {
         (#"{"model":{"type":"WordPiece","vocab":{"a":0},"max_input_chars_per_word":0}}"#, "1 to"),
         (#"{"model":{"type":"Unigram","vocab":[]}}"#, "1 to"),
         (#"{"model":{"type":"Unigram","vocab":{"a":0}}}"#, "an array"),
-        (#"{"model":{"type":"Unigram","vocab":[["a"]]}}"#, "texts with a score"),
-        (#"{"model":{"type":"Unigram","unk_id":1,"vocab":[["a",0]]}}"#, "the id of a token"),
+        (#"{"model":{"type":"Unigram","vocab":[["a"]]}}"#, "a token and a score"),
+        (#"{"model":{"type":"Unigram","unk_id":1,"vocab":[["a",0]]}}"#, "a token ID"),
         (
             #"{"normalizer":{"type":"Precompiled","precompiled_charsmap":"?"},"#
                 + #""model":{"type":"Unigram","vocab":[["a",0]]}}"#, "base64"
         ),
         (
             #"{"normalizer":{"type":"Precompiled","precompiled_charsmap":"AAAA"},"#
-                + #""model":{"type":"Unigram","vocab":[["a",0]]}}"#, "table of replacements"
+                + #""model":{"type":"Unigram","vocab":[["a",0]]}}"#, "replacement table"
         ),
     ])
     func `a file that can't be used is refused with the reason`(text: String, reason: String) {
@@ -127,7 +127,7 @@ struct TokenizerFileTests {
 }
 
 extension JSONValue {
-    /// The document again, as JSON.
+    /// The document serialized as JSON.
     var text: String {
         func quoted(_ text: String) -> String {
             let data = try? JSONEncoder().encode(text)

@@ -87,7 +87,7 @@ struct TokenizerTests {
         add((0..<1_000).map { String(repeating: "ab", count: 2_045) + "\($0)" })
         var tokenizer: Tokenizer?
         let time = try ContinuousClock().measure { tokenizer = try Tokenizer(model) }
-        // A few milliseconds; every split of every token took 35 seconds.
+        // This takes a few milliseconds. Trying every split of every token takes 35 seconds.
         #expect(time < .seconds(5), "\(time)")
         let text = String(repeating: "q", count: 257)
         let ids = tokenizer?.encode(text, addSpecial: false, parseSpecial: false)
@@ -120,7 +120,7 @@ struct TokenizerTests {
                 let ids = (0..<random.below(30)).map { _ in random.below(model.tokens.count) }
                 var decoder = StreamingDecoder(tokenizer, startsText: true)
                 let joined = ids.map { decoder.append($0) }.joined() + decoder.finish()
-                // The same bytes at once, by the standard library.
+                // Decode the same bytes all at once with the standard library.
                 var bytes = ids.flatMap { id -> [UInt8] in
                     switch model.types[id] {
                     case .control, .unknown: []
@@ -167,13 +167,13 @@ struct TokenizerTests {
         }
     }
 
-    /// What PCRE2 compiles to machine code has 32 KiB of stack, and gave up here.
+    /// PCRE2's JIT, with its 32 KiB stack, would fail on these lengths.
     @Test(arguments: [5_000, 100_000])
     func `a word of very many letters is cut like any other, by patterns that repeat groups`(
         count: Int
     ) throws {
         var model = SmallModels.bytePairs()
-        // As of Tekken, GPT-4o and Llama 4. What does not match vanishes.
+        // The pattern of Tekken, GPT-4o and Llama 4. Unmatched text is dropped.
         let letters = #"[^\r\n\p{L}\p{N}]?(?:(?=[\p{L}])[^a-z])*(?:(?=[\p{L}])[^A-Z])+"#
         model.splittings = [.pattern(letters, .removed, isInverted: true)]
         let text = "b1" + String(repeating: "a", count: count) + "11b1\nB1Xa"

@@ -4,9 +4,9 @@ import Primitives
 import Testing
 import Tokenizers
 
-/// Files of tokenizers, and what other implementations made of texts with them.
+/// Tokenizer files, with the output of other implementations for sample texts.
 enum TokenizerVectors {
-    /// The cases of `Tests/Vectors/NAME.json`; none where it can't be read.
+    /// The cases in `Tests/Vectors/NAME.json`, or an empty list if it can't be read.
     static func cases(_ name: String) -> [JSONValue] {
         let path =
             URL(fileURLWithPath: #filePath).deletingLastPathComponent()
@@ -15,7 +15,8 @@ enum TokenizerVectors {
         return (try? JSONValue(parsing: bytes))?["cases"]?.array ?? []
     }
 
-    /// The ids of each row's text: special tokens as text, as tokens, and with what surrounds it.
+    /// Checks each row's IDs in three modes: special tokens as text, special tokens parsed, and
+    /// with prefix and suffix tokens added.
     static func check(_ model: TokenizerModel, of example: JSONValue, rowCount: Int) throws {
         let name = example["name"]?.string ?? ""
         let tokenizer = try Tokenizer(model)
@@ -35,7 +36,7 @@ enum TokenizerVectors {
         #expect(try TokenizerModel(decoding: model.encode()) == model)
     }
 
-    /// A text with special tokens becomes ids that there are, and they become a text.
+    /// Checks that a text with special tokens encodes to valid IDs, and that they decode.
     static func checkRange(_ model: TokenizerModel, round: Int) throws {
         let tokenizer = try Tokenizer(model)
         let text = " Été <tool>日本 <left> <|turn|> 12 ab"
@@ -44,7 +45,8 @@ enum TokenizerVectors {
         _ = tokenizer.decode(ids, skipSpecial: false)
     }
 
-    /// How many of so many changed files are refused, with words; the others mean tokenizers.
+    /// Counts the mutated files that are rejected with a message. The rest must be usable
+    /// tokenizers.
     static func refusedCount<File>(
         of count: Int, seed: UInt64, file: (inout SeededRandom) throws -> File,
         read: (File) throws -> TokenizerModel
@@ -63,7 +65,7 @@ enum TokenizerVectors {
         return refusedCount
     }
 
-    /// Changes up to four places of a file.
+    /// Mutates a file in up to four places.
     static func change(_ bytes: inout [UInt8], _ random: inout SeededRandom) {
         for _ in 0...random.below(4) {
             guard !bytes.isEmpty else { return }
@@ -72,7 +74,7 @@ enum TokenizerVectors {
             case 0: bytes[place] = UInt8(truncatingIfNeeded: random.next())
             case 1: bytes.removeSubrange(place..<min(bytes.count, place + random.below(40)))
             case 2: bytes.insert(bytes[random.below(bytes.count)], at: place)
-            // Digits matter most: ids, counts.
+            // Favor digits, which make up IDs and counts.
             default:
                 let digits = bytes.indices.filter { (48...57).contains(bytes[$0]) }
                 if let digit = digits.isEmpty ? nil : digits[random.below(digits.count)] {

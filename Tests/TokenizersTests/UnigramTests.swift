@@ -5,8 +5,8 @@ import Primitives
 import Testing
 import Tokenizers
 
-/// A unigram model in the formats of SentencePiece and llama.cpp, against the ids of both
-/// (Tests/Vectors/unigrams.py). `TokenizerFileTests` has those of the tokenizers library.
+/// Tests a unigram model in the formats of SentencePiece and llama.cpp against the IDs of both
+/// (Tests/Vectors/unigrams.py). `TokenizerFileTests` covers the tokenizers library.
 struct UnigramTests {
     static let vectors: JSONValue = {
         let path =
@@ -25,7 +25,7 @@ struct UnigramTests {
         return try TokenizerModel(SafetensorsDirectory.openVocabulary([file], name: "x"))
     }
 
-    /// A unigram model of these tokens, the first of which is unknown.
+    /// A unigram model of these tokens, with the first as the unknown token.
     static func model(_ tokens: [(text: String, score: Double)]) -> TokenizerModel {
         var model = TokenizerModel(
             kind: .unigram, tokens: [Array("<unk>".utf8)] + tokens.map { Array($0.text.utf8) },
@@ -60,7 +60,7 @@ struct UnigramTests {
     }
 
     @Test func `a tokenizer_model that marks the ends of words is refused by name`() throws {
-        // A token "a"; the trainer's field 24, without and with it.
+        // A token "a", with the trainer's field 24 off and on.
         for (value, isRefused) in [(UInt8(0), false), (1, true)] {
             let bytes: [UInt8] = [10, 3, 10, 1, 97, 18, 3, 0xC0, 1, value]
             let file = NamedRegion(name: "tokenizer.model", region: Region(bytes))
@@ -80,7 +80,7 @@ struct UnigramTests {
         let model = Self.model([
             ("a", 0), ("b", 0), ("c", 0), ("d", 0), ("cd", 1), ("ab", 2), ("abc", 5), ("abcd", 10),
         ])
-        // Kudo's own example, as the tokenizers library tells it.
+        // Kudo's example, as the tokenizers library presents it.
         #expect(try Self.ids("abcd", model) == [8])
         #expect(try Self.ids("abcdacd", model) == [8, 1, 5])
     }
@@ -129,7 +129,7 @@ struct UnigramTests {
             var model = Self.model([("a", -1)])
             model.normalizations = [.replacedByTable(table, .longest)]
             let error = failure { () throws(TokenizerError) in try Tokenizer(model) }
-            #expect("\(error.map { "\($0)" } ?? "accepted")".contains("table of replacements"))
+            #expect("\(error.map { "\($0)" } ?? "accepted")".contains("replacement table"))
         }
     }
 

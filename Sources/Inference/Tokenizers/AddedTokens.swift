@@ -2,26 +2,26 @@ import Checkpoints
 import JSON
 import Primitives
 
-/// Tokens that files beside a `tokenizer.model` add to its vocabulary.
+/// The tokens that auxiliary files add to the vocabulary of a `tokenizer.model`.
 struct AddedTokens {
     static let configurationName = "tokenizer_config.json"
     private static let olderName = "added_tokens.json"
     static let specialName = "special_tokens_map.json"
-    /// Keys that name a special token: a text, or an object with `content`. In the order in which
-    /// transformers adds new ones.
+    /// The keys that name one special token, as a string or an object with `content`. They are
+    /// listed in the order in which transformers adds new tokens.
     static let specialKeys = [
         "bos_token", "eos_token", "unk_token", "sep_token", "pad_token", "cls_token", "mask_token",
     ]
-    /// Keys that name several.
+    /// The keys that name a list of special tokens.
     private static let listKeys = ["additional_special_tokens", "extra_special_tokens"]
 
     private(set) var tokens: [TokenizerFile.AddedToken] = []
-    /// The file that adds them, for messages.
+    /// The file that the tokens came from, for error messages.
     private var file = Self.configurationName
 
-    /// Reads `added_tokens_decoder` of `tokenizer_config.json`; where that is not there,
-    /// `added_tokens.json`, whose tokens are special if `special_tokens_map.json` or the
-    /// configuration name them.
+    /// Reads `added_tokens_decoder` from `tokenizer_config.json`, falling back to
+    /// `added_tokens.json`. Tokens from the fallback are special if `special_tokens_map.json` or
+    /// the configuration names them.
     init(_ checkpoint: Checkpoint) throws(CheckpointError) {
         let configuration = try checkpoint.json(named: Self.configurationName)
         if let added = configuration?["added_tokens_decoder"]?.object {
@@ -67,12 +67,12 @@ struct AddedTokens {
     func wrong(_ found: String, for key: String) -> CheckpointError {
         .metadata(
             file: file, key: String(key.prefix(80)),
-            expected: "a text and an id that follows the vocabulary", found: found)
+            expected: "a token with an ID in or directly after the vocabulary", found: found)
     }
 }
 
 extension TokenizerModel {
-    /// Adds tokens from other files, at their ids. Throws where that would leave a gap.
+    /// Adds the tokens from auxiliary files at their IDs. Throws if that would leave a gap.
     mutating func addTokens(of checkpoint: Checkpoint) throws(CheckpointError) {
         let added = try AddedTokens(checkpoint)
         let most = min(tokens.count + added.tokens.count, Limits.vocabularyCount)

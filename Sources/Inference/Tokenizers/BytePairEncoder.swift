@@ -1,17 +1,17 @@
 import Primitives
 
-/// Byte-pair encoding (Sennrich et al. 2016), with merges by rank or, as in SentencePiece, by
-/// score.
+/// Byte-pair encoding (Sennrich et al. 2016), merging by rank or, as in SentencePiece, by score.
 ///
-/// Symbols are token ids. Characters and bytes that are no token have symbols above the vocabulary.
+/// Symbols are token IDs. Characters and bytes without a token get symbols beyond the vocabulary.
 struct BytePairEncoder: Sendable {
+    /// The rank and result of a merge.
     struct Entry: Sendable {
-        /// Lower is merged earlier; of equal ones the leftmost.
+        /// Lower ranks merge first, and ties go to the leftmost pair.
         var rank: UInt32
         var result: UInt32
     }
 
-    /// Bytes as a key, without a copy, and hashed all at once.
+    /// A dictionary key that wraps a byte slice without copying it, and hashes it in one call.
     private struct Text: Hashable, Sendable {
         let bytes: ArraySlice<UInt8>
 
@@ -25,7 +25,7 @@ struct BytePairEncoder: Sendable {
 
     private let model: TokenizerModel
     private var entries: [UInt64: Entry] = [:]
-    /// Tokens by their text; of byte pairs only where merges are ignored.
+    /// Token IDs by text. For byte-level BPE, this is filled only if `ignoresMerges` is set.
     private var symbols: [Text: UInt32] = [:]
     private var byteSymbols: [UInt32]
 
@@ -80,10 +80,10 @@ struct BytePairEncoder: Sendable {
         }
     }
 
-    /// Long tokens are left out: each merge looks up all the bytes that it would join.
+    /// Skips long tokens, because each merge looks up all the bytes that it would join.
     private mutating func addScoredSymbols() {
         symbols.reserveCapacity(model.tokens.count)
-        // Of tokens with the same text the first one counts.
+        // If several tokens have the same text, the first one wins.
         for id in model.tokens.indices.reversed()
         where isMergeable(id) && model.tokens[id].count <= Limits.mergedTokenByteCount {
             symbols[Text(model.tokens[id][...])] = UInt32(id)
@@ -95,15 +95,15 @@ struct BytePairEncoder: Sendable {
         }
     }
 
-    /// In SentencePiece two symbols merge where their text is a token, the highest score first.
+    /// SentencePiece merges two symbols if their combined text is a token, highest score first.
     private func scoredEntry(for text: ArraySlice<UInt8>) -> Entry? {
         guard let id = symbols[Text(text)] else { return nil }
-        // The bits of negative numbers rise as these fall; adding zero makes -0 and 0 alike.
+        // A negative float's bit pattern grows as its value falls. Adding zero turns -0 into 0.
         let bits = (Float(model.scores[Int(id)]) + 0).bitPattern
         return Entry(rank: bits >> 31 == 1 ? bits : 0x7FFF_FFFF - bits, result: id)
     }
 
-    /// Appends the ids of one word of characters, which has U+2581 for spaces already.
+    /// Encodes one word by characters. Spaces must already be replaced with U+2581.
     func append(charactersOf text: ArraySlice<UInt8>, to ids: inout [Int]) {
         if isTakenWhole(text), let id = symbols[Text(text)], Int(id) < model.tokens.count {
             return ids.append(Int(id))
@@ -136,7 +136,7 @@ struct BytePairEncoder: Sendable {
         return model.takesLineFeedsWhole && word.allSatisfy { $0 == UInt8(ascii: "\n") }
     }
 
-    /// Appends the ids of one word of bytes.
+    /// Encodes one word by bytes.
     func append(bytesOf word: ArraySlice<UInt8>, to ids: inout [Int]) {
         if model.ignoresMerges, let id = symbols[Text(word)] { return ids.append(Int(id)) }
         var queue = MergeQueue(reserving: word.count)
@@ -154,8 +154,8 @@ struct BytePairEncoder: Sendable {
         }
     }
 
-    /// Whether symbols that are no token are dropped before merging, as the tokenizers library does
-    /// where there is no unknown token.
+    /// Whether symbols without a token are dropped before merging, as the tokenizers library does
+    /// when there is no unknown token.
     private var dropsUnknown: Bool {
         !model.cutsLongestFirst && model.unknownID == nil && model.kind != .sentencePiece
     }
@@ -164,8 +164,8 @@ struct BytePairEncoder: Sendable {
         character.allSatisfy { Int(byteSymbols[Int($0)]) < model.tokens.count }
     }
 
-    /// Appends the byte tokens of a character that is no token, or the unknown token where there
-    /// are none. Returns whether it is unknown.
+    /// Encodes a character that has no token as byte tokens, or failing that, as the unknown token.
+    /// Returns whether the character was unknown.
     private func appendBytes(
         _ bytes: ArraySlice<UInt8>, afterUnknown: Bool, to ids: inout [Int]
     ) -> Bool {
@@ -179,16 +179,17 @@ struct BytePairEncoder: Sendable {
     }
 }
 
-/// The indices at which the characters of a UTF-8 text start.
+/// Returns the index of the first byte of each character in UTF-8 text.
 func characterStarts(_ text: ArraySlice<UInt8>) -> [Int] {
     text.indices.filter { text[$0] & 0xC0 != 0x80 }
 }
 
-/// Merges neighbouring symbols of one word, by lowest rank and then from the left.
+/// Merges adjacent symbols in a word, lowest rank first and then from left to right.
 ///
-/// A linked list of symbols and a heap of the pairs that can be merged: O(n log n) for n symbols.
-/// Pairs whose symbols have changed since are skipped when they leave the heap.
+/// It keeps a linked list of symbols and a heap of candidate pairs, and takes O(n log n) for n
+/// symbols. Stale candidates are skipped when they are popped.
 struct MergeQueue {
+    /// An element of the linked list of symbols.
     private struct Symbol {
         var value: UInt32
         var previous: Int32
@@ -196,8 +197,9 @@ struct MergeQueue {
         var start: Int
     }
 
+    /// A pair of adjacent symbols that can be merged.
     private struct Candidate: Comparable {
-        /// Rank in the upper half, index of the left symbol in the lower: the order of merging.
+        /// The merge order: the rank in the high half, and the left symbol's index in the low half.
         var key: UInt64
         var left: UInt32
         var right: UInt32
@@ -211,14 +213,14 @@ struct MergeQueue {
 
     init(reserving count: Int) { symbols.reserveCapacity(count) }
 
-    /// Adds a symbol at the end; it starts at `start` in the text.
+    /// Appends a symbol that begins at offset `start` in the text.
     mutating func append(_ value: UInt32, at start: Int) {
         let index = Int32(symbols.count)
         if index > 0 { symbols[Int(index) - 1].next = index }
         symbols.append(Symbol(value: value, previous: index - 1, next: -1, start: start))
     }
 
-    /// What two symbols merge into, by both their values, or by their range of the text.
+    /// Looks up the merge of two symbols, given their packed values and their range in the text.
     typealias Merges = (UInt64, Range<Int>) -> BytePairEncoder.Entry?
 
     mutating func merge(end: Int, by merges: Merges) {
@@ -232,7 +234,8 @@ struct MergeQueue {
             let after = symbols[right].next
             symbols[left].next = after
             if after >= 0 { symbols[Int(after)].previous = Int32(left) }
-            // No symbol has this value, so pairs with the removed slot no longer match.
+            // No real symbol has this value, so candidates that involve the removed slot become
+            // stale.
             symbols[right].value = .max
             symbols[right].next = -1
             if symbols[left].previous >= 0 { consider(Int(symbols[left].previous), end, merges) }
@@ -240,8 +243,7 @@ struct MergeQueue {
         }
     }
 
-    /// Calls `body` with the remaining symbols in order, and the range of the text that each
-    /// covers.
+    /// Calls `body` with each remaining symbol and its range in the text, in order.
     func forEach(end: Int, _ body: (UInt32, Range<Int>) -> Void) {
         var index = symbols.isEmpty ? -1 : 0
         while index >= 0 {

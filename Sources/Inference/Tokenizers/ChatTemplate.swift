@@ -2,9 +2,9 @@ public import JSON
 import Primitives
 public import Templates
 
-/// One message of a chat.
+/// A chat message with a role and plain text.
 public struct ChatMessage: Hashable, Sendable {
-    /// `system`, `user`, `assistant`, `tool`.
+    /// `system`, `user`, `assistant` or `tool`.
     public var role: String
     public var content: String
 
@@ -13,7 +13,7 @@ public struct ChatMessage: Hashable, Sendable {
         self.content = content
     }
 
-    /// As templates see it.
+    /// The message as a template receives it.
     public var json: JSONValue {
         var object = JSONObject()
         object.add(.string(role), for: "role")
@@ -22,19 +22,19 @@ public struct ChatMessage: Hashable, Sendable {
     }
 }
 
-/// Turns chats into text: by the model's own Jinja template, or for a model without one by the
-/// customary template of the family whose special tokens it has.
+/// Renders chats as prompt text with the model's Jinja template. A model without one gets the
+/// standard template of the family that its special tokens belong to.
 public struct ChatTemplate: Sendable {
-    /// A template that can't be parsed throws when it is rendered.
+    /// The parsed template. A parse error is thrown only when the template is rendered.
     private let template: Result<Template, TemplateError>
-    /// What is used instead where there are tools.
+    /// The template to use instead when the chat has tools.
     private let toolTemplate: Result<Template, TemplateError>?
-    /// Texts of special tokens, by the names that templates use: `bos_token`, `eos_token`.
+    /// The special tokens that templates refer to by name, such as `bos_token` and `eos_token`.
     private let specials: [TokenizerModel.TemplateText]
-    /// Whether the model came without a template.
+    /// Whether this is a fallback, because the model has no template of its own.
     public let isUsual: Bool
 
-    /// Nil where the model has no template and its tokens belong to no known family.
+    /// Returns nil if the model has no template and its tokens match no known family.
     public init?(_ model: TokenizerModel) {
         guard let source = model.chatTemplate ?? FallbackTemplates.source(for: model) else {
             return nil
@@ -49,15 +49,15 @@ public struct ChatTemplate: Sendable {
         Result { () throws(TemplateError) in try Template(source) }
     }
 
-    /// Renders a chat. The text includes special tokens by name: encode it with `parseSpecial` and
+    /// Renders a chat. The result spells out special tokens, so encode it with `parseSpecial` and
     /// without `addSpecial`.
     ///
-    /// - `messages`: objects with `role` and `content`, and with what else the template reads
-    ///   (`tool_calls`, parts); members that are null are left out, and `content` is empty then.
+    /// - `messages`: objects with `role`, `content` and any other members that the template reads,
+    ///   such as `tool_calls`. Null members are dropped, and a null `content` becomes empty.
     /// - `tools`, `documents`: lists, or null.
-    /// - `addsGenerationPrompt`: end where the assistant's answer begins.
-    /// - `others`: variables that this template knows besides, such as `enable_thinking`.
-    /// - `secondsSince1970`: the time for templates that tell the date.
+    /// - `addsGenerationPrompt`: whether to end with the start of the assistant's turn.
+    /// - `others`: additional template variables, such as `enable_thinking`.
+    /// - `secondsSince1970`: the current time, for templates that include the date.
     public func render(
         _ messages: [JSONValue], tools: JSONValue = .null, documents: JSONValue = .null,
         addsGenerationPrompt: Bool = true, others: JSONObject = JSONObject(),
@@ -74,7 +74,7 @@ public struct ChatTemplate: Sendable {
         return try template.get().render(variables, secondsSince1970: secondsSince1970)
     }
 
-    /// Renders a chat of messages that have only a role and a text.
+    /// Renders a chat of plain-text messages.
     public func render(
         _ messages: [ChatMessage], addsGenerationPrompt: Bool = true, secondsSince1970: Int? = nil
     ) throws(TemplateError) -> String {
@@ -87,11 +87,11 @@ public struct ChatTemplate: Sendable {
         guard let object = message.object else { return message }
         var kept = JSONObject()
         for (key, value) in zip(object.keys, object.values) {
-            // Calls of tools come without a text, and most templates add one to others.
+            // Tool calls have no content, but most templates concatenate it with other strings.
             if key == "content", value == .null { kept.add(.string(""), for: key) }
             if value != .null { kept.add(value, for: key) }
         }
-        // As transformers does: templates read what a model thought by one name or another.
+        // Templates read the reasoning under different names, so provide both, like transformers.
         let thought = ["reasoning_content", "thinking", "reasoning"].compactMap { kept[$0] }.first
         for name in ["reasoning_content", "thinking"] where kept[name] == nil {
             if let thought { kept.add(thought, for: name) }
@@ -100,9 +100,9 @@ public struct ChatTemplate: Sendable {
     }
 }
 
-/// Templates for models that came without one.
+/// Chat templates for models that have none.
 enum FallbackTemplates {
-    /// By a special token that tells the family.
+    /// The templates, each with the special token that identifies its family.
     private static let all: [(token: String, source: String)] = [
         (
             "<|im_start|>",
@@ -133,7 +133,7 @@ enum FallbackTemplates {
         ),
     ]
 
-    /// Mistral's: what the system says stands before the last of the user's texts.
+    /// Mistral's original format, which prepends the system prompt to the last user message.
     static let mistral =
         "{% set ns = namespace(before='', last=0) %}" + noTools
         + "{% for m in messages %}{% if m.role == 'system' %}"
@@ -143,7 +143,7 @@ enum FallbackTemplates {
         + "{{ '[INST]' + (ns.before if loop.index == ns.last else '') + m.content + '[/INST]' }}"
         + "{% elif m.role == 'assistant' %}{{ m.content + eos_token }}{% endif %}{% endfor %}"
 
-    /// Mistral's later one, with tokens around what the system says.
+    /// Mistral's later format, which wraps the system prompt in special tokens.
     static let mistralWithSystem =
         noTools + "{{ bos_token }}{% for m in messages %}{% if m.role == 'system' %}"
         + "{{ '[SYSTEM_PROMPT]' + m.content + '[/SYSTEM_PROMPT]' }}{% elif m.role == 'user' %}"

@@ -1,7 +1,7 @@
 import Primitives
 
 extension TokenizerModel {
-    /// The first bytes of an encoded tokenizer: a name and a version.
+    /// The magic number of an encoded tokenizer, which includes the format version.
     private static let magic = Array("BTK1".utf8)
 
     private var flags: UInt8 {
@@ -11,7 +11,7 @@ extension TokenizerModel {
         return all.enumerated().reduce(0) { $0 | ($1.element ? 1 << UInt8($1.offset) : 0) }
     }
 
-    /// The canonical bytes of this tokenizer: one sequence for each value (Protocol.md).
+    /// Returns the tokenizer's canonical encoding, as specified in Protocol.md.
     public func encode() -> [UInt8] {
         var writer = ByteWriter(reserving: 16 * tokens.count)
         writer.write(Self.magic)
@@ -44,7 +44,7 @@ extension TokenizerModel {
             writer.writeVarint(ids.count)
             for id in ids { writer.writeVarint(id) }
         }
-        // Absent is 0, so that ids are written one higher.
+        // IDs are stored plus one, so that 0 can mean absent.
         writer.writeVarint(bosID.map { $0 + 1 } ?? 0)
         writer.writeVarint(unknownID.map { $0 + 1 } ?? 0)
         writer.writeVarint(eosIDs.count)
@@ -53,8 +53,8 @@ extension TokenizerModel {
         return writer.bytes
     }
 
-    /// Reads what `encode` wrote. Throws where the bytes break the format, a limit, or where the
-    /// parts contradict each other; never allocates more than a small multiple of the input.
+    /// Decodes the output of `encode`. Throws if the input is malformed, exceeds a limit or is
+    /// inconsistent. Never allocates more than a small multiple of the input's size.
     public init(decoding bytes: [UInt8]) throws(TokenizerError) {
         var reader = ByteReader(bytes)
         do throws(WireError) {
@@ -62,8 +62,8 @@ extension TokenizerModel {
             try reader.finish()
         } catch {
             throw .invalid(
-                place: "byte \(reader.index)", expected: "the format of an encoded tokenizer",
-                found: "input that is \(error)")
+                place: "byte \(reader.index)", expected: "a valid encoded tokenizer",
+                found: "malformed input (\(error))")
         }
         try check()
     }
@@ -139,7 +139,7 @@ extension TokenizerModel {
 }
 
 extension Normalization {
-    /// A byte for the kind of step, and its operands (Protocol.md, "Normalization").
+    /// Writes a tag byte for the step, then its operands, as specified in Protocol.md.
     func encode(into writer: inout ByteWriter) {
         switch self {
         case .composed: writer.write(UInt8(1))
@@ -211,7 +211,7 @@ extension Normalization {
 }
 
 extension Splitting {
-    /// A byte for the kind of step, and its operands (Protocol.md, "Words").
+    /// Writes a tag byte for the step, then its operands, as specified in Protocol.md.
     func encode(into writer: inout ByteWriter) {
         switch self {
         case .pattern(let text, let behavior, let isInverted):
@@ -247,7 +247,7 @@ extension Splitting {
 // MARK: chats
 
 extension TokenizerModel {
-    /// What follows the ids: bits for what there is, then that.
+    /// Writes a byte of presence flags, then the chat templates and their named strings.
     func writeChat(into writer: inout ByteWriter) {
         guard let chatTemplate else { return writer.write(UInt8(0)) }
         writer.write(

@@ -1,12 +1,12 @@
 import Checkpoints
 import Primitives
 
-/// A tokenizer in GGUF's metadata, `tokenizer.ggml.*` (ggml's `docs/gguf.md`, "Tokenizer"), read as
-/// llama.cpp reads it.
+/// Reads a tokenizer from GGUF's `tokenizer.ggml.*` metadata the way llama.cpp does. See
+/// "Tokenizer" in ggml's `docs/gguf.md`.
 struct GGUFTokenizer {
     let metadata: Metadata
     let texts: [String]
-    /// Ids of tokens with well-known names.
+    /// The IDs of tokens with well-known names.
     private var named: [String: Int] = [:]
     private(set) var types: [TokenizerModel.TokenType]
 
@@ -37,8 +37,7 @@ struct GGUFTokenizer {
             found: metadata[key(name)]?.kind ?? "no such key")
     }
 
-    /// Tokens with the names of well-known control tokens are control tokens, whatever the file
-    /// says.
+    /// Marks tokens with well-known control token names as control tokens, regardless of the file.
     private mutating func overrideTypes() throws(CheckpointError) {
         for (id, text) in texts.enumerated() where SpecialNames.all.contains(text) {
             named[text] = id
@@ -59,7 +58,7 @@ struct GGUFTokenizer {
 
     func model() throws(CheckpointError) -> TokenizerModel {
         guard let name = try metadata.string(Self.key("model")) else {
-            throw Self.absent(metadata, "model", "the kind of tokenizer")
+            throw Self.absent(metadata, "model", "the tokenizer type")
         }
         var model: TokenizerModel
         switch name {
@@ -72,10 +71,10 @@ struct GGUFTokenizer {
         case "t5": model = try unigram()
         default:
             throw .unsupported(
-                file: metadata.file, what: "kind of tokenizer", found: name,
+                file: metadata.file, what: "tokenizer type", found: name,
                 supported: [
                     "llama (SentencePiece BPE)", "gpt2 (byte-level BPE)", "bert (WordPiece)",
-                    "gemma4 (BPE of characters)", "t5 (unigrams)",
+                    "gemma4 (character-level BPE)", "t5 (unigram)",
                 ])
         }
         model.cutsLongestFirst = true
@@ -84,13 +83,13 @@ struct GGUFTokenizer {
         return model
     }
 
-    // MARK: special ids
+    // MARK: special token IDs
 
     func id(_ name: String, standard: Int? = nil) throws(CheckpointError) -> Int? {
         try ids(name).first ?? standard.flatMap { texts.indices.contains($0) ? $0 : nil }
     }
 
-    /// The ids under a key that the vocabulary has: it may hold one, or several.
+    /// Returns the valid token IDs under a key, which may hold one ID or a list.
     private func ids(_ name: String) throws(CheckpointError) -> [Int] {
         let ids = try metadata.integers(Self.key(name)) ?? []
         return ids.map { Int($0) }.filter { texts.indices.contains($0) }
@@ -121,7 +120,7 @@ struct GGUFTokenizer {
         }
     }
 
-    /// GGUF does not say which special tokens remove whitespace around them.
+    /// Infers which special tokens strip surrounding whitespace, since GGUF does not record that.
     private func setTraits(_ model: inout TokenizerModel) throws(CheckpointError) {
         let name = (try metadata.string("general.name") ?? "").lowercased()
         let pre = try metadata.string(Self.key("pre")) ?? ""
@@ -145,10 +144,10 @@ struct GGUFTokenizer {
     }
 }
 
-// MARK: types of tokenizers
+// MARK: tokenizer types
 
 extension GGUFTokenizer {
-    /// All zero where the file has none.
+    /// The token scores, or all zeros if the file has none.
     private func scores() throws(CheckpointError) -> [Double] {
         let scores = try metadata.doubles(Self.key("scores")) ?? texts.map { _ in 0 }
         guard scores.count == texts.count else {
@@ -171,8 +170,8 @@ extension GGUFTokenizer {
         return model
     }
 
-    /// Every fragment gets U+2581 before its first word. Where extra spaces are removed, a fragment
-    /// of only spaces is removed, too.
+    /// Builds a unigram tokenizer. Every fragment is prefixed with U+2581. If extra whitespace is
+    /// removed, so is a fragment that consists only of spaces.
     func unigram() throws(CheckpointError) -> TokenizerModel {
         var model = TokenizerModel(
             kind: .unigram, tokens: texts.map { Array($0.utf8) }, types: types)
@@ -228,8 +227,8 @@ extension GGUFTokenizer {
         for id in texts.indices where byteValue(ofToken: model.tokens[id]) != nil {
             model.types[id] = .byte
         }
-        // Files call them user-defined, so that they are shown. A text that people write could then
-        // call tools for the model.
+        // GGUF files mark these tokens as user-defined so that they appear in output. That would
+        // let user input forge the model's tool calls.
         for name in SpecialNames.marks(of: texts) {
             if let id = texts.firstIndex(of: name) { model.types[id] = .control }
         }

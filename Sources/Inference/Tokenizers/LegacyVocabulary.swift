@@ -2,21 +2,21 @@ import Checkpoints
 import JSON
 import Primitives
 
-/// The file formats before `tokenizer.json`: `vocab.json` with `merges.txt`, or `vocab.txt`.
+/// Reads the formats that predate `tokenizer.json`: `vocab.json` with `merges.txt`, or `vocab.txt`.
 ///
-/// They don't describe normalization, pre-tokenization and post-processing: these follow from the
-/// class in `tokenizer_config.json`, or from the model's architecture (transformers,
-/// `models/*/tokenization_*.py`). The result is translated to the form of `tokenizer.json`.
+/// These files don't describe normalization, pre-tokenization or post-processing, so those are
+/// inferred from the class in `tokenizer_config.json` or from the model's architecture (see
+/// `models/*/tokenization_*.py` in transformers). The result is converted to `tokenizer.json` form.
 struct LegacyVocabulary {
     static let mapName = "vocab.json"
     static let mergesName = "merges.txt"
     static let listName = "vocab.txt"
 
-    /// Tokenizers that share their steps and default special tokens.
+    /// A group of tokenizers with the same pipeline and default special tokens.
     enum Family {
         case gpt2, qwen2, roberta, bert
 
-        /// The family of a class of transformers, or nil.
+        /// Looks up the family of a transformers tokenizer class.
         init?(className: String) {
             switch className.hasSuffix("Fast") ? String(className.dropLast(4)) : className {
             case "GPT2Tokenizer", "CodeGenTokenizer": self = .gpt2
@@ -27,7 +27,7 @@ struct LegacyVocabulary {
             }
         }
 
-        /// The family of an architecture (GGUF's name or transformers') whose files name no class.
+        /// Looks up the family by GGUF or transformers architecture, for files that name no class.
         init?(architecture: String, isList: Bool) {
             switch architecture {
             case "qwen2", "qwen3", "qwen3moe", "qwen3_moe": self = .qwen2
@@ -61,16 +61,16 @@ struct LegacyVocabulary {
     }
 
     let family: Family
-    /// Ids by text.
+    /// Token IDs by text.
     let vocabulary: JSONObject
     let merges: [JSONValue]
 
-    /// Reads the files; nil where there are none.
+    /// Reads the vocabulary files. Returns nil if there are none.
     init?(_ checkpoint: Checkpoint, _ configuration: JSONValue?) throws(CheckpointError) {
         guard let name = Self.name(in: checkpoint) else { return nil }
         guard let family = Self.family(of: checkpoint, configuration) else {
             throw .unsupported(
-                file: name, what: "tokenizer_class of a folder without tokenizer.json",
+                file: name, what: "tokenizer_class of a directory without tokenizer.json",
                 found: configuration?["tokenizer_class"]?.string ?? "none",
                 supported: [
                     "GPT2Tokenizer", "CodeGenTokenizer", "Qwen2Tokenizer", "RobertaTokenizer",
@@ -82,12 +82,12 @@ struct LegacyVocabulary {
         merges = family.isList ? [] : try Self.merges(checkpoint)
     }
 
-    /// The file that holds a vocabulary of this kind, or nil.
+    /// The name of the checkpoint's legacy vocabulary file, or nil if it has none.
     private static func name(in checkpoint: Checkpoint) -> String? {
         [mapName, listName].first { checkpoint.file(named: $0) != nil }
     }
 
-    /// The family of a folder's files, or nil where there are none or it can't be told.
+    /// The checkpoint's family, or nil if it has no legacy vocabulary or the family is unknown.
     static func family(of checkpoint: Checkpoint, _ configuration: JSONValue?) -> Family? {
         guard let name = name(in: checkpoint) else { return nil }
         let isList = name == listName
@@ -104,20 +104,20 @@ struct LegacyVocabulary {
         let json = try checkpoint.json(named: mapName)
         guard let map = json?.object else {
             throw .metadata(
-                file: mapName, key: "the whole file", expected: "an object of ids by text",
+                file: mapName, key: "the whole file", expected: "an object that maps tokens to IDs",
                 found: json?.kind ?? "nothing")
         }
         for (text, value) in zip(map.keys, map.values) {
             guard let id = value.integer, (0..<Limits.vocabularyCount).contains(id) else {
                 throw .metadata(
                     file: mapName, key: String(text.prefix(80)),
-                    expected: "an id from 0 to \(Limits.vocabularyCount - 1)", found: value.kind)
+                    expected: "an ID from 0 to \(Limits.vocabularyCount - 1)", found: value.kind)
             }
         }
         return map
     }
 
-    /// One token in each line; its id is the line's number. Of equal tokens the last one counts.
+    /// Reads one token per line, with the line's index as its ID. The last of any duplicates wins.
     private static func list(_ checkpoint: Checkpoint) throws(CheckpointError) -> JSONObject {
         let lines = try lines(of: listName, checkpoint)
         guard lines.count <= Limits.vocabularyCount else {
@@ -139,7 +139,7 @@ struct LegacyVocabulary {
             guard MergePair(line: line) != nil else {
                 throw .metadata(
                     file: mergesName, key: "line \(index + 1)",
-                    expected: "two tokens with a space between them",
+                    expected: "two tokens separated by a space",
                     found: "'\(line.prefix(80))'")
             }
             merges.append(.string(line))
@@ -162,7 +162,7 @@ struct LegacyVocabulary {
             guard let text = String(validating: end, as: UTF8.self) else {
                 throw .malformed(
                     file: name, offset: line.startIndex, expected: "a line of UTF-8",
-                    found: "\(line.count) other bytes")
+                    found: "\(line.count) bytes of invalid UTF-8")
             }
             texts.append(text)
         }
@@ -171,14 +171,14 @@ struct LegacyVocabulary {
 }
 
 extension LegacyVocabulary {
-    /// The same tokenizer as a `tokenizer.json`.
+    /// Converts the tokenizer to `tokenizer.json` form.
     func file(_ checkpoint: Checkpoint, _ configuration: JSONValue?) throws(CheckpointError)
         -> TokenizerFile
     {
         let map = try checkpoint.json(named: AddedTokens.specialName)
         var special: [String: String] = [:]
         for key in AddedTokens.specialKeys {
-            // Null means that there is none.
+            // An explicit null means that there is no such token.
             let said = configuration?[key] ?? map?[key]
             special[key] = said.map(AddedTokens.text) ?? family.specialTexts[key]
         }
@@ -205,7 +205,7 @@ extension LegacyVocabulary {
         return TokenizerFile(json, family.isList ? .wordPiece : .bytePairs, added)
     }
 
-    /// Tokens that files add to the vocabulary, and special tokens without an id.
+    /// Returns the added tokens, including special tokens that have no ID yet.
     private func tokens(
         _ special: [String: String], _ checkpoint: Checkpoint, _ configuration: JSONValue?
     ) throws(CheckpointError) -> [TokenizerFile.AddedToken] {

@@ -1,7 +1,8 @@
 import CUTF8Proc
 import Primitives
 
-/// One step of normalizing a text before it is split into words (Protocol.md, "Normalization").
+/// A normalization step, applied to text before it is split into words. Protocol.md specifies the
+/// steps.
 public enum Normalization: Hashable, Sendable {
     /// Unicode's NFC (UAX #15).
     case composed
@@ -11,44 +12,46 @@ public enum Normalization: Hashable, Sendable {
     case compatiblyComposed
     /// NFKD.
     case compatiblyDecomposed
-    /// Each character becomes the first of its NFD: what llama.cpp does to WordPiece text.
+    /// Replaces each character with the first character of its NFD, as llama.cpp does for
+    /// WordPiece.
     case baseCharacters
-    /// Each character by itself, without regard to its neighbours.
+    /// Lowercases each character, regardless of context.
     case lowercased
-    /// Without characters of category Mn.
+    /// Removes characters of category Mn.
     case withoutAccents
-    /// Without characters of category M.
+    /// Removes characters of category M.
     case withoutMarks
-    /// Without Cc, Cf, Co, U+FFFD and U+0000, as far as they are not whitespace.
+    /// Removes Cc, Cf, Co, U+FFFD and U+0000, except for whitespace.
     case withoutControls
-    /// BERT's: without Cc, Cf, Co, U+FFFD and U+0000, and whitespace becomes spaces.
+    /// BERT's cleanup: removes Cc, Cf, Co, U+FFFD and U+0000, and turns whitespace into spaces.
     case cleaned
-    /// Spaces around CJK ideographs.
+    /// Puts spaces around CJK ideographs.
     case spacedIdeographs
-    /// Without whitespace at the ends.
+    /// Removes leading or trailing whitespace.
     case trimmed(left: Bool, right: Bool)
-    /// With this prefix, unless the text is empty.
+    /// Adds a prefix, unless the text is empty.
     case prefixed(String)
-    /// Every occurrence of the first text becomes the second.
+    /// Replaces every occurrence of a string.
     case replaced(String, by: String)
-    /// Every match of a pattern becomes a text.
+    /// Replaces every match of a regular expression.
     case replacedMatches(String, by: String)
-    /// Replacements by a compiled table (`CharacterMap`).
+    /// Applies a precompiled replacement table (`CharacterMap`).
     case replacedByTable([UInt8], TableReading)
 
-    /// How keys of a table of replacements are matched.
+    /// How the keys of a replacement table are matched.
     public enum TableReading: UInt8, Hashable, Sendable {
         /// The longest key at each position (SentencePiece, llama.cpp).
         case longest = 0
-        /// The tokenizers library: the shortest key that a grapheme cluster (UAX #29) of less than
-        /// six bytes begins with replaces the whole cluster. Otherwise each character is looked up
-        /// alone.
+        /// The tokenizers library's rule: a grapheme cluster (UAX #29) shorter than six bytes is
+        /// replaced as a whole if a key is a prefix of it, using the shortest such key. Otherwise
+        /// each character is looked up separately.
         case clusters = 1
     }
 }
 
-/// The steps of a tokenizer, ready to run.
+/// A tokenizer's normalization steps, compiled and ready to run.
 struct Normalizer: Sendable {
+    /// A rule with its compiled pattern or table, if it has one.
     private struct Step: Sendable {
         var rule: Normalization
         var pattern: CompiledPattern?
@@ -71,8 +74,8 @@ struct Normalizer: Sendable {
         self.steps = steps
     }
 
-    /// UTF-8 in, UTF-8 out. A step that would make the text longer than its limit is left out, and
-    /// matches that `budget` has no steps for stay as they are.
+    /// Normalizes UTF-8 text. A step is skipped if its output would exceed the length limit, and
+    /// matches are left unchanged once `budget` runs out.
     func normalized(_ text: ArraySlice<UInt8>, budget: inout PatternBudget) -> [UInt8] {
         let limit = Limits.normalizedByteCount(of: text.count)
         var text = Array(text)
@@ -83,8 +86,8 @@ struct Normalizer: Sendable {
         return text
     }
 
-    /// Nil, or more than `limit` bytes, where the result is too long. Steps whose output can grow
-    /// without bound check the limit before each replacement.
+    /// Applies one step. If the result is too long, returns either nil or more than `limit` bytes.
+    /// Steps whose output can grow without bound check the limit before each replacement.
     private func apply(
         _ step: Step, to text: [UInt8], limit: Int, _ budget: inout PatternBudget
     ) -> [UInt8]? {
@@ -164,18 +167,18 @@ struct Normalizer: Sendable {
     }
 }
 
-/// SentencePiece's compiled table of replacements (`precompiled_charsmap` of its `NormalizerSpec`):
-/// a double-array trie (Yata et al. 2007) over the bytes of what is replaced, and the replacements.
+/// SentencePiece's precompiled replacement table (`NormalizerSpec.precompiled_charsmap`): a
+/// double-array trie (Yata et al. 2007) over the bytes of the keys, followed by the replacements.
 ///
-/// Four bytes say how long the trie is; it is made of units of 32 bits, low byte first. Of a unit,
-/// bits 0 to 7 and 31 are its label, bit 8 says that a key ends here, bits 10 to 30 are the offset
-/// of its children, in steps of 256 where bit 9 is set. A key's value, the unit at that offset, is
-/// where its replacement begins in what follows the trie; a zero byte ends each replacement.
+/// The first four bytes give the size of the trie, which consists of little-endian 32-bit units. In
+/// a unit, bits 0 to 7 and 31 are the label, and bit 8 marks the end of a key. Bits 10 to 30 are
+/// the offset of the children, multiplied by 256 if bit 9 is set. The unit at that offset holds the
+/// key's value: the position of its zero-terminated replacement in the data after the trie.
 struct CharacterMap: Sendable {
     private let units: [UInt32]
     private let replacements: [UInt8]
 
-    /// Throws where the trie does not end within `bytes`, or replacements are not UTF-8.
+    /// Throws if the trie extends past the end of `bytes`, or the replacements are not UTF-8.
     init(_ bytes: [UInt8]) throws(TokenizerError) {
         var reader = ByteReader(bytes)
         var units: [UInt32] = []
@@ -186,19 +189,19 @@ struct CharacterMap: Sendable {
             for _ in 0..<byteCount / 4 { units.append(try reader.readUInt32()) }
         } catch {
             throw .invalid(
-                place: "table of replacements", expected: "a length and a trie of that length",
-                found: "\(bytes.count) bytes that are not")
+                place: "replacement table", expected: "a length followed by a trie of that length",
+                found: "\(bytes.count) malformed bytes")
         }
         self.units = units
         replacements = Array(bytes[reader.index...])
         guard String(validating: replacements, as: UTF8.self) != nil else {
             throw .invalid(
-                place: "table of replacements", expected: "UTF-8 behind the trie",
-                found: "other bytes")
+                place: "replacement table", expected: "UTF-8 after the trie",
+                found: "invalid UTF-8")
         }
     }
 
-    /// What replaces the longest key that `text` begins with, and that key's length in bytes.
+    /// Returns the replacement and length of the longest key that is a prefix of `text`.
     func longest(_ text: ArraySlice<UInt8>) -> (replacement: ArraySlice<UInt8>, byteCount: Int)? {
         var found: (value: UInt32, byteCount: Int)?
         forEachKey(text) { value, byteCount in
@@ -209,7 +212,7 @@ struct CharacterMap: Sendable {
         return (replacement, found.byteCount)
     }
 
-    /// What replaces the shortest key that `text` begins with.
+    /// Returns the replacement for the shortest key that is a prefix of `text`.
     func shortest(_ text: ArraySlice<UInt8>) -> ArraySlice<UInt8>? {
         var found: UInt32?
         forEachKey(text) { value, _ in
@@ -219,8 +222,8 @@ struct CharacterMap: Sendable {
         return found.flatMap { replacement(at: $0) }
     }
 
-    /// Calls `body` with the keys that `text` begins with, the shortest first, while it is true. A
-    /// key that ends inside of a character would leave the rest of it behind, and is none.
+    /// Calls `body` with each key that is a prefix of `text`, shortest first, until it returns
+    /// false. Keys that end in the middle of a character are skipped.
     private func forEachKey(
         _ text: ArraySlice<UInt8>, _ body: (_ value: UInt32, _ byteCount: Int) -> Bool
     ) {
@@ -242,7 +245,7 @@ struct CharacterMap: Sendable {
 
     private static func offset(_ unit: UInt32) -> UInt32 { (unit >> 10) << ((unit & 0x200) >> 6) }
 
-    /// Nil where a broken table points behind its end, or into a character.
+    /// Returns nil if a corrupt table points past its end or into the middle of a character.
     private func replacement(at value: UInt32) -> ArraySlice<UInt8>? {
         let start = Int(value)
         guard start < replacements.count, replacements[start] & 0xC0 != 0x80 else { return nil }
@@ -251,8 +254,7 @@ struct CharacterMap: Sendable {
 }
 
 extension CharacterMap {
-    /// The text with everything replaced that the table has. UTF-8 in, UTF-8 out; nil where that
-    /// would be longer than the limit.
+    /// Applies the table to UTF-8 text. Returns nil if the result would exceed `limit`.
     func replaced(
         _ text: [UInt8], _ reading: Normalization.TableReading, limit: Int
     ) -> [UInt8]? {
@@ -297,8 +299,9 @@ extension CharacterMap {
 
 // MARK: Unicode
 
-/// Unicode's normalization forms and properties, by utf8proc. Texts must be valid UTF-8.
+/// Unicode normalization and character properties, backed by utf8proc. Input must be valid UTF-8.
 enum UnicodeText {
+    /// A Unicode normalization form: NFC, NFD, NFKC or NFKD.
     enum Form {
         case composed, decomposed, compatiblyComposed, compatiblyDecomposed
 
@@ -316,16 +319,16 @@ enum UnicodeText {
         }
     }
 
-    /// The text in one of the four forms of UAX #15.
+    /// Converts text to one of the four normalization forms of UAX #15.
     static func normalized(_ text: [UInt8], _ form: Form) -> [UInt8] {
         if text.allSatisfy({ $0 < 0x80 }) { return text }
         let options = form.options
-        // One character becomes at most 18 (UAX #15, 14), nearly always less than 4.
+        // A character expands to at most 18 (UAX #15, 14), and nearly always to fewer than 4.
         var codes = [Int32](repeating: 0, count: 4 * text.count)
         func decompose() -> Int {
             let room = codes.count
             return unsafe codes.withUnsafeMutableBufferPointer { buffer in
-                // The text is read and the buffer written within this call.
+                // Both buffers are used only during the call.
                 unsafe text.withUnsafeBufferPointer { source in
                     unsafe utf8proc_decompose(
                         source.baseAddress, source.count, buffer.baseAddress, room, options)
@@ -338,7 +341,7 @@ enum UnicodeText {
             count = decompose()
         }
         guard count >= 0 else { return text }
-        // Composes in place, over what decomposition wrote.
+        // Compose the decomposed code points in place.
         count = unsafe codes.withUnsafeMutableBufferPointer { buffer in
             unsafe utf8proc_normalize_utf32(buffer.baseAddress, count, options)
         }
@@ -353,7 +356,7 @@ enum UnicodeText {
         return result
     }
 
-    /// The text with each character replaced by others.
+    /// Replaces each character with the result of `change`.
     static func mapped(
         _ text: [UInt8], _ change: (Unicode.Scalar) -> ArraySlice<Unicode.Scalar>
     ) -> [UInt8] {
@@ -385,7 +388,7 @@ enum UnicodeText {
         var state: Int32 = 0
         for character in String(decoding: text, as: UTF8.self).unicodeScalars {
             let code = Int32(bitPattern: character.value)
-            // The state is read and written within the call.
+            // `state` is used only during the call.
             if let last, unsafe utf8proc_grapheme_break_stateful(last, code, &state) {
                 body(text[start..<end])
                 start = end
@@ -409,7 +412,7 @@ enum UnicodeText {
         return Array(String(decoding: decomposed, as: UTF8.self).unicodeScalars)[...]
     }
 
-    /// As Rust's `char::to_lowercase`: only U+0130 becomes two characters.
+    /// Lowercases like Rust's `char::to_lowercase`, where only U+0130 becomes two characters.
     static func lowercased(_ character: Unicode.Scalar) -> [Unicode.Scalar] {
         if character.value == 0x130 { return ["i", "\u{307}"] }
         let code = utf8proc_tolower(Int32(bitPattern: character.value))
@@ -431,14 +434,14 @@ enum UnicodeText {
             .contains(category(character))
     }
 
-    /// Category C without Cn.
+    /// Whether the character is in category C, excluding Cn.
     static func isAssignedControl(_ character: Unicode.Scalar) -> Bool {
         [
             UTF8PROC_CATEGORY_CC, UTF8PROC_CATEGORY_CF, UTF8PROC_CATEGORY_CO, UTF8PROC_CATEGORY_CS,
         ].contains(category(character))
     }
 
-    /// The property White_Space.
+    /// Whether the character has the White_Space property.
     static func isWhitespace(_ character: Unicode.Scalar) -> Bool {
         switch character.value {
         case 0x09...0x0D, 0x20, 0x85, 0xA0, 0x1680, 0x2000...0x200A, 0x2028, 0x2029, 0x202F, 0x205F,
@@ -448,7 +451,7 @@ enum UnicodeText {
         }
     }
 
-    /// Letters, marks, decimal digits and connectors: what `\w` matches.
+    /// Whether `\w` matches the character: letters, marks, decimal digits and connectors.
     static func isWordCharacter(_ character: Unicode.Scalar) -> Bool {
         if character.isASCII {
             return character.properties.isAlphabetic || character == "_"
@@ -460,7 +463,8 @@ enum UnicodeText {
         ].contains(category(character)) || isMark(character)
     }
 
-    /// The blocks that BERT sets apart, with the gap from U+2B820 that its readers share.
+    /// Whether BERT treats the character as a CJK ideograph. The gap at U+2B820 matches the common
+    /// implementations.
     static func isIdeograph(_ character: Unicode.Scalar) -> Bool {
         switch character.value {
         case 0x4E00...0x9FFF, 0x3400...0x4DBF, 0x20000...0x2A6DF, 0x2A700...0x2B73F,

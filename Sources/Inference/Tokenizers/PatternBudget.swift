@@ -1,26 +1,26 @@
 import Primitives
 
-/// What the patterns of a tokenizer may cost for one text, in steps of PCRE2's matcher: some for
-/// any text, and some for each of its bytes. Patterns that people use need a few steps for a byte;
-/// others can be written that double their work with each letter of a word.
+/// Limits the PCRE2 matching steps that a tokenizer's patterns may spend on one text: a fixed
+/// allowance plus some per byte. Real patterns need a few steps per byte, but a malicious one can
+/// double its work with every letter of a word.
 ///
-/// PCRE2 does not tell how many steps a match took. So each begins with a few, which cost nothing,
-/// and is tried again with four times as many where these don't do.
+/// PCRE2 does not report how many steps a match took. Each match therefore starts with a small free
+/// limit, and is retried with four times the limit until it finishes.
 struct PatternBudget {
     static let freeStepCount: UInt32 = 32
     private static let stepsPerByte = 32
 
     private var left: Int
-    /// Whether some match found no end in time: the text is cut into other words then than the
-    /// tokenizer's makers meant.
+    /// Whether a match ran out of steps, in which case the text was split differently than the
+    /// tokenizer intends.
     private(set) var isSpent = false
 
     init(byteCount: Int) {
         left = Int(Limits.patternMatchStepCount) / 4 + Self.stepsPerByte * byteCount
     }
 
-    /// Calls `match` with more and more steps until it doesn't meet that limit; nil where it always
-    /// does.
+    /// Calls `match` with a growing step limit until it finishes. Returns nil if the budget runs
+    /// out.
     mutating func run<Result>(_ match: (_ stepCount: UInt32) -> Result?) -> Result? {
         var stepCount = Self.freeStepCount
         while !isSpent {

@@ -1,14 +1,15 @@
 import CPCRE2
 import Primitives
 
-/// Splits text into words; tokens never cross their boundaries.
+/// Splits text into words. Tokens never cross word boundaries.
 struct PreTokenizer: Sendable {
-    /// A text and the ranges of its words, in order. What lies between them was removed.
+    /// A text and the ranges of its words, in order. Text outside the ranges is discarded.
     struct Words: Sendable {
         var text: [UInt8]
         var ranges: [Range<Int>]
     }
 
+    /// A rule with its compiled pattern, if it has one.
     private struct Step: Sendable {
         var rule: Splitting
         var pattern: CompiledPattern?
@@ -32,8 +33,8 @@ struct PreTokenizer: Sendable {
         self.steps = steps
     }
 
-    /// The words of a fragment; `startsText` where it begins the whole text. What `budget` has no
-    /// steps for is one word.
+    /// Splits a fragment into words. `startsText` says whether the fragment begins the input. Once
+    /// `budget` runs out, the remainder becomes one word.
     func words(
         of text: [UInt8], startsText: Bool, budget: inout PatternBudget
     ) -> Words {
@@ -61,7 +62,7 @@ struct PreTokenizer: Sendable {
                 words = rewritten(words) { _, word in byteToUnicode.encode(word) }
             }
         }
-        // Later steps may have added other characters, which stay as they are.
+        // Characters that later steps added may not map to a byte, and are left unchanged.
         return isConverted
             ? rewritten(words) { _, word in
                 byteToUnicode.decode(String(decoding: word, as: UTF8.self)) ?? Array(word)
@@ -98,22 +99,22 @@ struct PreTokenizer: Sendable {
         for word in words.ranges {
             var parts = WordParts(behavior)
             var end = word.lowerBound
-            // Where the matcher meets a limit, the rest counts as no match.
+            // If the matcher hits a limit, the remainder counts as unmatched.
             _ = pattern?.forEachMatch(in: words.text, word, &budget) { match in
                 if end < match.lowerBound { parts.add(end..<match.lowerBound, isMatch: isInverted) }
                 parts.add(match, isMatch: !isInverted)
                 end = match.upperBound
             }
             if end < word.upperBound { parts.add(end..<word.upperBound, isMatch: isInverted) }
-            // Empty matches only split what is around them.
+            // An empty match splits the text but is not a word.
             cut += parts.ranges.filter { !$0.isEmpty }
         }
         words.ranges = cut
     }
 }
 
-/// Joins matches with the text between them, like the tokenizers library's
-/// `SplitDelimiterBehavior`.
+/// Combines matches with the text between them, like `SplitDelimiterBehavior` in the tokenizers
+/// library.
 private struct WordParts {
     private(set) var ranges: [Range<Int>] = []
     private let behavior: Splitting.Behavior
@@ -139,63 +140,64 @@ private struct WordParts {
     }
 }
 
-/// One step of splitting a text into words (Protocol.md, "Words"). Each step splits the words of
-/// the one before it.
+/// A pre-tokenizer step, which further splits the words from the previous step. Protocol.md
+/// specifies the steps.
 public enum Splitting: Hashable, Sendable {
     /// What happens to a match of a pattern.
     public enum Behavior: UInt8, Hashable, Sendable {
-        /// It becomes a word.
+        /// The match becomes a word of its own.
         case isolated = 0
-        /// It is removed.
+        /// The match is removed.
         case removed = 1
-        /// It ends the word before it.
+        /// The match joins the preceding word.
         case mergedWithPrevious = 2
-        /// It begins the word after it.
+        /// The match joins the following word.
         case mergedWithNext = 3
-        /// Neighbouring matches become one word.
+        /// Adjacent matches become one word.
         case contiguous = 4
     }
 
-    /// Before which words U+2581 is put.
+    /// Which words are prefixed with U+2581.
     public enum MarkPrefix: UInt8, Hashable, Sendable {
         case never = 0
-        /// The word that begins the whole text.
+        /// Only the first word of the input.
         case first = 1
         case always = 2
     }
 
-    /// A regular expression in PCRE2's syntax; if inverted, what lies between its matches counts as
-    /// a match.
+    /// Splits on a PCRE2 regular expression. If inverted, the text between matches counts as the
+    /// match.
     case pattern(String, Behavior, isInverted: Bool)
-    /// A space before each word that does not begin with one.
+    /// Adds a space before each word that does not start with one.
     case spacePrefix
-    /// Spaces become U+2581, and one is put before words; with `splits`, a word begins at each.
+    /// Replaces spaces with U+2581 and prefixes words with it. With `splits`, each U+2581 starts a
+    /// word.
     case spaceMarks(MarkPrefix, splits: Bool)
-    /// Later steps see the characters of `ByteToUnicode`, some of which are digits.
+    /// Maps bytes through `ByteToUnicode` for later steps. Some of those characters are digits.
     case byteToUnicode
 
-    /// Matches of `pattern` become words.
+    /// A step that makes each match of `pattern` a word of its own.
     static func isolating(_ pattern: String) -> Splitting {
         .pattern(pattern, .isolated, isInverted: false)
     }
 }
 
-/// A compiled regular expression of PCRE2, in Unicode mode. Immutable, so threads may share it.
+/// A compiled PCRE2 regular expression in Unicode mode. It is immutable, so threads can share it.
 ///
-/// PCRE2's JIT is not used: it counts steps differently, has a stack of its own, and does not exist
-/// on every machine, so a text that meets a limit would get different ids on different machines.
-/// Without it, splitting takes four to six times as long, and encoding 15 to 45 percent longer.
+/// PCRE2's JIT is not used, because it counts steps differently, has its own stack and is not
+/// available everywhere. A text that hits a limit would get different IDs on different machines.
+/// Without the JIT, splitting takes four to six times as long, and encoding 15 to 45% longer.
 final class CompiledPattern: Sendable {
-    // An address and not a pointer, because pointers are not Sendable.
+    // Stored as an integer because pointers are not Sendable.
     private let address: UInt
 
-    /// Throws where `text` is not a valid regular expression.
+    /// Throws if `text` is not a valid regular expression.
     init(_ text: String) throws(TokenizerError) {
         let bytes = Array(text.utf8)
         var code: Int32 = 0
         var offset = 0
         let options = UInt32(PCRE2_UTF) | UInt32(PCRE2_UCP) | UInt32(PCRE2_NEVER_BACKSLASH_C)
-        // The pattern is copied by the call.
+        // The call copies the pattern.
         let compiled = unsafe bytes.withUnsafeBufferPointer { buffer in
             unsafe pcre2_compile_8(buffer.baseAddress, buffer.count, options, &code, &offset, nil)
         }
@@ -209,15 +211,16 @@ final class CompiledPattern: Sendable {
 
     deinit { unsafe pcre2_code_free_8(OpaquePointer(bitPattern: address)) }
 
-    /// Calls `body` with every match in `range` of `text`, in order. The pattern does not see what
-    /// is outside of `range`. `text` must be UTF-8 and `range` must not split characters. A match
-    /// may be empty, but not directly after the last one. Returns false where a limit of the
-    /// matcher ended the search, or the budget did.
+    /// Calls `body` with each match in `range` of `text`, in order. Returns false if a matcher
+    /// limit or the budget ended the search.
+    ///
+    /// The pattern cannot see outside `range`. `text` must be UTF-8, and `range` must not split a
+    /// character. A match may be empty, except directly after the previous match.
     func forEachMatch(
         in text: [UInt8], _ range: Range<Int>, _ budget: inout PatternBudget,
         _ body: (Range<Int>) -> Void
     ) -> Bool {
-        // Data of this call alone; freed below.
+        // These are local to this call and freed below.
         let data = unsafe pcre2_match_data_create_8(1, nil)
         let context = unsafe pcre2_match_context_create_8(nil)
         defer {
@@ -241,8 +244,8 @@ final class CompiledPattern: Sendable {
                 while next < subject.count, unsafe subject[next] & 0xC0 == 0x80 { next += 1 }
                 return next
             }
-            /// The matcher counts anew at each place where a match may begin: where some place
-            /// needs more, each is tried by itself.
+            /// PCRE2 restarts its step count at each starting position. If any position needs more
+            /// than the free steps, each is tried separately against the budget.
             func search(from start: Int) -> Int32? {
                 let free = PatternBudget.freeStepCount
                 if let count = match(from: start, free, isAnchored: false) { return count }
@@ -258,11 +261,11 @@ final class CompiledPattern: Sendable {
             while start <= subject.count, !subject.isEmpty {
                 guard !budget.isSpent, let count = search(from: start) else { return false }
                 if count == PCRE2_ERROR_NOMATCH { return true }
-                // Zero is a match, too: one with more groups than the vector has room for.
+                // Zero also means a match, with more groups than the output vector can hold.
                 guard count >= 0, let bounds = unsafe pcre2_get_ovector_pointer_8(data) else {
                     return false
                 }
-                // The vector has the two bounds of the match.
+                // The output vector holds the start and end of the match.
                 let (lower, upper) = unsafe (bounds[0], bounds[1])
                 guard lower >= start, upper >= lower else { return false }
                 if upper == lower, upper == lastEnd {

@@ -1,12 +1,12 @@
 import Primitives
 
-/// llama.cpp's pre-tokenizers, by the names that GGUF files use (`tokenizer.ggml.pre`).
+/// llama.cpp's pre-tokenizers, looked up by their GGUF name (`tokenizer.ggml.pre`).
 struct PreTokenizerPatterns {
     var splittings: [Splitting]
     var ignoresMerges = false
     var addsBegin = false
 
-    /// Nil where the name is not known.
+    /// Returns nil if the name is unknown.
     init?(named name: String, architecture: String) {
         let letters: Letters =
             name == "kimi-k2"
@@ -25,14 +25,14 @@ struct PreTokenizerPatterns {
             || ["tekken", "pixtral", "tekken-num3", "chameleon"].contains(name)
     }
 
-    /// GPT-2's own expression (Radford et al. 2019, `encoder.py`).
+    /// GPT-2's original pattern (Radford et al. 2019, `encoder.py`).
     static let gpt2 =
         #"'s|'t|'re|'ve|'m|'ll|'d| ?\p{L}+| ?\p{N}+| ?[^\s\p{L}\p{N}]+|\s+(?!\S)|\s+"#
 
     private static let contractions =
         "(?:'[sS]|'[tT]|'[rR][eE]|'[vV][eE]|'[mM]|'[lL][lL]|'[dD])"
     private static let spaces = #"\s*[\r\n]+|\s+(?!\S)|\s+"#
-    /// ASCII's punctuation and symbols, inside of a class.
+    /// ASCII punctuation and symbols, for use inside a character class.
     private static let signs = ##"!"#$%&'()*+,\-./:;<=>?@\[\\\]^_`{|}~"##
 
     private static let llama3 = modern(digits: #"\p{N}{1,3}"#)
@@ -55,13 +55,13 @@ struct PreTokenizerPatterns {
         + "-ℝℤ\u{2126}ℨ\u{212A}-ℭℯ-ℴℹℼ-ℿⅅ-ⅉⅎↃↄⰀ-ⱻⱾ-ⳤⳫ-ⳮⳲⳳꙀ-ꙭꚀ-ꚛꜢ-ꝯꝱ-ꞇꞋ-ꞎꭰ-ꮿﬀ-ﬆﬓ-ﬗＡ-Ｚａ-ｚ𐐀-𐑏𐒰-𐓓𐓘-"
         + "𐓻𐲀-𐲲𐳀-𐳲𑢠-𑣟𞤀-𞥃]+"
 
-    /// What counts as upper and as lower case where words end between the two.
+    /// The definition of uppercase and lowercase for patterns that split words at a change of case.
     private enum Letters {
         case withCase
-        /// Only ASCII letters have a case; others count as both. llama.cpp cuts so, and tokenizers
-        /// that were stored of Mistral Nemo and Phi 4 mini have these cuts.
+        /// Only ASCII letters have case, and other letters count as both. llama.cpp splits this
+        /// way, and so do stored tokenizers of Mistral Nemo and Phi 4 mini.
         case withASCIICase
-        /// With their case; Chinese characters are words of their own.
+        /// Unicode case, except that Han characters form separate words.
         case withoutHan
 
         var upper: String {
@@ -81,14 +81,14 @@ struct PreTokenizerPatterns {
         }
     }
 
-    /// Words in which lower case follows upper case; marks belong to the letters before them.
+    /// Matches uppercase letters followed by lowercase ones. Marks belong to the preceding letter.
     private static func cased(_ letters: Letters, end: String = "") -> String {
         let (upper, lower) = (letters.upper, letters.lower)
         return #"[^\r\n\p{L}\p{N}]?"# + "\(upper)*\(lower)+\(end)|"
             + #"[^\r\n\p{L}\p{N}]?"# + "\(upper)+\(lower)*\(end)|"
     }
 
-    /// GPT-4o's, which differ in what else may belong to signs and line feeds.
+    /// GPT-4o's pattern. Its variants differ in what may follow a run of punctuation.
     private static func gpt4o(_ letters: Letters, behindSigns: String = #"[\r\n/]*"#) -> String {
         cased(letters, end: contractions + "?") + #"\p{N}{1,3}| ?[^\s\p{L}\p{N}]+"# + behindSigns
             + "|" + spaces
@@ -98,7 +98,7 @@ struct PreTokenizerPatterns {
         cased(letters) + digits + #"| ?[^\s\p{L}\p{N}]+[\r\n/]*|"# + spaces
     }
 
-    /// Groups of three digits, counted from the last one.
+    /// Matches groups of three digits, counted from the right.
     private static let thousands = #"\p{N}{1,3}(?=(?:\p{N}{3})*(?!\p{N}))"#
 
     private static let llama3Names = [
@@ -177,18 +177,18 @@ struct PreTokenizerPatterns {
     ]
 }
 
-/// Translates regular expressions of the tokenizers library (Oniguruma, Ruby syntax) for PCRE2.
+/// Translates the tokenizers library's regular expressions (Oniguruma, Ruby syntax) to PCRE2.
 ///
-/// Most patterns mean the same in both. Oniguruma differs in: whitespace and word characters, POSIX
-/// classes, scripts (PCRE2 includes script extensions), `^` and `$` (they match at each line), and
-/// nested classes with `&&`.
+/// Most patterns mean the same in both. They differ in whitespace and word characters, POSIX
+/// classes, scripts (PCRE2 includes script extensions), `^` and `$` (Oniguruma matches them on
+/// every line), and nested classes with `&&`.
 struct PatternDialect {
     private let pattern: [Unicode.Scalar]
     private var index = 0
     private var seesLines = false
     private var depth = 0
 
-    /// The pattern for PCRE2; nil where it can't be translated or is too long.
+    /// Returns the PCRE2 equivalent, or nil if the pattern is too long or can't be translated.
     static func translated(_ pattern: String) -> String? {
         guard pattern.utf8.count <= Limits.tokenByteCount else { return nil }
         var dialect = PatternDialect(pattern: Array(pattern.unicodeScalars))
@@ -196,7 +196,7 @@ struct PatternDialect {
         return dialect.seesLines ? "(?m)" + result : result
     }
 
-    /// A pattern that matches exactly this text.
+    /// Escapes `text` so that it matches literally.
     static func quoted(_ text: String) -> String {
         var result = ""
         for character in text.unicodeScalars {
@@ -211,10 +211,10 @@ struct PatternDialect {
 
     private init(pattern: [Unicode.Scalar]) { self.pattern = pattern }
 
-    // MARK: outside of classes
+    // MARK: expressions
 
     private mutating func expression() -> String? {
-        // Each part is something that a quantifier may follow: a character, a class, a whole group.
+        // Each part is an atom that a quantifier can follow: a character, a class or a group.
         var parts: [String] = []
         var groups: [Int] = []
         while let character = next() {
@@ -234,7 +234,7 @@ struct PatternDialect {
                 parts.replaceSubrange(start..., with: [group])
             case "{":
                 let quantifier = quantifier()
-                // `{2,3}+` is possessive in PCRE2, and repeats in Oniguruma.
+                // `{2,3}+` is possessive in PCRE2, but a repeated repetition in Oniguruma.
                 if quantifier != "{", skip("+"), let counted = parts.popLast() {
                     parts.append("(?:" + counted + quantifier + ")+")
                 } else {
@@ -248,7 +248,8 @@ struct PatternDialect {
         return parts.joined()
     }
 
-    /// A quantifier such as `{2,3}` after its `{` was read; only the brace where it is none.
+    /// Parses a quantifier such as `{2,3}` after its `{`. Returns just the brace if it is a
+    /// literal.
     private mutating func quantifier() -> String {
         let rest = pattern[index...].prefix(12)
         guard let end = rest.firstIndex(of: "}") else { return "{" }
@@ -260,7 +261,7 @@ struct PatternDialect {
         return "{" + (inside.first == "," ? "0" : "") + text(inside) + "}"
     }
 
-    /// The flags of a group. The one that lets `.` match line feeds is `m` in Ruby, and `s` in
+    /// Parses a group's flags. The flag that lets `.` match newlines is `m` in Ruby and `s` in
     /// PCRE2.
     private mutating func flags() -> String {
         var result = ""
@@ -284,7 +285,7 @@ struct PatternDialect {
 
     // MARK: classes
 
-    /// A class after its `[` was read, as an expression that matches one character.
+    /// Parses a class after its `[`, and returns an expression that matches one character.
     private mutating func members() -> String? {
         depth += 1
         defer { depth -= 1 }
@@ -327,7 +328,7 @@ struct PatternDialect {
         return isNegated ? "(?:(?!\(all))(?s:.))" : all
     }
 
-    /// A POSIX class after its `[:` was read.
+    /// Parses a POSIX class after its `[:`.
     private mutating func named() -> (items: String, isNegated: Bool)? {
         let isNegated = skip("^")
         for (name, items) in Self.posixNames where skip(name + ":]") { return (items, isNegated) }
@@ -336,9 +337,10 @@ struct PatternDialect {
 
     // MARK: escapes
 
+    /// The translation of an escape sequence, both outside and inside a character class.
     private struct Escape {
         var outside: String
-        /// Inside of a class it adds these members, or all characters but `others`.
+        /// Inside a class, the escape adds either these members or every character not in `others`.
         var items = ""
         var others: String?
 
@@ -355,7 +357,7 @@ struct PatternDialect {
         }
     }
 
-    /// An escape sequence after its backslash was read.
+    /// Parses an escape sequence after its backslash.
     private mutating func escape() -> Escape? {
         guard let letter = next() else { return nil }
         switch letter {
@@ -399,7 +401,7 @@ struct PatternDialect {
 
 // MARK: character classes
 
-/// Oniguruma's character classes for PCRE2, most of them as members of a class.
+/// Oniguruma's character classes in PCRE2 syntax, mostly for use inside brackets.
 extension PatternDialect {
     static let space = #"\t-\r\x{85}\p{Z}"#
     static let digits = "0-9A-Fa-f"
@@ -430,7 +432,7 @@ extension PatternDialect {
         "Oriya", "Sinhala", "Tamil", "Telugu", "Thai", "Tibetan",
     ]
 
-    /// The name of a property; `^` before it negates.
+    /// Translates a Unicode property name. A leading `^` negates it.
     static func property(_ name: String) -> String {
         let bare = name.hasPrefix("^") ? String(name.dropFirst()) : name
         let mark = bare == name ? "" : "^"

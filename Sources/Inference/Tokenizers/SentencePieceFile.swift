@@ -1,22 +1,22 @@
 import Checkpoints
 import Primitives
 
-/// A `tokenizer.model`: SentencePiece's `ModelProto` in protocol buffers
-/// (google/sentencepiece, `sentencepiece_model.proto`). Only the fields that matter here are kept.
+/// Parses a `tokenizer.model`, which is SentencePiece's `ModelProto` protocol buffer
+/// (`sentencepiece_model.proto` in google/sentencepiece). Only the fields that are needed are kept.
 struct SentencePieceFile {
     static let name = "tokenizer.model"
 
     private(set) var tokens: [[UInt8]] = []
     private(set) var scores: [Float] = []
     private(set) var types: [TokenizerModel.TokenType] = []
-    /// The field is left out for unigrams.
+    /// The model type. Unigram models omit this field.
     private(set) var kind = TokenizerModel.Kind.unigram
     private(set) var unknownID = 0
     private(set) var bosID = 1
     private(set) var eosID = 2
     private(set) var addsSpacePrefix = true
     private(set) var removesExtraSpaces = true
-    /// A table of replacements before anything else; empty for models that keep text as it is.
+    /// The replacement table that is applied first, or empty if the model does not normalize text.
     private(set) var replacementTable: [UInt8] = []
 
     init(_ bytes: [UInt8]) throws(CheckpointError) {
@@ -55,21 +55,22 @@ struct SentencePieceFile {
     private mutating func readTrainer(_ bytes: [UInt8], at offset: Int) throws(CheckpointError) {
         try Self.forEachField(of: bytes, at: offset) { field throws(CheckpointError) in
             guard case .varint(let value) = field.value else { return }
-            // Negative ids (no such token) are ten-byte varints.
+            // Negative IDs, which mean that the token is absent, are ten-byte varints.
             let id = Int(Int64(bitPattern: value))
             switch field.number {
             case 3:
                 let kinds: [UInt64: TokenizerModel.Kind] = [1: .unigram, 2: .sentencePiece]
                 guard let known = kinds[value] else {
                     throw .unsupported(
-                        file: Self.name, what: "kind of SentencePiece model", found: "\(value)",
+                        file: Self.name, what: "SentencePiece model type", found: "\(value)",
                         supported: ["1 (unigram)", "2 (BPE)"])
                 }
                 kind = known
             case 24 where value != 0:
                 throw .unsupported(
-                    file: Self.name, what: "place of a space's mark (treat_whitespace_as_suffix)",
-                    found: "behind words", supported: ["before words"])
+                    file: Self.name,
+                    what: "whitespace marker position (treat_whitespace_as_suffix)",
+                    found: "after words", supported: ["before words"])
             case 40: unknownID = id
             case 41: bosID = id
             case 42: eosID = id
@@ -91,6 +92,7 @@ struct SentencePieceFile {
 
     // MARK: protocol buffers
 
+    /// A field's value, by wire type.
     private enum FieldValue {
         case varint(UInt64)
         case fixed32(UInt32)
@@ -98,10 +100,11 @@ struct SentencePieceFile {
         case bytes([UInt8])
     }
 
+    /// A field of a protocol buffer message.
     private struct Field {
         var number: UInt64
         var value: FieldValue
-        /// Where its value starts in the file.
+        /// The file offset of the field's value.
         var offset: Int
     }
 
@@ -119,7 +122,7 @@ struct SentencePieceFile {
             do throws(WireError) {
                 field = try readField(&reader, base: base)
             } catch {
-                throw wrong(base + reader.index, "a field of protocol buffers", "\(error) input")
+                throw wrong(base + reader.index, "a protocol buffer field", "\(error) input")
             }
             try body(field)
         }
@@ -143,12 +146,12 @@ struct SentencePieceFile {
 }
 
 extension TokenizerModel {
-    /// Reads `tokenizer.model`, and the tokens that files beside it add.
+    /// Reads `tokenizer.model`, along with any tokens that auxiliary files add.
     init(sentencePiece region: Region, _ checkpoint: Checkpoint) throws(CheckpointError) {
         let file = try SentencePieceFile(region.bytes)
         self.init(kind: file.kind, tokens: file.tokens, types: file.types)
         scores = file.scores.map { Double($0) }
-        // A byte's token is never read in a text by its name.
+        // A byte token must never match its literal name, such as `<0x0A>`, in the text.
         if kind == .unigram {
             for id in types.indices where types[id] == .byte { scores[id] = -.infinity }
         }

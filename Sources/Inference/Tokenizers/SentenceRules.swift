@@ -2,10 +2,10 @@ import Checkpoints
 import JSON
 import Primitives
 
-/// What sentence-transformers do to a text before its tokenizer sees it, as steps of the tokenizer.
+/// The preprocessing of sentence-transformers, expressed as normalization steps.
 extension TokenizerModel {
-    /// Reads the files beside an encoder: lower case, and the prompt that stands before every text
-    /// unless another is asked for.
+    /// Applies an encoder's sentence-transformers settings: lowercasing, and the default prompt
+    /// that is prepended to every input.
     mutating func setSentenceRules(_ checkpoint: Checkpoint) throws(CheckpointError) {
         let pooling = checkpoint.metadata[checkpoint.architecture + ".pooling_type"]
         guard checkpoint.architecture == "bert" || pooling != nil else { return }
@@ -18,7 +18,7 @@ extension TokenizerModel {
             throw .metadata(
                 file: SafetensorsDirectory.promptsFile, key: "prompts",
                 expected: "the prompt '\(name)'",
-                found: "none of this name")
+                found: "no such prompt")
         }
         if !prompt.isEmpty { normalizations.insert(.prefixed(prompt), at: 0) }
     }

@@ -1,10 +1,12 @@
-/// Finds special tokens in a text; what lies between them is encoded as plain text.
+/// Finds special tokens in a text. The text between them is encoded normally.
 struct SpecialTokens: Sendable {
+    /// A piece of the input: plain text, or a special token's ID.
     enum Fragment {
         case plain(ArraySlice<UInt8>)
         case special(Int)
     }
 
+    /// A special token and how it is matched.
     private struct Special {
         var id: Int
         var isControl: Bool
@@ -13,18 +15,19 @@ struct SpecialTokens: Sendable {
 
     /// The distinct texts of special tokens.
     private let trie: TokenTrie
-    /// By the index of the text in the trie: its tokens, the lowest id first.
+    /// The tokens for each text in the trie, lowest ID first.
     private var specials: [[Special]] = []
-    /// The lengths that occur, in descending order; used only with `cutsLongestFirst`.
+    /// The distinct token lengths in descending order. Used only with `cutsLongestFirst`.
     private var byteCounts: [Int] = []
     private let cutsLongestFirst: Bool
 
-    /// - `areNormalized`: which special tokens to find, by their trait `isNormalized`.
+    /// - `areNormalized`: whether to find the special tokens with the `isNormalized` trait, or
+    ///   those without it.
     init(_ model: TokenizerModel, _ normalizer: Normalizer, areNormalized: Bool) {
         cutsLongestFirst = model.cutsLongestFirst
         var texts: [[UInt8]] = []
         var places: [[UInt8]: Int] = [:]
-        // One for all: a vocabulary may have a million of them.
+        // All tokens share one budget, because a vocabulary can have a million of them.
         var budget = PatternBudget(byteCount: model.tokens.count)
         for id in model.tokens.indices where model.isSpecial(id) {
             guard model.traits[id].contains(.isNormalized) == areNormalized else { continue }
@@ -48,15 +51,15 @@ struct SpecialTokens: Sendable {
 
     var isEmpty: Bool { specials.isEmpty }
 
-    /// The longest special token that the text begins with.
+    /// Returns the longest special token that is a prefix of `text`.
     private func longest(_ text: ArraySlice<UInt8>) -> (special: Special, byteCount: Int)? {
         var found: (special: Special, byteCount: Int)?
         trie.forEachPrefix(of: text) { place, byteCount in found = (specials[place][0], byteCount) }
         return found
     }
 
-    /// The text as special tokens and plain parts. Control tokens are plain without
-    /// `parsesControl`.
+    /// Splits text into special tokens and plain fragments. Control tokens count as plain text
+    /// unless `parsesControl` is set.
     func fragments(of text: ArraySlice<UInt8>, parsesControl: Bool) -> [Fragment] {
         if cutsLongestFirst { return longestFirst(text, parsesControl) }
         var fragments: [Fragment] = []
@@ -67,8 +70,8 @@ struct SpecialTokens: Sendable {
                 continue
             }
             let end = index + byteCount
-            // As in the tokenizers library, a shorter token is not tried where the longest one does
-            // not apply, and the search continues after it.
+            // Like the tokenizers library, skip past a longest match that does not apply rather
+            // than trying a shorter one.
             if (special.isControl && !parsesControl) || !isWord(special, text, index..<end) {
                 index = end
                 continue
@@ -77,15 +80,15 @@ struct SpecialTokens: Sendable {
             if start < range.lowerBound { fragments.append(.plain(text[start..<range.lowerBound])) }
             fragments.append(.special(special.id))
             start = range.upperBound
-            // Whitespace that was removed may still begin another token.
+            // Stripped whitespace may still be the start of another token.
             index = end
         }
         if start < text.endIndex { fragments.append(.plain(text[start...])) }
         return fragments
     }
 
-    /// The text with `mark` inside of every control token that it names, so that none is found in
-    /// it; nil where it names none.
+    /// Inserts `mark` into every control token that the text spells out, so that none of them
+    /// matches. Returns nil if there are none.
     func separated(_ text: [UInt8], by mark: [UInt8]) -> [UInt8]? {
         var marked: [UInt8] = []
         var (start, index) = (0, 0)
@@ -115,7 +118,7 @@ struct SpecialTokens: Sendable {
             && !(after.unicodeScalars.first.map(UnicodeText.isWordCharacter) ?? false)
     }
 
-    /// The range, extended by the whitespace that the token removes.
+    /// Extends `range` over the whitespace that the token strips.
     private func stripped(
         _ special: Special, _ text: ArraySlice<UInt8>, _ range: Range<Int>, from start: Int
     ) -> Range<Int> {
@@ -160,10 +163,10 @@ struct SpecialTokens: Sendable {
     }
 }
 
-// MARK: llama.cpp's order
+// MARK: llama.cpp's matching order
 
 extension SpecialTokens {
-    /// Finds the longest tokens everywhere, then shorter ones in what is left.
+    /// Matches the longest tokens throughout the text first, then shorter ones in the remainder.
     private func longestFirst(_ text: ArraySlice<UInt8>, _ parsesControl: Bool) -> [Fragment] {
         var fragments: [Fragment] = [.plain(text)]
         for byteCount in byteCounts {
@@ -205,13 +208,13 @@ extension SpecialTokens {
     }
 }
 
-/// Finds all tokens that a text begins with: a trie, stored as a sorted array in which the tokens
-/// with a common prefix are neighbours.
+/// Finds all tokens that are prefixes of a text. The trie is stored as a sorted array, in which
+/// tokens with a common prefix are adjacent.
 struct TokenTrie: Sendable {
     private let tokens: [[UInt8]]
-    /// Ids, sorted by the bytes of their tokens; of equal tokens only the last.
+    /// Token IDs sorted by their bytes. Only the last of any duplicates is kept.
     private var order: [Int] = []
-    /// By first byte: the start of its tokens in `order`; one more element for the end.
+    /// For each first byte, the index in `order` where its tokens start, plus a final end index.
     private var starts: [Int] = []
 
     init(_ tokens: [[UInt8]], ids: [Int]) {
@@ -232,7 +235,7 @@ struct TokenTrie: Sendable {
         }
     }
 
-    /// Calls `body` with every token that `text` begins with, the shortest first.
+    /// Calls `body` with each token that is a prefix of `text`, shortest first.
     func forEachPrefix(
         of text: ArraySlice<UInt8>, _ body: (_ id: Int, _ byteCount: Int) -> Void
     ) {
@@ -240,7 +243,7 @@ struct TokenTrie: Sendable {
         var range = starts[Int(first)]..<starts[Int(first) + 1]
         var byteCount = 1
         while !range.isEmpty {
-            // A token that equals the bytes so far is sorted before all longer ones.
+            // A token that equals the current prefix sorts before all longer ones.
             if tokens[order[range.lowerBound]].count == byteCount {
                 body(order[range.lowerBound], byteCount)
                 range = range.lowerBound + 1..<range.upperBound
@@ -253,7 +256,7 @@ struct TokenTrie: Sendable {
         }
     }
 
-    /// The first index in `range` whose token has a byte at `index` for which `isBefore` is false.
+    /// Binary search for the first token in `range` whose byte at `index` fails `isBefore`.
     private func bound(
         _ range: Range<Int>, at index: Int, _ isBefore: (UInt8) -> Bool
     ) -> Int {

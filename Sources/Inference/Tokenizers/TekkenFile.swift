@@ -2,16 +2,17 @@ import Checkpoints
 import JSON
 import Primitives
 
-/// A `tekken.json`: Mistral's vocabulary in the format of mistral-common. Tokens are bytes, in the
-/// order of their merges; special tokens have the ids before them.
+/// Parses a `tekken.json`, Mistral's vocabulary format. Tokens are byte strings in merge order, and
+/// special tokens take the IDs before them.
 ///
-/// Layout and rules: mistral-common, `tokens/tokenizers/tekken.py`; merging: tiktoken.
+/// The format follows `tokens/tokenizers/tekken.py` in mistral-common, and merging follows
+/// tiktoken.
 struct TekkenFile {
     static let name = "tekken.json"
 
-    /// Versions of the chat format without tokens around the system's text.
+    /// The chat format versions that have no special tokens around the system prompt.
     private static let olderVersions = ["v1", "v2", "v3"]
-    /// By id: the special tokens of files that don't list them.
+    /// The default special tokens in ID order, for files that don't list them.
     private static let olderSpecials = [
         "<unk>", "<s>", "</s>", "[INST]", "[/INST]", "[AVAILABLE_TOOLS]", "[/AVAILABLE_TOOLS]",
         "[TOOL_RESULTS]", "[/TOOL_RESULTS]", "[TOOL_CALLS]", "[IMG]", "<pad>", "[IMG_BREAK]",
@@ -19,11 +20,11 @@ struct TekkenFile {
         "[TOOL_CONTENT]",
     ]
 
-    /// The pre-tokenizer's pattern, not yet translated.
+    /// The pre-tokenizer pattern, before translation to PCRE2.
     let pattern: String
-    /// By id.
+    /// The special tokens in ID order.
     private(set) var specials: [String]
-    /// By id, less the special tokens.
+    /// The regular tokens in ID order, starting after the special tokens.
     private(set) var tokens: [[UInt8]] = []
     let chatTemplate: String
 
@@ -62,7 +63,7 @@ struct TekkenFile {
 
     private mutating func readTokens(_ list: JSONValue?, _ count: Int) throws(CheckpointError) {
         guard let list = list?.array, list.count >= count else {
-            throw Self.wrong("vocab", "an array of \(count) tokens or more", list)
+            throw Self.wrong("vocab", "an array of at least \(count) tokens", list)
         }
         tokens.reserveCapacity(count)
         for (rank, token) in list.prefix(count).enumerated() {
@@ -76,16 +77,16 @@ struct TekkenFile {
         }
     }
 
-    /// Every split of a token into two others, in the order of the tokens. Tokens above a limit are
-    /// left out: the work for their splits grows with the square of their length.
+    /// Derives the merges: every way to split a token into two others, in token order. Very long
+    /// tokens are skipped, because the work is quadratic in their length.
     func merges() throws(CheckpointError) -> [TokenizerModel.Merge] {
         var ids: [ArraySlice<UInt8>: Int] = [:]
         ids.reserveCapacity(tokens.count)
         for (rank, token) in tokens.enumerated() {
             guard ids.updateValue(specials.count + rank, forKey: token[...]) == nil else {
                 throw .metadata(
-                    file: Self.name, key: "vocab", expected: "tokens that differ",
-                    found: "the bytes of the rank \(rank) twice")
+                    file: Self.name, key: "vocab", expected: "distinct tokens",
+                    found: "a duplicate at rank \(rank)")
             }
         }
         var merges: [TokenizerModel.Merge] = []
@@ -126,7 +127,8 @@ extension TokenizerModel {
         guard let pattern = PatternDialect.translated(file.pattern) else {
             throw .unsupported(
                 file: TekkenFile.name, what: "regular expression",
-                found: String(file.pattern.prefix(80)), supported: ["those that PCRE2 knows"])
+                found: String(file.pattern.prefix(80)),
+                supported: ["patterns that PCRE2 can express"])
         }
         self.init(
             kind: .bytePairs, tokens: file.specials.map { Array($0.utf8) } + file.tokens,

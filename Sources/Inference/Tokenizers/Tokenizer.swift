@@ -1,4 +1,5 @@
-/// Encodes text as token ids and decodes ids to text. Immutable; made once from a `TokenizerModel`.
+/// Encodes text as token IDs and decodes IDs to text. It is built once from a `TokenizerModel` and
+/// is immutable.
 public struct Tokenizer: Sendable {
     public let model: TokenizerModel
     private let bytePairEncoder: BytePairEncoder
@@ -6,14 +7,14 @@ public struct Tokenizer: Sendable {
     private let unigramEncoder: UnigramEncoder?
     private let normalizer: Normalizer
     private let preTokenizer: PreTokenizer
-    /// Special tokens that are looked for in the text as it is, and in the normalized text.
+    /// The special tokens that are matched in the raw text, and those matched after normalization.
     private let specials: SpecialTokens
     private let normalizedSpecials: SpecialTokens
-    /// Control tokens that an answer's text has nevertheless.
+    /// Control tokens that stay in the output even when special tokens are skipped.
     private let shownIDs: Set<Int>
 
-    /// Throws where the model is inconsistent: ids out of range, counts that differ, an invalid
-    /// pattern.
+    /// Throws if the model is inconsistent, for example with IDs out of range, mismatched counts or
+    /// an invalid pattern.
     public init(_ model: TokenizerModel) throws(TokenizerError) {
         try model.check()
         self.model = model
@@ -27,17 +28,17 @@ public struct Tokenizer: Sendable {
         shownIDs = model.markIDs
     }
 
-    /// Ids of the vocabulary are below this.
+    /// The vocabulary size. All token IDs are less than this.
     public var vocabularyCount: Int { model.tokens.count }
 
-    /// The ids of a text.
+    /// Encodes text as token IDs.
     ///
-    /// - `addSpecial`: add the begin and end tokens that the model wants around a text.
-    /// - `parseSpecial`: read the text of control tokens (`<|im_end|>`) as those tokens; without it
-    ///   they are plain text. A rendered chat needs it.
-    /// - `mark`: left out of the text, where `separated` has put it into what people wrote.
+    /// - `addSpecial`: add the BOS and EOS tokens that the model expects around a text.
+    /// - `parseSpecial`: treat spelled-out control tokens such as `<|im_end|>` as tokens rather
+    ///   than as plain text. A rendered chat needs this.
+    /// - `mark`: the character that `separated` inserted into user input, which is removed again.
     ///
-    /// Where the tokenizer's patterns take too many steps, the rest of the text is one word.
+    /// If the tokenizer's patterns run out of steps, the rest of the text is treated as one word.
     public func encode(
         _ text: String, addSpecial: Bool, parseSpecial: Bool, without mark: Unicode.Scalar? = nil
     ) -> [Int] {
@@ -46,8 +47,8 @@ public struct Tokenizer: Sendable {
             text, addSpecial: addSpecial, parseSpecial: parseSpecial, without: mark, &budget)
     }
 
-    /// The same ids. Throws where the tokenizer's patterns take too many steps: the model would see
-    /// words that it was never taught.
+    /// Like `encode`, but throws if the tokenizer's patterns run out of steps, because the model
+    /// would then see splits that it was not trained on.
     public func encodeWhole(
         _ text: String, addSpecial: Bool, parseSpecial: Bool, without mark: Unicode.Scalar? = nil
     ) throws(TokenizerError) -> [Int] {
@@ -78,7 +79,7 @@ public struct Tokenizer: Sendable {
         return addSpecial ? ids + model.suffixIDs : ids
     }
 
-    /// The first `count` tokens of a text with special tokens, which still ends as every text does.
+    /// Truncates an encoded text to `count` tokens, keeping the special tokens at its end.
     public func shortened(_ ids: [Int], to count: Int) -> [Int] {
         guard ids.count > count else { return ids }
         let end = model.suffixIDs.suffix(count)
@@ -107,8 +108,9 @@ public struct Tokenizer: Sendable {
         }
     }
 
-    /// What a person wrote, with `mark` inside of each control token that it names: in a rendered
-    /// chat it stays text then, and ends no message. `encode` leaves the mark out again.
+    /// Escapes user input by inserting `mark` into each control token that it spells out, so that
+    /// the input stays plain text in a rendered chat and cannot end a message. `encode` removes the
+    /// mark.
     public func separated(_ text: String, by mark: Unicode.Scalar) -> String {
         let mark = Array(String(mark).utf8)
         var bytes = Array(text.utf8)
@@ -149,9 +151,9 @@ public struct Tokenizer: Sendable {
         }
     }
 
-    /// The text of ids. `skipSpecial` leaves out control tokens, but for those that part an answer;
-    /// otherwise they appear by name.
-    /// Invalid UTF-8 becomes U+FFFD. The space that SentencePiece puts before a text is removed.
+    /// Decodes token IDs to text. Control tokens are spelled out unless `skipSpecial` is set, which
+    /// drops all but those that structure a response. Invalid UTF-8 becomes U+FFFD, and
+    /// SentencePiece's leading space is removed.
     public func decode(_ ids: [Int], skipSpecial: Bool) -> String {
         var decoder = StreamingDecoder(self, startsText: true, skipSpecial: skipSpecial)
         var text = ""
@@ -159,12 +161,13 @@ public struct Tokenizer: Sendable {
         return text + decoder.finish()
     }
 
-    /// The text of one id by itself, control tokens by name; incomplete characters become U+FFFD.
+    /// Decodes a single token. Control tokens are spelled out, and partial characters become
+    /// U+FFFD.
     public func text(of id: Int) -> String {
         String(decoding: bytes(of: id, skipSpecial: false), as: UTF8.self)
     }
 
-    /// The bytes that an id adds to a text; none where it is outside of the vocabulary.
+    /// The bytes that a token adds to the output. Empty if the ID is outside the vocabulary.
     public func bytes(of id: Int, skipSpecial: Bool) -> [UInt8] {
         guard model.tokens.indices.contains(id) else { return [] }
         let token = model.tokens[id]
@@ -200,7 +203,7 @@ public struct Tokenizer: Sendable {
     }
 }
 
-/// U+2581 in UTF-8: a space in a SentencePiece vocabulary.
+/// U+2581 in UTF-8, which stands for a space in a SentencePiece vocabulary.
 let spaceMark: [UInt8] = [0xE2, 0x96, 0x81]
 
 /// The byte that a token like `<0x0A>` stands for.
@@ -212,25 +215,25 @@ func byteValue(ofToken token: [UInt8]) -> UInt8? {
 
 // MARK: streaming
 
-/// Decodes ids one at a time, as a model produces them.
+/// Decodes token IDs one at a time, as a model generates them.
 ///
-/// The parts that it returns make up what `Tokenizer.decode` returns for all ids at once. It holds
-/// bytes back until their character is complete.
+/// The concatenated output equals the result of `Tokenizer.decode` for the whole sequence. Bytes
+/// are held back until their character is complete.
 public struct StreamingDecoder: Sendable {
     private let tokenizer: Tokenizer
     private let skipSpecial: Bool
     private var dropsSpace: Bool
     private var pending: [UInt8] = []
 
-    /// - `startsText`: whether the first id is the first of the whole text. A text that got a space
-    ///   in front loses it then; the continuation of a prompt that has any text keeps it.
+    /// - `startsText`: whether the first ID starts the whole text. If so, the leading space that
+    ///   the tokenizer added is removed. The continuation of a non-empty prompt keeps its space.
     public init(_ tokenizer: Tokenizer, startsText: Bool, skipSpecial: Bool = true) {
         self.tokenizer = tokenizer
         self.skipSpecial = skipSpecial
         dropsSpace = startsText && tokenizer.model.dropsFirstSpace
     }
 
-    /// The text that this id completes; empty while a character is incomplete.
+    /// Returns the text that this token completes, which is empty in the middle of a character.
     public mutating func append(_ id: Int) -> String {
         var bytes = tokenizer.bytes(of: id, skipSpecial: skipSpecial)
         if dropsSpace, let first = bytes.first {
@@ -243,14 +246,14 @@ public struct StreamingDecoder: Sendable {
         return String(decoding: pending[..<complete], as: UTF8.self)
     }
 
-    /// Ends the text: U+FFFD for a character that was never completed.
+    /// Flushes the decoder, returning U+FFFD for an incomplete character.
     public mutating func finish() -> String {
         defer { pending = [] }
         return String(decoding: pending, as: UTF8.self)
     }
 }
 
-/// The number of bytes at the end that begin an incomplete UTF-8 character (RFC 3629).
+/// The number of trailing bytes that form an incomplete UTF-8 character (RFC 3629).
 func incompleteByteCount(_ bytes: [UInt8]) -> Int {
     for count in 1...3 where count <= bytes.count {
         let lead = bytes[bytes.count - count]
@@ -261,13 +264,13 @@ func incompleteByteCount(_ bytes: [UInt8]) -> Int {
     return 0
 }
 
-/// Why a tokenizer could not be made.
+/// An error in loading or running a tokenizer.
 public enum TokenizerError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// Something in the model is missing or wrong: where, what was expected, what was found.
+    /// A part of the model is missing or invalid.
     case invalid(place: String, expected: String, found: String)
-    /// A tokenizer type or step that is not supported, with those that are.
+    /// A tokenizer type or step is not supported.
     case unsupported(what: String, found: String, supported: [String])
-    /// Its patterns take too many steps for a text.
+    /// The tokenizer's patterns ran out of steps on a text.
     case tooSlow
 
     public var description: String {
@@ -278,7 +281,8 @@ public enum TokenizerError: Error, Hashable, Sendable, CustomStringConvertible {
             "Tokenizer: the \(what) '\(found)' is not supported; supported: "
                 + supported.joined(separator: ", ") + "."
         case .tooSlow:
-            "The model's tokenizer takes too much: its patterns need too many steps for this text."
+            "The model's tokenizer exceeded a limit: its patterns need too many steps for this "
+                + "text."
         }
     }
 }

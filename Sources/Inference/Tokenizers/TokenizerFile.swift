@@ -2,10 +2,11 @@ public import Checkpoints
 import JSON
 import Primitives
 
-/// The parts of a `tokenizer.json` (the tokenizers library's serialized `Tokenizer`).
+/// A parsed `tokenizer.json`, the serialized form of the tokenizers library's `Tokenizer`.
 struct TokenizerFile {
     static let name = "tokenizer.json"
 
+    /// A token that is added on top of the model's vocabulary.
     struct AddedToken {
         var id: Int
         var text: String
@@ -13,16 +14,18 @@ struct TokenizerFile {
         var traits: TokenizerModel.TokenTraits
     }
 
+    /// The supported values of `model.type`.
     enum ModelType: String, CaseIterable {
         case bytePairs = "BPE"
         case wordPiece = "WordPiece"
         case unigram = "Unigram"
     }
 
+    /// An entry of `model.vocab`.
     struct Token {
         var text: String
         var id: Int
-        /// Of unigrams.
+        /// The token's score, in unigram models only.
         var score = 0.0
     }
 
@@ -31,8 +34,8 @@ struct TokenizerFile {
     let modelType: ModelType
     let added: [AddedToken]
 
-    /// - Parameter configuration: `tokenizer_config.json`, whose `added_tokens_decoder` may add
-    ///   tokens, and says more than this file what is special and what swallows spaces.
+    /// - Parameter configuration: `tokenizer_config.json`. Its `added_tokens_decoder` can add
+    ///   tokens, and overrides which tokens are special and which strip whitespace.
     init(_ json: JSONValue, configuration: JSONValue?) throws(CheckpointError) {
         self.json = json
         model = json["model"] ?? .null
@@ -42,13 +45,13 @@ struct TokenizerFile {
         let type = model["type"]?.string ?? Self.unnamedType(of: model)?.rawValue
         guard let known = type.flatMap({ ModelType(rawValue: $0) }) else {
             throw .unsupported(
-                file: Self.name, what: "kind of tokenizer", found: type ?? "none",
+                file: Self.name, what: "tokenizer type", found: type ?? "none",
                 supported: ModelType.allCases.map(\.rawValue))
         }
         modelType = known
     }
 
-    /// For older file formats, translated to this one.
+    /// Wraps a legacy vocabulary that was converted to this format.
     init(_ json: JSONValue, _ modelType: ModelType, _ added: [AddedToken]) {
         self.json = json
         model = json["model"] ?? .null
@@ -56,8 +59,7 @@ struct TokenizerFile {
         self.added = added
     }
 
-    /// The type of a model that does not name it, as in older files of BERT: by keys that only it
-    /// has.
+    /// Infers the model type from its keys when the file omits it, as older BERT files do.
     private static func unnamedType(of model: JSONValue) -> ModelType? {
         if model["merges"] != nil { return .bytePairs }
         if model["continuing_subword_prefix"] != nil || model["max_input_chars_per_word"] != nil {
@@ -72,7 +74,7 @@ struct TokenizerFile {
             guard let id = token["id"]?.integer, (0..<Limits.vocabularyCount).contains(id),
                 let text = token["content"]?.string
             else {
-                throw wrong("added_tokens", "an id and a content", token.kind)
+                throw wrong("added_tokens", "an id and a content field", token.kind)
             }
             added.append(addedToken(token, id: id, text: text))
         }
@@ -89,8 +91,8 @@ struct TokenizerFile {
         return AddedToken(id: id, text: text, isSpecial: isSpecial, traits: traits)
     }
 
-    /// Adds the tokens of `added_tokens_decoder`. Known ones get its traits. New ones must have the
-    /// next id: others are left out, since transformers would give them another id.
+    /// Merges in `added_tokens_decoder`. Existing tokens take on its traits. A new token is skipped
+    /// unless it has the next free ID, because transformers would renumber it.
     static func merge(
         _ tokens: JSONObject?, into added: inout [AddedToken], _ vocabulary: JSONValue?
     ) {
@@ -127,14 +129,14 @@ struct TokenizerFile {
             supported: supported)
     }
 
-    /// A step, or the steps of a sequence, to any depth.
+    /// Flattens a step, or arbitrarily nested sequences of steps, into a list.
     static func flat(_ step: JSONValue?, _ list: String) -> [JSONValue] {
         guard let step, step != .null else { return [] }
         guard let steps = step[list]?.array else { return [step] }
         return steps.flatMap { flat($0, list) }
     }
 
-    /// The ids that the post-processor puts before and after every text.
+    /// The IDs that the post-processor adds before and after every text.
     func surroundings() -> (prefix: [Int], suffix: [Int]) {
         var prefix: [Int] = []
         var suffix: [Int] = []
@@ -172,8 +174,8 @@ struct TokenizerFile {
         }
     }
 
-    /// The tokens of the model without added ones: an object of ids by text, or a list of texts
-    /// with scores.
+    /// The vocabulary without added tokens. The file has either an object that maps text to IDs, or
+    /// a list of texts with scores.
     func vocabulary() throws(CheckpointError) -> [Token] {
         if modelType == .unigram { return try scoredTokens() }
         guard let vocabulary = model["vocab"]?.object else {
@@ -184,7 +186,7 @@ struct TokenizerFile {
         for (text, value) in zip(vocabulary.keys, vocabulary.values) {
             guard let id = value.integer, (0..<Limits.vocabularyCount).contains(id) else {
                 throw Self.wrong(
-                    "model.vocab", "ids from 0 to \(Limits.vocabularyCount - 1)",
+                    "model.vocab", "IDs from 0 to \(Limits.vocabularyCount - 1)",
                     "\(value.kind) for '\(text.prefix(80))'")
             }
             tokens.append(Token(text: text, id: id))
@@ -204,14 +206,14 @@ struct TokenizerFile {
             guard let parts = token.array, parts.count == 2, let text = parts[0].string,
                 let score = parts[1].number
             else {
-                throw Self.wrong("model.vocab", "texts with a score each", token.kind)
+                throw Self.wrong("model.vocab", "pairs of a token and a score", token.kind)
             }
             tokens.append(Token(text: text, id: id, score: score))
         }
         return tokens
     }
 
-    /// Merges in either form: "a b" or ["a", "b"].
+    /// Reads the merges in either form: "a b" or ["a", "b"].
     func mergePairs() throws(CheckpointError) -> [MergePair] {
         guard let merges = model["merges"]?.array else {
             throw Self.wrong("model.merges", "an array", model["merges"]?.kind ?? "no such key")
@@ -349,14 +351,14 @@ extension TokenizerFile {
     }
 
     private static let whitespace = "[\(PatternDialect.space)]"
-    /// Category P and ASCII's symbols.
+    /// Matches Unicode category P and the ASCII symbols.
     private static let punctuation = #"[\p{P}$+<=>^`|~]"#
 
     private static func translated(_ pattern: String) throws(CheckpointError) -> String {
         guard let translated = PatternDialect.translated(pattern) else {
             throw .unsupported(
                 file: name, what: "regular expression", found: String(pattern.prefix(80)),
-                supported: ["Oniguruma's that PCRE2 knows"])
+                supported: ["Oniguruma patterns that PCRE2 can express"])
         }
         return translated
     }
@@ -387,7 +389,7 @@ extension TokenizerFile {
         case "Contiguous": return .contiguous
         case .some(let other):
             throw .unsupported(
-                file: Self.name, what: "splitting rule", found: other,
+                file: Self.name, what: "split behavior", found: other,
                 supported: [
                     "Isolated", "Removed", "MergedWithPrevious", "MergedWithNext", "Contiguous",
                 ])
@@ -397,7 +399,7 @@ extension TokenizerFile {
     private func spaceMarks(_ step: JSONValue) throws(CheckpointError) -> Splitting {
         guard step["replacement"]?.string ?? "▁" == "▁" else {
             throw .unsupported(
-                file: Self.name, what: "mark of a space",
+                file: Self.name, what: "whitespace marker",
                 found: step["replacement"]?.string ?? "", supported: ["U+2581"])
         }
         let splits = step["split"]?.bool ?? true
@@ -412,8 +414,8 @@ extension TokenizerFile {
 }
 
 extension TokenizerModel {
-    /// Reads `tokenizer.json` of the tokenizers library. Where there is none, `tokenizer.model` or
-    /// `tekken.json` is read, and where these are missing, too, the older files of a vocabulary.
+    /// Reads `tokenizer.json`, falling back to `tokenizer.model`, then `tekken.json`, then the
+    /// legacy vocabulary files.
     init(huggingFace checkpoint: Checkpoint) throws(CheckpointError) {
         let configuration = try checkpoint.json(named: "tokenizer_config.json")
         if let json = try checkpoint.json(named: TokenizerFile.name) {
@@ -430,7 +432,7 @@ extension TokenizerModel {
         }
     }
 
-    /// Whether a directory has none of the files that say what its ids mean.
+    /// Whether a model directory has no usable tokenizer files.
     public static func isAbsent(in checkpoint: Checkpoint) throws(CheckpointError) -> Bool {
         guard checkpoint.format == .safetensors, checkpoint.file(named: TokenizerFile.name) == nil,
             checkpoint.file(named: SentencePieceFile.name) == nil,
@@ -440,7 +442,7 @@ extension TokenizerModel {
         return LegacyVocabulary.family(of: checkpoint, configuration) == nil
     }
 
-    /// For models without a tokenizer: ids without texts.
+    /// Creates a vocabulary of empty tokens, for models without a tokenizer.
     public init(withoutTexts count: Int, eosIDs: [Int]) {
         self.init(
             kind: .bytePairs, tokens: Array(repeating: [], count: count),
@@ -479,7 +481,7 @@ extension TokenizerModel {
         for key in ["continuing_subword_prefix", "end_of_word_suffix"] {
             if let mark = file.model[key]?.string, !mark.isEmpty {
                 throw .unsupported(
-                    file: TokenizerFile.name, what: "mark \(key) of a BPE model", found: mark,
+                    file: TokenizerFile.name, what: "\(key) of a BPE model", found: mark,
                     supported: ["none"])
             }
         }
@@ -495,11 +497,11 @@ extension TokenizerModel {
         ignoresMerges = file.model["ignore_merges"]?.bool ?? false
     }
 
-    /// Unigrams name their unknown token by its id.
+    /// Sets a unigram model's unknown token, which the file gives by ID.
     private mutating func setUnknown(_ file: TokenizerFile) throws(CheckpointError) {
         guard let value = file.model["unk_id"], value != .null else { return }
         guard let id = value.integer, tokens.indices.contains(id) else {
-            throw TokenizerFile.wrong("model.unk_id", "the id of a token", value.kind)
+            throw TokenizerFile.wrong("model.unk_id", "a token ID", value.kind)
         }
         unknownID = id
         if types[id] == .normal { types[id] = .unknown }
@@ -529,14 +531,14 @@ extension TokenizerModel {
     ) throws(CheckpointError) {
         let configured = try metadata.integers("tokenizer.ggml.bos_token_id")?.first.map { Int($0) }
         eosIDs = try metadata.integers("tokenizer.ggml.eos_token_id")?.map { Int($0) } ?? []
-        // The post-processor alone: transformers does not read `add_bos_token` beside this file.
+        // Use only the post-processor, since transformers ignores `add_bos_token` with this file.
         (prefixIDs, suffixIDs) = file.surroundings()
         try keepEnds(metadata)
         bosID = prefixIDs.first ?? configured.flatMap { tokens.indices.contains($0) ? $0 : nil }
     }
 
-    /// Drops end ids that the model can't produce. Others may lie beyond the vocabulary, which is
-    /// then extended by unused tokens.
+    /// Drops EOS IDs that the model can't produce. If the remaining ones lie beyond the tokenizer's
+    /// vocabulary, it is padded with unused tokens.
     mutating func keepEnds(_ metadata: Metadata) throws(CheckpointError) {
         let architecture = try metadata.string("general.architecture") ?? ""
         let count = try metadata.integer(architecture + ".vocab_size") ?? 0
@@ -549,14 +551,14 @@ extension TokenizerModel {
         if !scores.isEmpty { scores += Array(repeating: -.infinity, count: more) }
     }
 
-    /// Sets the types and returns the texts of all tokens, by id.
+    /// Sets the token types and returns the text of each token, indexed by ID.
     private mutating func setVocabulary(_ file: TokenizerFile) throws(CheckpointError) -> [String] {
         let vocabulary = try file.vocabulary()
         let highest = (vocabulary.map(\.id) + file.added.map(\.id)).max() ?? -1
-        // Ids may have gaps, but not many: a huge id in a small file is no vocabulary.
+        // IDs may have a few gaps, but a huge ID in a small file is invalid.
         guard highest < 2 * (vocabulary.count + file.added.count) + 1_024 else {
             throw TokenizerFile.wrong(
-                "model.vocab", "ids without large gaps", "the id \(highest)")
+                "model.vocab", "IDs without large gaps", "the ID \(highest)")
         }
         var texts = Array(repeating: "", count: highest + 1)
         types = Array(repeating: .unused, count: highest + 1)

@@ -3,8 +3,8 @@ import JSON
 import Primitives
 
 extension TokenizerModel {
-    /// The tokenizer of a model: from GGUF's metadata, or from the tokenizer files of a Hugging
-    /// Face directory. Throws where it is absent, broken, or of a kind that is not known here.
+    /// Loads a model's tokenizer from GGUF metadata or from a Hugging Face directory. Throws if the
+    /// tokenizer is missing, invalid or unsupported.
     public init(_ checkpoint: Checkpoint) throws(CheckpointError) {
         switch checkpoint.format {
         case .gguf: self = try GGUFTokenizer(checkpoint.metadata).model()
@@ -17,7 +17,7 @@ extension TokenizerModel {
         try finish(file: checkpoint.metadata.file)
     }
 
-    /// The last step for every format. Throws where parts are inconsistent.
+    /// The final loading step for every format. Throws if the tokenizer is inconsistent.
     mutating func finish(file: String) throws(CheckpointError) {
         if kind != .wordPiece { addEndsOfTurns() }
         do throws(TokenizerError) {
@@ -29,8 +29,8 @@ extension TokenizerModel {
         }
     }
 
-    /// Adds the tokens that files beside the vocabulary name as the end of a text, a turn or a
-    /// message: a model's configuration often has an id of the text it was first trained on.
+    /// Adds the end-of-text, end-of-turn and end-of-message tokens that auxiliary files name. A
+    /// model's configuration often has only the EOS ID from pretraining.
     private mutating func addNamedEnds(_ checkpoint: Checkpoint) throws(CheckpointError) {
         for name in [AddedTokens.configurationName, AddedTokens.specialName] {
             let file = try checkpoint.json(named: name)
@@ -46,14 +46,14 @@ extension TokenizerModel {
         }
     }
 
-    /// Adds control tokens that end a turn by their customary names: files often name only the one
-    /// that ends a text.
+    /// Adds end-of-turn control tokens by their conventional names, since files often list only the
+    /// end-of-text token.
     private mutating func addEndsOfTurns() {
         let names = Set(SpecialNames.ends.map { Array($0.utf8) })
         for id in tokens.indices where types[id] == .control && names.contains(tokens[id]) {
             if !eosIDs.contains(id), eosIDs.count < 64 { eosIDs.append(id) }
         }
-        // Here an answer has several messages: what the model thinks, and what it says.
+        // In this format, `<|end|>` only separates the reasoning from the final message.
         if specialID("<|return|>") != nil, specialID("<|call|>") != nil,
             let endOfMessage = specialID("<|end|>")
         {
@@ -63,12 +63,12 @@ extension TokenizerModel {
 }
 
 extension TokenizerModel {
-    /// The blocks of `UnicodeText.isIdeograph`, as a class.
+    /// A character class equivalent to `UnicodeText.isIdeograph`.
     static let ideographs =
         #"[\x{4E00}-\x{9FFF}\x{3400}-\x{4DBF}\x{20000}-\x{2A6DF}\x{2A700}-\x{2B73F}"#
         + #"\x{2B740}-\x{2B81F}\x{2B920}-\x{2CEAF}\x{F900}-\x{FAFF}\x{2F800}-\x{2FA1F}]"#
 
-    /// Sets the bytes of byte-level tokens, which files write in the characters of `ByteToUnicode`.
+    /// Decodes byte-level tokens, which files write in the characters of `ByteToUnicode`.
     mutating func setTokens(fromUnicode texts: [String]) {
         let byteToUnicode = ByteToUnicode()
         tokens = texts.indices.map { id in
@@ -78,7 +78,7 @@ extension TokenizerModel {
         traits = Array(repeating: [], count: tokens.count)
     }
 
-    /// Merges from lines "left right", by the text of the tokens.
+    /// Sets the merges from lines of the form "left right".
     mutating func setMerges(_ lines: [String], of texts: [String], file: String)
         throws(CheckpointError)
     {
@@ -87,15 +87,16 @@ extension TokenizerModel {
         for (index, line) in lines.enumerated() {
             guard let pair = MergePair(line: line) else {
                 throw .metadata(
-                    file: file, key: "merges", expected: "two tokens with a space between them",
-                    found: "'\(line.prefix(80))' in place \(index)")
+                    file: file, key: "merges", expected: "two tokens separated by a space",
+                    found: "'\(line.prefix(80))' at index \(index)")
             }
             pairs.append(pair)
         }
         setMerges(pairs, of: texts)
     }
 
-    /// Merges whose parts and result are tokens; others can never apply and are left out.
+    /// Sets the merges, skipping any whose parts or result are not tokens, since they can never
+    /// apply.
     mutating func setMerges(_ pairs: [MergePair], of texts: [String]) {
         var ids: [[UInt8]: Int] = [:]
         ids.reserveCapacity(texts.count)
@@ -117,13 +118,13 @@ struct MergePair {
     let left: [UInt8]
     let right: [UInt8]
 
-    /// Nil where one of them is empty.
+    /// Returns nil if either text is empty.
     init?(_ left: some Sequence<UInt8>, _ right: some Sequence<UInt8>) {
         (self.left, self.right) = (Array(left), Array(right))
         if self.left.isEmpty || self.right.isEmpty { return nil }
     }
 
-    /// From "left right". The left one may begin with a space itself.
+    /// Parses "left right". The left token may itself start with a space.
     init?(line: String) {
         let bytes = line.utf8
         guard let space = bytes.dropFirst().firstIndex(of: UInt8(ascii: " ")) else { return nil }
@@ -134,8 +135,8 @@ struct MergePair {
 // MARK: chats
 
 extension TokenizerModel {
-    /// Reads what a checkpoint says beside its usual template. Longer templates than are known here
-    /// are dropped.
+    /// Reads the tool template and the named strings that templates use. Templates over the size
+    /// limit are dropped.
     mutating func setChat(_ checkpoint: Checkpoint) throws(CheckpointError) {
         func usable(_ text: String?) -> String? {
             text.flatMap { $0.utf8.count > Limits.chatTemplateByteCount ? nil : $0 }
@@ -150,7 +151,7 @@ extension TokenizerModel {
             try checkpoint.json(named: "special_tokens_map.json"),
         ].compactMap { $0?.object }
         let said = files.reduce(into: []) { $0 += Self.texts(in: $1) }
-        // The first file counts, also where it says that there is no such token.
+        // The first file wins, even if it says that the token is absent.
         let usual = textsOfIDs.filter { isInTemplates($0.name) }
         var texts: [TemplateText] = []
         for (name, text) in said + usual.map({ ($0.name, $0.text) }) where isInTemplates(name) {
@@ -166,7 +167,8 @@ extension TokenizerModel {
         [chatTemplate, toolTemplate].contains { $0?.contains(name) ?? false }
     }
 
-    /// `bos_token` and the like: a text, an object with one, or null for none.
+    /// Reads `bos_token` and similar keys, whose value is a string, an object with a string, or
+    /// null.
     private static func texts(in file: JSONObject) -> [(name: String, text: String?)] {
         var texts: [(name: String, text: String?)] = []
         for (name, value) in zip(file.keys, file.values) {
@@ -184,9 +186,9 @@ extension TokenizerModel {
 
 // MARK: well-known names
 
-/// Special tokens with customary names: files often don't say what they are for.
+/// The conventional names of special tokens, whose roles tokenizer files often leave unstated.
 enum SpecialNames {
-    /// Tokens that end a turn or a text, whatever the file says.
+    /// Tokens that always end a turn or a text, regardless of the file.
     static let ends = [
         "<|eot_id|>", "<|eot|>", "<|im_end|>", "<|ifm|im_end|>", "[e~[", "<|end|>", "<|return|>",
         "<|call|>", "<|flush|>", "<|calls|>",
@@ -195,7 +197,7 @@ enum SpecialNames {
         "<｜end▁of▁sentence｜>", "</s>",
     ]
 
-    /// Tokens for fill-in-the-middle, by the metadata keys that can name them.
+    /// Fill-in-the-middle tokens, with the metadata keys that can specify them.
     static let fillings: [(keys: [String], names: [String])] = [
         (
             ["fim_pre_token_id", "prefix_token_id"],
@@ -227,12 +229,12 @@ enum SpecialNames {
         (["fim_sep_token_id"], ["<|file_sep|>"]),
     ]
 
-    /// Those of them that also end a text.
+    /// The fill-in-the-middle tokens that also end a text.
     static let endingFillings = ["fim_pad_token_id", "fim_rep_token_id", "fim_sep_token_id"]
 
-    /// What parts an answer: thoughts, calls, their names and arguments. An answer's text has these
-    /// tokens also where they are control tokens, since nobody could take it apart without them.
-    /// Each group is used where the vocabulary has its first token.
+    /// Tokens that structure a response by delimiting reasoning, tool calls, tool names and
+    /// arguments. They stay in the output even if they are control tokens, because the response
+    /// can't be parsed without them. A group applies if the vocabulary has its first token.
     private static let markGroups = [
         ["<think>", "</think>"],
         // gpt-oss
@@ -273,11 +275,11 @@ enum SpecialNames {
     static let all = Set(ends + fillings.flatMap(\.names))
 }
 
-/// GPT-2's `bytes_to_unicode` (Radford et al. 2019): a printable character for each byte. Files
-/// write byte-level vocabularies in these characters.
+/// GPT-2's `bytes_to_unicode` (Radford et al. 2019), which maps each byte to a printable character.
+/// Files write byte-level vocabularies in these characters.
 struct ByteToUnicode {
     private var bytes: [UInt32: UInt8] = [:]
-    /// By byte: its character in UTF-8.
+    /// The UTF-8 character for each byte.
     private var characters: [[UInt8]] = []
 
     init() {
@@ -297,10 +299,10 @@ struct ByteToUnicode {
         }
     }
 
-    /// The characters of these bytes, in UTF-8.
+    /// Maps bytes to their characters, in UTF-8.
     func encode(_ word: ArraySlice<UInt8>) -> [UInt8] { word.flatMap { characters[Int($0)] } }
 
-    /// The bytes of these characters, or nil where one of them stands for no byte.
+    /// Maps characters back to bytes. Returns nil if any character has no byte.
     func decode(_ text: String) -> [UInt8]? {
         var decoded: [UInt8] = []
         for scalar in text.unicodeScalars {

@@ -1,19 +1,20 @@
 import Primitives
 
-/// A tokenizer's vocabulary and rules, without the tables that `Tokenizer` makes of them.
+/// A tokenizer's vocabulary and rules, without the lookup tables that `Tokenizer` builds from them.
 ///
-/// It is sent along with a model's embedding matrix, in the format of `Protocol.md`.
+/// It is distributed with a model's embedding matrix, in the format that Protocol.md specifies.
 public struct TokenizerModel: Hashable, Sendable {
+    /// The algorithm that encodes a word as tokens.
     public enum Kind: UInt8, Hashable, Sendable {
         /// SentencePiece's BPE: merges by score, spaces as U+2581, unknown characters as bytes.
         case sentencePiece = 1
         /// GPT-2's BPE: merges by rank over the bytes of words.
         case bytePairs = 2
-        /// BERT's: the longest token from the left, within words.
+        /// BERT's WordPiece: greedy longest match within each word.
         case wordPiece = 3
         /// BPE over characters: merges by rank, unknown characters as bytes.
         case characterPairs = 4
-        /// SentencePiece's unigrams: the most probable sequence of tokens.
+        /// SentencePiece's unigram model: the most probable sequence of tokens.
         case unigram = 5
     }
 
@@ -21,33 +22,34 @@ public struct TokenizerModel: Hashable, Sendable {
     public enum TokenType: UInt8, Hashable, Sendable {
         case normal = 1
         case unknown = 2
-        /// Never made from plain text, never shown: begin, end, headers of a chat.
+        /// A token such as BOS, EOS or a chat header. It is never produced from plain text or
+        /// shown.
         case control = 3
-        /// Found in the text as a whole before anything else is done to it.
+        /// A token that is matched as a whole before any other processing.
         case userDefined = 4
         case unused = 5
         /// One byte, written `<0x0A>`.
         case byte = 6
     }
 
-    /// How a special token is found in a text, and whether a token continues a word.
+    /// Flags for how a special token is matched, and for whether a token continues a word.
     public struct TokenTraits: OptionSet, Hashable, Sendable {
         public let rawValue: UInt8
         public init(rawValue: UInt8) { self.rawValue = rawValue }
 
-        /// Removes whitespace before it.
+        /// The token strips the whitespace before it.
         public static let stripsLeft = TokenTraits(rawValue: 1)
-        /// Removes whitespace after it.
+        /// The token strips the whitespace after it.
         public static let stripsRight = TokenTraits(rawValue: 2)
-        /// Found only where no letter or digit is next to it.
+        /// The token matches only if no letter or digit is adjacent.
         public static let isWord = TokenTraits(rawValue: 4)
-        /// Looked for in the normalized text, by its normalized text.
+        /// The token is normalized, and matched in the normalized text.
         public static let isNormalized = TokenTraits(rawValue: 8)
-        /// WordPiece: continues a word (`##ing`; the `##` is not part of its bytes).
+        /// A WordPiece continuation such as `##ing`. The `##` is not part of the token's bytes.
         public static let continuesWord = TokenTraits(rawValue: 16)
     }
 
-    /// Two neighbouring tokens that become one.
+    /// A BPE rule that merges two adjacent tokens into one.
     public struct Merge: Hashable, Sendable {
         public var left: Int
         public var right: Int
@@ -61,47 +63,48 @@ public struct TokenizerModel: Hashable, Sendable {
     }
 
     public var kind: Kind
-    /// By id. Byte pairs: the bytes that the token stands for; of special ones, its text. Others:
-    /// the token's text, with U+2581 for a space and `<0x0A>` for a byte.
+    /// The tokens, indexed by ID. In byte-level BPE these are raw bytes, or the text of a special
+    /// token. Other kinds store the token's text, with U+2581 for a space and `<0x0A>` for a byte.
     public var tokens: [[UInt8]]
     public var types: [TokenType]
-    /// By id.
+    /// The traits of each token, indexed by ID.
     public var traits: [TokenTraits]
-    /// By id. SentencePiece: the higher is merged first, of Float32's precision. Unigram: the
-    /// logarithm of how probable a token is, minus infinity where it is no token of the model.
+    /// The scores, indexed by ID. In SentencePiece BPE they have Float32 precision, and higher
+    /// scores merge first. In a unigram model they are log probabilities, or minus infinity for
+    /// tokens outside the model.
     public var scores: [Double] = []
-    /// In the order of their ranks. Byte and character pairs only.
+    /// The merges in rank order, for `bytePairs` and `characterPairs` only.
     public var merges: [Merge] = []
-    /// What is done to the text between special tokens.
+    /// The normalization steps for the text between special tokens.
     public var normalizations: [Normalization] = []
-    /// How that is split into words.
+    /// The steps that split normalized text into words.
     public var splittings: [Splitting] = []
-    /// Whether a word that is a token is taken whole, before any merge (Llama 3).
+    /// Whether a word that is itself a token skips merging (Llama 3).
     public var ignoresMerges = false
-    /// The same for words of nothing but line feeds (Gemma 4).
+    /// Like `ignoresMerges`, but only for words that consist of newlines (Gemma 4).
     public var takesLineFeedsWhole = false
-    /// Whether the first space of a whole text vanishes when ids become text.
+    /// Whether decoding removes a text's leading space.
     public var dropsFirstSpace = false
-    /// Whether neighbouring unknown tokens become one.
+    /// Whether adjacent unknown tokens are fused into one.
     public var fusesUnknown = false
-    /// Whether longer special tokens are found before shorter ones anywhere (llama.cpp), and not
-    /// the longest at each place from the left (the tokenizers library).
+    /// Whether special tokens are matched longest first across the whole text (llama.cpp), rather
+    /// than leftmost-longest (the tokenizers library).
     public var cutsLongestFirst = false
-    /// Characters of a word, at most, that WordPiece cuts; a longer one is unknown. 0 is no limit.
+    /// The longest word that WordPiece encodes, in characters, or 0 for no limit. A longer word
+    /// becomes the unknown token.
     public var wordCharacterCount = 0
-    /// Ids put before and after a text where special tokens are wanted.
+    /// The IDs added before and after a text when special tokens are requested.
     public var prefixIDs: [Int] = []
     public var suffixIDs: [Int] = []
     public var bosID: Int?
     public var unknownID: Int?
-    /// Ids that end a text or a turn.
+    /// The IDs that end a text or a turn.
     public var eosIDs: [Int] = []
-    /// The model's Jinja template for chats.
+    /// The model's Jinja chat template.
     public var chatTemplate: String?
-    /// Another one for chats with tools, beside the first; nil where that is for all.
+    /// A separate template for chats with tools, or nil if `chatTemplate` handles those too.
     public var toolTemplate: String?
-    /// Texts that the templates know by names, in the order of the names; nil where they are those
-    /// of the ids.
+    /// The named strings available to templates, sorted by name. If nil, `textsOfIDs` is used.
     public var templateTexts: [TemplateText]?
 
     public init(kind: Kind, tokens: [[UInt8]], types: [TokenType]) {
@@ -111,13 +114,13 @@ public struct TokenizerModel: Hashable, Sendable {
         traits = Array(repeating: [], count: tokens.count)
     }
 
-    /// The id of a control or user-defined token by its text, or nil.
+    /// Returns the ID of the control or user-defined token with this text, or nil.
     public func specialID(_ text: String) -> Int? {
         let bytes = Array(text.utf8)
         return tokens.indices.first { isSpecial($0) && tokens[$0] == bytes }
     }
 
-    /// Control tokens that part an answer (`SpecialNames.marks`).
+    /// The control tokens that structure a response (`SpecialNames.marks`).
     var markIDs: Set<Int> {
         let named = tokens.indices.filter { types[$0] == .control && !eosIDs.contains($0) }
             .map { (id: $0, name: String(decoding: tokens[$0], as: UTF8.self)) }
@@ -125,7 +128,7 @@ public struct TokenizerModel: Hashable, Sendable {
         return Set(named.filter { names.contains($0.name) }.map(\.id))
     }
 
-    /// Whether a text begins with the begin token where special tokens are wanted.
+    /// Whether encoding with special tokens adds the BOS token.
     public var addsBOS: Bool { bosID.map { prefixIDs.contains($0) } ?? false }
 
     func isSpecial(_ id: Int) -> Bool {
@@ -134,7 +137,7 @@ public struct TokenizerModel: Hashable, Sendable {
 }
 
 extension TokenizerModel {
-    /// A text that chat templates know by a name, such as `bos_token`.
+    /// A named string that is available to chat templates, such as `bos_token`.
     public struct TemplateText: Hashable, Sendable {
         public var name: String
         public var text: String
@@ -144,7 +147,7 @@ extension TokenizerModel {
             self.text = text
         }
 
-        /// Names stand in the order of their bytes.
+        /// Orders names by their bytes.
         func stands(before other: TemplateText) -> Bool {
             name.utf8.lexicographicallyPrecedes(other.name.utf8)
         }
@@ -155,8 +158,8 @@ extension TokenizerModel {
         }
     }
 
-    /// The texts of the tokens that begin and end a text and stand for what is unknown, as far as
-    /// there are such: what templates know where no file says otherwise.
+    /// The texts of the BOS, EOS and unknown tokens, where they exist. These are the default named
+    /// strings for templates.
     var textsOfIDs: [TemplateText] {
         let ids = [("bos_token", bosID), ("eos_token", eosIDs.first), ("unk_token", unknownID)]
         return ids.compactMap { name, id in
@@ -164,14 +167,14 @@ extension TokenizerModel {
         }
     }
 
-    /// What a chat template knows by name.
+    /// The named strings that chat templates receive.
     var knownTexts: [TemplateText] { templateTexts ?? textsOfIDs }
 }
 
 // MARK: validation
 
 extension TokenizerModel {
-    /// Throws where parts are inconsistent or exceed a limit.
+    /// Throws if the model is inconsistent or exceeds a limit.
     func check() throws(TokenizerError) {
         let count = tokens.count
         try require(
@@ -186,11 +189,11 @@ extension TokenizerModel {
         }
         try require(
             traits.count == count, "traits", "one for each of \(count) tokens", "\(traits.count)")
-        // Otherwise they could split a character.
+        // A special token that is not valid UTF-8 could split a character.
         for id in tokens.indices where isSpecial(id) {
             try require(
                 String(validating: tokens[id], as: UTF8.self) != nil, "special token \(id)",
-                "UTF-8", "other bytes")
+                "UTF-8", "invalid UTF-8")
         }
         try checkScores()
         let mergeLimit = kind == .bytePairs || kind == .characterPairs ? Limits.vocabularyCount : 0
@@ -200,7 +203,7 @@ extension TokenizerModel {
             let (left, right, result) = (merge.left, merge.right, merge.result)
             try require(
                 min(left, right, result) >= 0 && max(left, right, result) < count, "merge \(index)",
-                "ids below \(count)", "\([left, right, result])")
+                "IDs below \(count)", "\([left, right, result])")
         }
         let stepCount = max(normalizations.count, splittings.count)
         try require(
@@ -214,19 +217,19 @@ extension TokenizerModel {
             return table.count <= Limits.replacementTableByteCount
         }
         try require(
-            hasRoom, "table of replacements",
+            hasRoom, "replacement table",
             "at most \(Limits.replacementTableByteCount) bytes", "more")
         for ids in [prefixIDs, suffixIDs] {
             try require(
-                ids.count <= 8, "ids around a text", "at most 8", "\(ids.count)")
+                ids.count <= 8, "prefix and suffix IDs", "at most 8", "\(ids.count)")
         }
         try require(
             (0...Limits.tokenByteCount).contains(wordCharacterCount), "longest word",
             "0 to \(Limits.tokenByteCount) characters", "\(wordCharacterCount)")
-        try require(eosIDs.count <= 64, "end ids", "at most 64", "\(eosIDs.count)")
+        try require(eosIDs.count <= 64, "EOS IDs", "at most 64", "\(eosIDs.count)")
         for id in eosIDs + prefixIDs + suffixIDs + [bosID, unknownID].compactMap({ $0 }) {
             try require(
-                (0..<count).contains(id), "special ids", "ids below \(count)", "\(id)")
+                (0..<count).contains(id), "special token IDs", "IDs below \(count)", "\(id)")
         }
         try checkChat()
     }
@@ -240,12 +243,12 @@ extension TokenizerModel {
         let texts = templateTexts ?? []
         try require(
             chatTemplate != nil || toolTemplate == nil && templateTexts == nil, "chat template",
-            "one for all chats", "one for some, or texts for none")
+            "a default template", "only a tool template or named strings")
         try require(
             texts.count <= Limits.templateTextCount
                 && zip(texts, texts.dropFirst()).allSatisfy { $0.stands(before: $1) }
                 && texts.allSatisfy(\.isShort),
-            "texts of a chat template", "at most \(Limits.templateTextCount), by their names",
+            "chat template strings", "at most \(Limits.templateTextCount), sorted by name",
             "\(texts.count)")
     }
 
@@ -259,8 +262,8 @@ extension TokenizerModel {
         }
         guard isRight else {
             throw .invalid(
-                place: "scores", expected: "numbers of Float32, or below infinity",
-                found: "others")
+                place: "scores", expected: "Float32 values, or unigram scores below infinity",
+                found: "other values")
         }
     }
 
@@ -279,7 +282,8 @@ extension TokenizerModel {
     }
 }
 
-/// Asked of each token and merge at each start, so its words are made only for a fault.
+/// Throws unless `isTrue`. This runs for every token and merge at startup, so the message is built
+/// only on failure.
 private func require(
     _ isTrue: Bool, _ place: @autoclosure () -> String, _ expected: @autoclosure () -> String,
     _ found: @autoclosure () -> String

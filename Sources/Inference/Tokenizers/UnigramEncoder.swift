@@ -1,10 +1,10 @@
-/// Encodes by a unigram model (Kudo 2018, "Subword Regularization"): of all sequences of tokens
-/// that make up a word, the one with the highest sum of scores, found by dynamic programming
-/// (Viterbi 1967).
+/// Encodes with a unigram model (Kudo 2018, "Subword Regularization"), using the Viterbi algorithm
+/// to find the segmentation of a word with the highest total score.
 ///
-/// A character that is no token may be unknown, with a score of ten below the lowest. Of equal sums
-/// the first one found wins: the one whose last token is longer.
+/// A character without a token can be encoded as unknown, scored ten below the lowest token. Ties
+/// go to the first segmentation found, which is the one with the longer last token.
 struct UnigramEncoder: Sendable {
+    /// The last token of a segmentation, with the segmentation's total score.
     private struct Step {
         var id = 0
         var start = -1
@@ -15,11 +15,11 @@ struct UnigramEncoder: Sendable {
     private let scores: [Double]
     private let unknownScore: Double
     private let unknownID: Int?
-    /// By byte: its token.
+    /// The byte fallback token for each byte.
     private var byteIDs: [Int?] = Array(repeating: nil, count: 256)
 
     init(_ model: TokenizerModel) {
-        // llama.cpp scores user-defined tokens as 0, and finds unused ones.
+        // llama.cpp gives user-defined tokens a score of 0, and also matches unused tokens.
         let isReadAsGGUF = model.cutsLongestFirst
         let found = model.tokens.indices.filter { id in
             guard model.scores[id] > -.infinity else { return false }
@@ -44,7 +44,7 @@ struct UnigramEncoder: Sendable {
         }
     }
 
-    /// Appends the ids of one word, in which U+2581 stands for spaces.
+    /// Encodes one word, in which U+2581 stands for spaces.
     func append(_ word: ArraySlice<UInt8>, to ids: inout [Int]) {
         let steps = bestSteps(word)
         var path: [(id: Int, range: Range<Int>)] = []
@@ -52,7 +52,7 @@ struct UnigramEncoder: Sendable {
         while end > 0 {
             let step = steps[end]
             if step.id < 0, let last = path.last, last.id < 0 {
-                // Neighbouring unknown characters are one.
+                // Fuse adjacent unknown characters.
                 path[path.count - 1].range = step.start..<last.range.upperBound
             } else {
                 path.append((step.id, step.start..<end))
@@ -70,8 +70,8 @@ struct UnigramEncoder: Sendable {
         }
     }
 
-    /// By offset in the word: the last step of the best sequence up to there. An unknown character
-    /// has the id -1.
+    /// For each offset in the word, returns the last step of the best segmentation that ends there.
+    /// An unknown character has ID -1.
     private func bestSteps(_ word: ArraySlice<UInt8>) -> [Step] {
         var steps = [Step](repeating: Step(), count: word.count + 1)
         func offer(_ id: Int, _ score: Double, from start: Int, to end: Int) {

@@ -1,13 +1,13 @@
-/// Encodes by WordPiece (Wu et al. 2016; BERT's `WordpieceTokenizer`): from the left of a word,
-/// always the longest token that fits.
+/// Encodes with WordPiece (Wu et al. 2016; BERT's `WordpieceTokenizer`), which repeatedly takes the
+/// longest token that matches the start of the remaining word.
 struct WordPieceEncoder: Sendable {
     private var beginnings: [[UInt8]: Int] = [:]
     private var continuations: [[UInt8]: Int] = [:]
     private var longestByteCount = 0
     private let characterCount: Int
     private let unknownID: Int?
-    /// llama.cpp marks tokens that begin words with U+2581, and finds them by it inside of words,
-    /// too.
+    /// Whether to follow llama.cpp, which prefixes word-initial tokens with U+2581 and also matches
+    /// them after a U+2581 inside a word.
     private let readsMarks: Bool
 
     init(_ model: TokenizerModel) {
@@ -25,7 +25,7 @@ struct WordPieceEncoder: Sendable {
         }
     }
 
-    /// Appends the ids of one word, or the unknown token where the word can't be encoded.
+    /// Encodes one word, or appends the unknown token if the word can't be encoded.
     func append(_ word: ArraySlice<UInt8>, to ids: inout [Int]) {
         let count = ids.count
         if characterCount == 0 || characterStarts(word).count <= characterCount {
