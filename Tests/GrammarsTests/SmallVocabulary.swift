@@ -3,8 +3,8 @@ import Grammars
 import Primitives
 import Testing
 
-/// Every byte, and some longer tokens as vocabularies have them. Id 0 is a control token, and the
-/// last one ends an answer.
+/// A vocabulary of every byte plus some typical longer tokens. ID 0 is a control token, and the
+/// last ID is EOS.
 enum SmallVocabulary {
     static let tokens: [[UInt8]] = {
         let bytes = (0...255).map { [UInt8($0)] }
@@ -31,11 +31,10 @@ extension GrammarMatcher {
         return mayEnd
     }
 
-    /// A text that the grammar allows, by chance; nil where none has come to an end in time.
+    /// Generates a random text that the grammar allows. Returns nil if it does not end in time.
     mutating func walk(_ random: inout SeededRandom) -> String? {
         restart()
-        // After a while what closes something is taken where it can be, and what patterns of the
-        // tests wait for.
+        // After a while, prefer closing tokens and the word that the tests' patterns require.
         let word = SmallVocabulary.tokens.firstIndex(of: Array("abc".utf8))
         let closing = "\"}]0Z/@.abcz:1-".utf8.map { Int($0) + 1 } + [word ?? 0]
         var text: [UInt8] = []
@@ -49,7 +48,7 @@ extension GrammarMatcher {
             let close = closing.filter(allowed.contains)
             var id = ids[random.below(ids.count)]
             if let first = close.first, isLate, random.below(4) > 0 || step > 400 {
-                // Patterns may need another one.
+                // Patterns may need a different token.
                 id = random.below(3) > 0 ? first : close[random.below(close.count)]
             } else if !close.isEmpty, random.below(3) == 0 {
                 id = close[random.below(close.count)]
@@ -61,12 +60,12 @@ extension GrammarMatcher {
     }
 }
 
-/// Schemas and documents that another implementation has judged (Tests/Vectors/schemas.py).
+/// Schemas and documents, labeled by another implementation (Tests/Vectors/schemas.py).
 struct SchemaVectors: Decodable {
     struct Case: Decodable, Sendable, CustomTestStringConvertible {
         var name: String
         var schema: String
-        /// Valid, and written as grammars write.
+        /// Valid documents in the layout that grammars generate.
         var accepted: [String]
         var valid: [String]
         var invalid: [String]

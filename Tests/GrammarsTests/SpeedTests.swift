@@ -4,7 +4,7 @@ import Primitives
 import TestFigures
 import Testing
 
-/// Tokens of the lengths and kinds that large models have.
+/// A synthetic vocabulary with the token lengths and kinds of large models.
 private struct LargeVocabulary {
     static let shared = LargeVocabulary()
 
@@ -32,7 +32,7 @@ private struct LargeVocabulary {
     }
 }
 
-/// Shows what masks cost where `BORED_FIGURES` is set, and asserts no time.
+/// Reports the cost of token masks if `BORED_FIGURES` is set. It does not assert on timing.
 @Suite struct `masks of a large vocabulary` {
     private let tokens = LargeVocabulary.shared.tokens
     private let vocabulary = LargeVocabulary.shared.vocabulary
@@ -68,7 +68,7 @@ private struct LargeVocabulary {
         #expect(matcher.mayEnd && !matcher.isComplete)
     }
 
-    /// Goes through a text in the longest tokens, and checks some of each mask.
+    /// Walks through a text by longest token, and checks a sample of each mask.
     private func follow(
         _ text: [UInt8], _ matcher: inout GrammarMatcher, _ times: inout [Duration]
     ) throws {

@@ -15,7 +15,7 @@ import Testing
         #expect(isTaken == isRight, "\(text)")
     }
 
-    /// JSON Schema 2020-12, Validation, 7.2.1: a format is a note.
+    /// JSON Schema 2020-12, Validation, 7.2.1: a format is an annotation.
     @Test(arguments: [
         #"{"format": "time", "pattern": "^([01][0-9]|2[0-3]):[0-5][0-9]$"}"#,
         #"{"allOf": [{"format": "time"}, {"pattern": "^([01][0-9]|2[0-3]):[0-5][0-9]$"}]}"#,
@@ -39,7 +39,7 @@ import Testing
         check(matcher, takes: #""2024""#, false)
     }
 
-    /// As pydantic describes a web address.
+    /// This is the schema that pydantic generates for a URL.
     @Test(arguments: [2_083, 1_000_000]) func `may be long`(maximum: Int) throws {
         let matcher = try matcher(
             #"{"type": "string", "format": "uri", "minLength": 1, "maxLength": \#(maximum)}"#)
@@ -50,8 +50,7 @@ import Testing
         check(matcher, takes: #""https://""#, false)
     }
 
-    /// Compares all texts of two words in any order with the grammar, which must never lead to
-    /// where no text can end.
+    /// Checks the grammar against every sequence of two words. It must never lead into a dead end.
     @Test(arguments: [(0, 5), (3, 7), (4, 4), (5, 6), (7, 12), (2, 2), (6, nil), (0, nil)])
     func `is held to its length whatever its pattern`(minimum: Int, maximum: Int?) throws {
         let limit = maximum.map { #", "maxLength": \#($0)"# } ?? ""

@@ -1,4 +1,4 @@
-/// Unicode scalars, as ranges in ascending order that don't touch.
+/// A set of Unicode scalars, stored as sorted ranges that neither overlap nor touch.
 struct CharacterSet: Hashable, Sendable {
     private(set) var ranges: [ClosedRange<UInt32>] = []
 
@@ -22,7 +22,7 @@ struct CharacterSet: Hashable, Sendable {
     static let all = CharacterSet(scalars)
     static let digits = CharacterSet([0x30...0x39])
     static let word = CharacterSet([0x30...0x39, 0x41...0x5A, 0x5F...0x5F, 0x61...0x7A])
-    /// White space and line ends of ECMAScript.
+    /// ECMAScript's whitespace and line terminators.
     static let space = CharacterSet([
         0x09...0x0D, 0x20...0x20, 0xA0...0xA0, 0x1680...0x1680, 0x2000...0x200A, 0x2028...0x2029,
         0x202F...0x202F, 0x205F...0x205F, 0x3000...0x3000, 0xFEFF...0xFEFF,
@@ -31,7 +31,7 @@ struct CharacterSet: Hashable, Sendable {
 
     func union(_ other: CharacterSet) -> CharacterSet { CharacterSet(ranges + other.ranges) }
 
-    /// Every scalar that is not in it.
+    /// The set of all scalars that are not in this one.
     var complement: CharacterSet {
         var others: [ClosedRange<UInt32>] = []
         var start: UInt32 = 0
@@ -58,11 +58,12 @@ struct CharacterSet: Hashable, Sendable {
     }
 }
 
-/// The UTF-8 of scalars that lie side by side: a range for each byte.
+/// The UTF-8 encodings of a range of scalars, as one range per byte position.
 struct ByteRanges: Hashable {
     var bytes: [ClosedRange<UInt8>]
 
-    /// Splits a range of scalars so that every combination of bytes is one of them.
+    /// Splits a scalar range into parts in which every combination of bytes encodes a scalar of the
+    /// range.
     static func split(_ range: ClosedRange<UInt32>) -> [ByteRanges] {
         var result: [ByteRanges] = []
         var pending = [range]
@@ -78,7 +79,7 @@ struct ByteRanges: Hashable {
         return result
     }
 
-    /// Two parts of a range whose bytes don't vary independently of each other yet.
+    /// Splits a range in two, or returns nil if its bytes already vary independently.
     private static func cut(_ range: ClosedRange<UInt32>) -> [ClosedRange<UInt32>]? {
         let (lower, upper) = (range.lowerBound, range.upperBound)
         for limit in [0x7F, 0x7FF, 0xFFFF] as [UInt32] where lower <= limit && limit < upper {

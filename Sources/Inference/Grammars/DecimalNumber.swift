@@ -1,13 +1,13 @@
 import JSON
 import Primitives
 
-/// A number by its decimal digits, as texts have them.
+/// An exact number, stored as decimal digits.
 struct DecimalNumber: Hashable, Sendable {
-    /// Never for zero.
+    /// False for zero.
     var isNegative: Bool
-    /// Without leading zeros, but for a single one.
+    /// The digits before the point, without leading zeros. Zero is a single 0.
     var whole: [UInt8]
-    /// Without zeros at the end.
+    /// The digits after the point, without trailing zeros.
     var fraction: [UInt8]
 
     static let zero = DecimalNumber(isNegative: false, whole: [0], fraction: [])
@@ -16,7 +16,7 @@ struct DecimalNumber: Hashable, Sendable {
         (self.isNegative, self.whole, self.fraction) = (isNegative, whole, fraction)
     }
 
-    /// Nil where the value is no finite number.
+    /// Returns nil unless the value is a finite number.
     init?(_ value: JSONValue) {
         switch value {
         case .integer(let integer): self.init(text: "\(integer)")
@@ -25,7 +25,7 @@ struct DecimalNumber: Hashable, Sendable {
         }
     }
 
-    /// Of digits with a sign, a point and an exponent, each where it is needed.
+    /// Parses digits with an optional sign, decimal point and exponent.
     private init(text: String) {
         let parts = text.utf8.split { $0 | 32 == UInt8(ascii: "e") }
         let exponent = parts.count > 1 ? Int(String(Substring(parts[1]))) ?? 0 : 0
@@ -62,7 +62,7 @@ struct DecimalNumber: Hashable, Sendable {
         return (whole + fraction).lexicographicallyPrecedes(other.whole + other.fraction)
     }
 
-    /// Whether it is a whole multiple of `step`, which is a positive number.
+    /// Whether the number is an integer multiple of `step`.
     func isMultiple(of step: NumberStep) -> Bool {
         guard fraction.count <= step.decimalCount else { return false }
         let zeros = Array(repeating: 0 as UInt8, count: step.decimalCount - fraction.count)
@@ -70,12 +70,12 @@ struct DecimalNumber: Hashable, Sendable {
     }
 }
 
-/// What numbers are multiples of: `units` of the last of so many decimals.
+/// The value of a `multipleOf` keyword: `units` divided by 10 to the power of `decimalCount`.
 struct NumberStep: Hashable, Sendable {
     var units: Int
     var decimalCount: Int
 
-    /// Nil where it is not positive, or has more digits than a small table has room for.
+    /// Returns nil if the number is not positive, or its units exceed `Limits.numberStepCount`.
     init?(_ number: DecimalNumber) {
         let digits = (number.whole + number.fraction).drop { $0 == 0 }
         guard !number.isNegative, !digits.isEmpty, digits.count <= 4 else { return nil }

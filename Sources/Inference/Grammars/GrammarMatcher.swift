@@ -1,10 +1,10 @@
 import Primitives
 
-/// How far a text has come in a grammar, and which tokens may follow. A value: a copy goes its own
-/// way from here.
+/// Tracks a response's position in a grammar and computes which tokens may come next. It is a value
+/// type, so copies advance independently.
 ///
-/// It learns the grammar's states on the way. Who answers with the same grammar again keeps a
-/// matcher and begins with a copy of it.
+/// The matcher builds the grammar's states lazily and caches them. To reuse that work, keep a
+/// matcher and start each new response from a copy.
 public struct GrammarMatcher: Hashable, Sendable {
     public let grammar: Grammar
     public let vocabulary: GrammarVocabulary
@@ -24,7 +24,8 @@ public struct GrammarMatcher: Hashable, Sendable {
         state = states.start
     }
 
-    /// The tokens that may follow: those that end an answer exactly where the text may end.
+    /// Returns the tokens that may come next. EOS tokens are included exactly when the text may
+    /// end.
     public mutating func allowedIDs() -> TokenSet {
         if let known = allowed[state] { return known.set(vocabulary) }
         forgetIfFull()
@@ -44,7 +45,7 @@ public struct GrammarMatcher: Hashable, Sendable {
         return found
     }
 
-    /// - Parameter plain: the plain tokens that may follow, where that is known.
+    /// - Parameter plain: the allowed plain tokens, if they are already known.
     private mutating func find(from state: Int32, plain: TokenSet?) -> TokenSet {
         var found = plain ?? TokenSet(tokenCount: vocabulary.tokenCount)
         if plain == nil {
@@ -63,7 +64,8 @@ public struct GrammarMatcher: Hashable, Sendable {
         return found
     }
 
-    /// Adds a group as a whole where its bytes don't matter behind `place`, else one by one.
+    /// Adds a whole group at once if `place` accepts any run of its bytes, and otherwise token by
+    /// token.
     private mutating func add(
         _ group: TokenGroup, _ bytes: some Collection<UInt8>, behind place: Int32,
         from state: Int32, to found: inout TokenSet
@@ -75,8 +77,8 @@ public struct GrammarMatcher: Hashable, Sendable {
         }
     }
 
-    /// Goes on by a token; false where it is not allowed, and then nothing changes. A token that
-    /// ends the answer changes nothing.
+    /// Advances by one token. Returns false and changes nothing if the token is not allowed. An EOS
+    /// token does not change the state.
     @discardableResult
     public mutating func accept(_ id: Int) -> Bool {
         if ends(with: id) { return states.isEnd(state) }
@@ -88,7 +90,7 @@ public struct GrammarMatcher: Hashable, Sendable {
         return true
     }
 
-    /// How many of these may follow, one after the other.
+    /// The length of the longest prefix of `draft` that the grammar allows.
     public mutating func allowedCount(of draft: [Int]) -> Int {
         forgetIfFull()
         var next = state
@@ -114,16 +116,16 @@ public struct GrammarMatcher: Hashable, Sendable {
         allowedByteCount = 0
     }
 
-    /// Whether this token ends an answer.
+    /// Whether this is an EOS token.
     public func ends(with id: Int) -> Bool { vocabulary.endIDs.contains(id) }
 
-    /// Whether the text is whole, and nothing but its end can follow.
+    /// Whether the text is complete, so that only an EOS token can follow.
     public var isComplete: Bool { states.isEnd(state) && states.isLast(state) }
 
     /// Whether the text may end here.
     public var mayEnd: Bool { states.isEnd(state) }
 
-    /// Back to the beginning. What was learnt stays.
+    /// Returns to the start of the grammar, keeping the cached states.
     public mutating func restart() {
         ids = []
         state = states.start
@@ -140,14 +142,14 @@ public struct GrammarMatcher: Hashable, Sendable {
     }
 }
 
-/// The tokens that may follow in one state, kept in little room.
+/// A compact representation of the tokens that one state allows.
 private enum AllowedTokens: Sendable {
     case few([Int32])
-    /// All plain ones up to a length, and others.
+    /// All plain tokens up to a length, plus a list of others.
     case plain(length: Int, others: [Int32])
     case many(TokenSet)
 
-    /// - Parameter plain: plain tokens that are all among them.
+    /// - Parameter plain: a set of plain tokens that is known to be a subset of `set`.
     init(_ set: TokenSet, plain: (length: Int, set: TokenSet)?) {
         let others = plain.map { set.subtracting($0.set) } ?? set
         if others.count > 2 * set.words.count {

@@ -1,4 +1,4 @@
-/// Writes the parts of a grammar into one program.
+/// Compiles the parts of a grammar into one program.
 extension GrammarProgram {
     mutating func add(_ part: Grammar.Part, next: Int) -> Int {
         switch part {
@@ -48,8 +48,8 @@ extension GrammarProgram {
         return places[0]
     }
 
-    /// The edges of a search for `literal` when `count` bytes of it are there (Knuth, Morris and
-    /// Pratt 1977). `target` gets how many are there after a byte.
+    /// The transitions of a search for `literal` after `count` bytes have matched (Knuth, Morris
+    /// and Pratt 1977). `target` maps the new match length to a node.
     private static func edges(
         after count: Int, of literal: [UInt8], target: (Int) -> Int?
     ) -> [Edge] {

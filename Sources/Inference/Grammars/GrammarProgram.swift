@@ -1,8 +1,12 @@
 import Primitives
 
-/// A grammar as a network over bytes whose nodes call others as procedures do, so that it can
-/// recurse. Built backwards: each function takes the node that follows and returns the first one.
+/// A grammar compiled to a graph over bytes, whose nodes can call other nodes like procedures and
+/// so recurse.
+///
+/// The graph is built backward: each builder takes the node that follows and returns its own first
+/// node. A rule is a subgraph that leads to `end`, so that it can be called.
 struct GrammarProgram: Sendable {
+    /// A transition to `target` on a range of bytes.
     struct Edge: Hashable, Sendable {
         var lower: UInt8
         var upper: UInt8
@@ -13,28 +17,29 @@ struct GrammarProgram: Sendable {
         }
     }
 
+    /// An instruction of the program. Its operands refer to other nodes by index.
     enum Node: Hashable, Sendable {
-        /// Returns to where the call came from, or ends the text.
+        /// Returns to the caller, or ends the text.
         case end
-        /// Takes one byte. Several edges may take the same.
+        /// Consumes one byte. Several edges may match the same byte.
         case step([Edge])
         case fork([Int])
         case call(Int, next: Int)
         case loop(body: Int, minimum: Int, maximum: Int?, next: Int)
-        /// A text whose characters are counted; it ends like a call, where it has enough of them.
+        /// A string whose characters are counted. It returns like a call once it is long enough.
         case countedText(Int, TextBounds, next: Int)
-        /// The next character of such a text, where the rest can still have the right length. For
-        /// `rests` see `TextCount`.
+        /// The next character of a counted string, allowed only if the string can still reach a
+        /// valid length. See `TextCount` for `rests`.
         case countedCharacter(Int, rests: [Int32])
     }
 
     static let end = 0
-    /// One character of a JSON string, as itself or as an escape.
+    /// The rule for one character of a JSON string, literal or escaped.
     static let character = 1
 
     private(set) var nodes: [Node]
 
-    /// What every program begins with.
+    /// The nodes that every program starts with.
     private static let prelude: [Node] = {
         var start = GrammarProgram(nodes: [.end, .fork([])])
         start.nodes[character] = start.characterNode()
@@ -69,7 +74,7 @@ struct GrammarProgram: Sendable {
 
     mutating func fork(_ ways: [Int]) -> Int { ways.count == 1 ? ways[0] : add(.fork(ways)) }
 
-    /// One of these texts, which share what they begin with.
+    /// Matches one of these words, sharing their common prefixes in a trie.
     mutating func words(_ words: [[UInt8]], next: Int) -> Int {
         let sorted = words.sorted { $0.lexicographicallyPrecedes($1) }
         return self.words(sorted[...], from: 0, next: next)
@@ -89,7 +94,7 @@ struct GrammarProgram: Sendable {
         return endsHere ? add(.fork([step, next])) : step
     }
 
-    /// The nodes of another program, whose start moves to the result.
+    /// Appends another program's nodes and returns the new index of its `start`.
     mutating func append(_ other: GrammarProgram, start: Int) -> Int {
         let offset = nodes.count - Self.prelude.count
         func moved(_ index: Int) -> Int { index < Self.prelude.count ? index : index + offset }
@@ -118,7 +123,7 @@ struct GrammarProgram: Sendable {
 // MARK: dead ends
 
 extension GrammarProgram {
-    /// Takes out every way that can't lead to an end. False where none can from `start`.
+    /// Removes every path that can't reach an end. Returns false if no path from `start` remains.
     mutating func prune(from start: Int) -> Bool {
         let lives = livingNodes()
         for (index, node) in nodes.enumerated() {

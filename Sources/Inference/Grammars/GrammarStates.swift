@@ -1,23 +1,26 @@
 import Primitives
 
-/// The states of a grammar's automaton, found as texts get there: each is the set of places in the
-/// program, with what was called on the way, where a text may be.
+/// A grammar's deterministic automaton, built lazily as input reaches new states. Each state is the
+/// set of program positions, with their call stacks, that the text could be at.
 struct GrammarStates: Sendable {
+    /// A program position: a node and its call stack.
     private struct Place: Hashable {
         var node: Int32
-        /// Number of the call, loop or counted text that it is in; 0 for none.
+        /// The index of the enclosing call, loop or counted string, or 0 for none.
         var frame: Int32
     }
 
+    /// A stack frame for a call, loop or counted string.
     private struct Frame: Hashable {
         var parent: Int32
-        /// Where a call returns to; or the loop or the text itself.
+        /// A call's return node, or the node of the loop or counted string itself.
         var node: Int32
-        /// Rounds of the loop before this one, or characters of the text, as far as they matter;
-        /// -1 for calls.
+        /// A loop's completed iterations or a string's characters, capped once the count no longer
+        /// matters. It is -1 for calls.
         var count: Int32
     }
 
+    /// An automaton state: the positions that can consume a byte, and whether the text may end.
     private struct State: Hashable {
         var places: [Place]
         var isEnd: Bool
@@ -27,7 +30,7 @@ struct GrammarStates: Sendable {
 
     private let nodes: [GrammarProgram.Node]
     private let startNode: Int32
-    /// Bytes that no edge tells apart have one class.
+    /// The equivalence class of each byte. Bytes that no edge distinguishes share a class.
     private let classes: [UInt8]
     private let classCount: Int
 
@@ -35,7 +38,7 @@ struct GrammarStates: Sendable {
     private var frameNumbers: [Frame: Int32] = [:]
     private var states: [State] = []
     private var stateNumbers: [State: Int32] = [:]
-    /// The state behind each one, by class of bytes; -1 where nobody has looked yet.
+    /// The next state for each state and byte class, or -1 if it has not been computed.
     private var transitions: [Int32] = []
     private(set) var start = GrammarStates.dead
 
@@ -63,13 +66,13 @@ struct GrammarStates: Sendable {
         start = state(reachedFrom: [Place(node: startNode, frame: 0)])
     }
 
-    /// The text may end here.
+    /// Whether the text may end in this state.
     func isEnd(_ state: Int32) -> Bool { states[Int(state)].isEnd }
-    /// Nothing can follow.
+    /// Whether no byte can follow this state.
     func isLast(_ state: Int32) -> Bool { states[Int(state)].places.isEmpty }
 
-    /// How many characters a string has room for here. Nil outside of strings, and where a
-    /// character may be something else, too.
+    /// How many more characters the current string can take. Nil outside strings, and if the next
+    /// character could also match something else.
     func room(in state: Int32) -> Int? {
         var room: Int?
         for place in states[Int(state)].places {
@@ -84,8 +87,8 @@ struct GrammarStates: Sendable {
         return room
     }
 
-    /// A state behind which the same texts of so many bytes may follow. What was counted on the way
-    /// to a state matters near a bound only, so that a long text needs few masks.
+    /// Returns a canonical state that allows the same continuations of up to `byteCount` bytes.
+    /// Counts matter only near a bound, so a long text needs few distinct token masks.
     mutating func representative(of state: Int32, byteCount: Int) -> Int32 {
         let old = states[Int(state)]
         var places: [Place] = []
@@ -131,7 +134,7 @@ struct GrammarStates: Sendable {
         }
     }
 
-    /// Whether any number of these bytes can follow, and each leads to the same state.
+    /// Whether any run of these bytes is allowed, and always leads to the same state.
     mutating func takesAll(_ bytes: some Collection<UInt8>, in state: Int32) -> Bool {
         guard let first = bytes.first else { return true }
         let next = step(state, first)
@@ -142,14 +145,14 @@ struct GrammarStates: Sendable {
         return true
     }
 
-    /// The state behind a byte.
+    /// Returns the state after consuming a byte.
     @inline(__always)
     mutating func step(_ state: Int32, _ byte: UInt8) -> Int32 {
         let known = transitions[Int(state) * classCount + Int(classes[Int(byte)])]
         return known >= 0 ? known : find(state, byte)
     }
 
-    /// Adds the tokens of a group that may follow.
+    /// Adds the group's allowed tokens to `set`.
     mutating func add(_ group: TokenGroup, from state: Int32, to set: inout TokenSet) {
         var path = Array(repeating: state, count: group.depth + 1)
         var index = 0
@@ -196,13 +199,13 @@ struct GrammarStates: Sendable {
         return number
     }
 
-    /// Follows everything that takes no byte.
+    /// Returns the state for the epsilon closure of `places`.
     private mutating func state(reachedFrom places: [Place]) -> Int32 {
         var pending = places
         var seen: Set<Place> = []
         var state = State(places: [], isEnd: false)
         while let place = pending.popLast() {
-            // Beyond the limit some ways are left out, never all.
+            // Beyond the limit, some paths are dropped, but never all.
             guard seen.count < Limits.grammarPlaceCount, seen.insert(place).inserted else {
                 continue
             }
@@ -212,7 +215,7 @@ struct GrammarStates: Sendable {
                 for way in ways { pending.append(Place(node: Int32(way), frame: place.frame)) }
             case .call(let rule, let next):
                 var frame = place.frame
-                // What has nothing to return to needs no frame: recursion at the end is free.
+                // A tail call needs no frame, which makes tail recursion free.
                 if nodes[next] != .end {
                     frame = number(of: Frame(parent: frame, node: Int32(next), count: -1))
                 }
@@ -235,7 +238,7 @@ struct GrammarStates: Sendable {
         return number(of: state)
     }
 
-    /// Begins a character of a counted text, whose frame this is.
+    /// Starts the next character of the counted string whose frame is `text`.
     private mutating func begin(
         _ step: Int, _ rests: [Int32], in text: Frame, _ pending: inout [Place]
     ) {
@@ -250,7 +253,7 @@ struct GrammarStates: Sendable {
         pending.append(Place(node: Int32(step), frame: number(of: frame)))
     }
 
-    /// Goes on behind what has ended.
+    /// Continues after the end of a call, loop iteration or counted string.
     private mutating func leave(_ frame: Frame, _ pending: inout [Place]) {
         let back = Place(node: frame.node, frame: frame.parent)
         guard frame.count >= 0 else { return pending.append(back) }
@@ -262,7 +265,7 @@ struct GrammarStates: Sendable {
         }
     }
 
-    /// Comes to a loop after so many rounds.
+    /// Arrives at a loop after `count` iterations.
     private mutating func arrive(at loop: Place, count: Int, _ pending: inout [Place]) {
         guard case .loop(let body, let minimum, let maximum, let next) = nodes[Int(loop.node)]
         else { return }
@@ -282,7 +285,7 @@ extension GrammarStates {
             || frames.count > Limits.grammarFrameCount
     }
 
-    /// Forgets all states but one, and returns its new number.
+    /// Discards all cached states except one, and returns its new number.
     mutating func forget(except state: Int32) -> Int32 {
         let (old, oldFrames) = (states[Int(state)], frames)
         frames.removeSubrange(1...)

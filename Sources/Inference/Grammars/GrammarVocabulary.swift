@@ -1,32 +1,33 @@
 import Primitives
 
-/// What each token of a model adds to a text. Made once for a model.
+/// A model's vocabulary, indexed for constrained decoding. It is built once per model.
 public final class GrammarVocabulary: Sendable {
-    /// Ids are below this.
+    /// The vocabulary size.
     public let tokenCount: Int
-    /// The tokens that end an answer.
+    /// The EOS tokens.
     public let endIDs: [Int]
     private let text: [UInt8]
-    /// Where each token begins in `text`; one more for the end.
+    /// The offset of each token in `text`, plus a final end offset.
     private let starts: [Int]
 
-    /// Plain tokens, which are whole characters that stand for themselves in a JSON string: for
-    /// each number of characters those of no more. A string needs no other look at them.
+    /// For each length, the plain tokens with at most that many characters. A plain token consists
+    /// of whole characters that need no escaping, so a JSON string accepts it without further
+    /// checks.
     let plain: [TokenSet]
-    /// The same tokens, in groups that many states take as a whole.
+    /// The plain tokens again, in groups that many states accept as a whole.
     let words: TokenGroup
     let spacedWords: TokenGroup
     let wide: TokenGroup
     let marks: TokenGroup
-    /// All other tokens that add to a text.
+    /// All other non-empty tokens.
     let others: TokenGroup
     let longestTokenByteCount: Int
-    /// Tokens of the same bytes as one in a group.
+    /// Tokens with the same bytes as a token in one of the groups.
     let twins: [(first: Int, twin: Int)]
 
     /// - Parameters:
-    ///   - tokens: the bytes of each id; empty for control tokens, which no grammar allows.
-    ///   - endIDs: those that end an answer.
+    ///   - tokens: the bytes of each token. Control tokens are empty, and no grammar allows them.
+    ///   - endIDs: the EOS tokens.
     public init(tokens: [[UInt8]], endIDs: [Int]) {
         tokenCount = tokens.count
         self.endIDs = endIDs.filter(tokens.indices.contains)
@@ -60,13 +61,13 @@ public final class GrammarVocabulary: Sendable {
         longestTokenByteCount = tokens.lazy.map(\.count).max() ?? 0
     }
 
-    /// What an id adds to the text.
+    /// The bytes that a token adds to the text.
     public func bytes(of id: Int) -> ArraySlice<UInt8> {
         id >= 0 && id < tokenCount ? text[starts[id]..<starts[id + 1]] : []
     }
 }
 
-/// The number of characters where all of them stand for themselves in a JSON string.
+/// The length of a plain token in characters, or nil if the token is not plain.
 private func plainLength(_ token: [UInt8]) -> Int? {
     let isPlain = token.allSatisfy { $0 >= 0x20 && $0 != 0x22 && $0 != 0x5C }
     guard isPlain, let text = String(validating: token, as: UTF8.self) else { return nil }
@@ -74,10 +75,11 @@ private func plainLength(_ token: [UInt8]) -> Int? {
     return count <= Limits.plainTokenLength ? count : nil
 }
 
+/// The group that a token belongs to.
 private enum TokenKind: Hashable {
-    /// Of letters and digits in ASCII, without a space before them or with one.
+    /// ASCII letters and digits, without or with a leading space.
     case word, spacedWord
-    /// Of characters beyond ASCII.
+    /// Only non-ASCII characters.
     case wide
     case marks
     case other
@@ -97,18 +99,19 @@ private enum TokenKind: Hashable {
     }
 }
 
-/// Letters and digits.
+/// The ASCII letters and digits.
 let wordBytes = Array(0x30...0x39) + Array(0x41...0x5A) + Array(0x61...0x7A) as [UInt8]
 
-/// Tokens of one kind: as a set, and by the bytes that they begin with.
+/// The tokens of one kind, both as a set and as a trie.
 struct TokenGroup: Sendable {
-    /// A byte of a token. Those that may follow it come right behind.
+    /// A trie node for one byte. Nodes are stored in preorder, so its descendants follow it
+    /// directly.
     struct Node: Sendable {
-        /// The first node that doesn't begin with this one.
+        /// The index of the first node after this subtree.
         var end: Int32 = 0
         /// The token that ends here, or -1.
         var id: Int32 = -1
-        /// Bytes before this one.
+        /// The number of bytes before this one.
         var depth: UInt16
         var byte: UInt8
     }
@@ -152,9 +155,9 @@ struct TokenGroup: Sendable {
     }
 }
 
-/// Ids of a vocabulary.
+/// A set of token IDs, stored as a bitmap.
 public struct TokenSet: Hashable, Sendable {
-    /// Bit `id % 64` of word `id / 64`.
+    /// Token `id` is bit `id % 64` of word `id / 64`.
     public private(set) var words: [UInt64]
 
     public init(tokenCount: Int) { words = Array(repeating: 0, count: (tokenCount + 63) / 64) }
@@ -175,7 +178,7 @@ public struct TokenSet: Hashable, Sendable {
         return rest
     }
 
-    /// In ascending order.
+    /// The IDs in ascending order.
     var ids: [Int32] {
         var ids: [Int32] = []
         for (index, word) in words.enumerated() {
@@ -189,7 +192,7 @@ public struct TokenSet: Hashable, Sendable {
     }
 
     public var isEmpty: Bool { words.allSatisfy { $0 == 0 } }
-    /// The lowest id.
+    /// The lowest ID.
     public var first: Int? {
         words.firstIndex { $0 != 0 }.map { 64 * $0 + words[$0].trailingZeroBitCount }
     }

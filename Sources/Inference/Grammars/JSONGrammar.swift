@@ -1,9 +1,9 @@
 import JSON
 import Primitives
 
-/// JSON as models write it: on one line, or indented.
+/// Builders for JSON as models write it, either on one line or indented.
 extension GrammarProgram {
-    /// Nothing, a space, or a new line with its indentation.
+    /// Matches optional whitespace: a space, or a newline with indentation.
     mutating func space(next: Int) -> Int {
         let blank = add(
             .step([
@@ -20,13 +20,13 @@ extension GrammarProgram {
         return add(.fork([next, some]))
     }
 
-    /// A comma and `element`, as a rule.
+    /// Builds a rule for a comma followed by `element`.
     mutating func commaAnd(_ element: Int) -> Int {
         let call = add(.call(element, next: Self.end))
         return byte(",", next: space(next: call))
     }
 
-    /// A string of so many characters.
+    /// Matches a string whose length in characters is within the bounds.
     mutating func string(minimum: Int = 0, maximum: Int? = nil, next: Int) -> Int {
         let close = byte("\"", next: next)
         let characters = add(
@@ -34,7 +34,7 @@ extension GrammarProgram {
         return byte("\"", next: characters)
     }
 
-    /// So many elements with commas between brackets.
+    /// Matches comma-separated elements between brackets, with their number within the bounds.
     mutating func list(
         _ open: Unicode.Scalar, _ close: Unicode.Scalar, of element: Int, minimum: Int = 0,
         maximum: Int? = nil, next: Int
@@ -54,19 +54,19 @@ extension GrammarProgram {
         return byte(open, next: space(next: inside))
     }
 
-    /// A name, a colon and `value`, as a rule. `name` is a rule for the whole string.
+    /// Builds a rule for a key, a colon and `value`. `name` is the rule for the quoted key.
     mutating func member(name: Int, value: Int) -> Int {
         let call = add(.call(value, next: Self.end))
         return add(.call(name, next: colon(next: call)))
     }
 
-    /// A colon and perhaps a space.
+    /// Matches a colon and an optional space.
     mutating func colon(next: Int) -> Int {
         let blank = byte(" ", next: next)
         return byte(":", next: add(.fork([blank, next])))
     }
 
-    /// Any value, or any object, with a limited depth, as rules.
+    /// Builds the rules for any JSON value and any JSON object, with a limited nesting depth.
     mutating func anyValue() -> (value: Int, object: Int) {
         let name = string(next: Self.end)
         let number = self.number(NumberForm(), next: Self.end)
@@ -83,7 +83,7 @@ extension GrammarProgram {
         return (value, object)
     }
 
-    /// These values and no others.
+    /// Matches exactly one of these values.
     mutating func values(_ values: [JSONValue], next: Int) -> Int {
         var simple: [[UInt8]] = []
         var ways: [Int] = []
@@ -98,7 +98,7 @@ extension GrammarProgram {
         return fork(ways)
     }
 
-    /// This value, laid out in any way.
+    /// Matches this value with any allowed whitespace.
     private mutating func value(_ value: JSONValue, next: Int) -> Int {
         switch value {
         case .array(let elements):
@@ -122,7 +122,7 @@ extension GrammarProgram {
         }
     }
 
-    /// The step that begins a character; RFC 3629 for the bytes of those beyond ASCII.
+    /// Builds the first step of a string character. Multibyte sequences follow RFC 3629.
     mutating func characterNode() -> Node {
         let last = [Edge(0x80...0xBF, Self.end)]
         let third = add(.step(last))
@@ -141,7 +141,7 @@ extension GrammarProgram {
         return .step(edges)
     }
 
-    /// What follows a backslash.
+    /// Matches the part of an escape after the backslash.
     private mutating func escape() -> Int {
         func digits(_ texts: String) -> [ClosedRange<UInt8>] { texts.utf8.map { $0...$0 } }
         let any = [0x30...0x39, 0x41...0x46, 0x61...0x66] as [ClosedRange<UInt8>]
@@ -169,7 +169,7 @@ extension GrammarProgram {
 }
 
 extension JSONValue {
-    /// The usual text of a value that is no array and no object.
+    /// The canonical JSON text of a scalar, or nil for arrays and objects.
     var simpleText: [UInt8]? {
         switch self {
         case .array, .object: nil

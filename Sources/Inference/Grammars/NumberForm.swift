@@ -1,7 +1,8 @@
 import Primitives
 
-/// What a number must be, and the automaton of its digits.
+/// A schema's constraints on a number.
 struct NumberForm: Hashable, Sendable {
+    /// An inclusive or exclusive bound.
     struct Bound: Hashable, Sendable {
         var value: DecimalNumber
         var isExclusive: Bool
@@ -12,7 +13,7 @@ struct NumberForm: Hashable, Sendable {
     var upper: Bound?
     var step: NumberStep?
 
-    /// Keeps the narrower one of two lower bounds, or of two upper ones.
+    /// Adds a lower or upper bound, keeping the tighter one.
     mutating func add(_ bound: Bound, isLower: Bool) {
         guard let old = isLower ? lower : upper else {
             if isLower { lower = bound } else { upper = bound }
@@ -34,7 +35,8 @@ struct NumberForm: Hashable, Sendable {
         return step.map { number.isMultiple(of: $0) } ?? true
     }
 
-    /// The bounds of what follows a minus sign, or of what has none; nil where nothing can.
+    /// The bounds on the magnitude of numbers with the given sign, or nil if no such number is
+    /// allowed.
     fileprivate func magnitudes(isNegative: Bool) -> MagnitudeBounds? {
         let zero = Bound(value: .zero, isExclusive: isNegative)
         let (near, far) = isNegative ? (upper, lower) : (lower, upper)
@@ -51,29 +53,31 @@ struct NumberForm: Hashable, Sendable {
     }
 }
 
+/// The bounds on a number's absolute value. `near` is the one closer to zero.
 private struct MagnitudeBounds {
     var near: NumberForm.Bound
     var far: NumberForm.Bound?
 }
 
-/// Where a number's digits stand, compared with those of its bounds.
+/// A state of the digit automaton: how the digits so far compare with those of the bounds.
 private struct NumberPlace: Hashable {
+    /// The result of comparing a number's digits with a bound's.
     enum Order: Hashable { case less, equal, greater }
 
     var isFraction = false
-    /// Digits so far, of the whole part or of the fraction.
+    /// The digits read so far in the integer part or the fraction.
     var count = 0
-    /// Digits that the fraction may still have.
+    /// The number of fraction digits that are still allowed.
     var room = 0
     var near = Order.equal
     var far = Order.equal
-    /// Of the digits so far, as a whole number, divided by the step's units.
+    /// The digits so far, read as an integer, modulo the step's units.
     var remainder = 0
     var isZero = false
 }
 
 extension GrammarProgram {
-    /// A number of this form.
+    /// Matches a number that satisfies `form`.
     mutating func number(_ form: NumberForm, next: Int) -> Int {
         var ways: [Int] = []
         for isNegative in [false, true] {
@@ -86,6 +90,7 @@ extension GrammarProgram {
     }
 }
 
+/// Builds the program nodes for the digits of a number with a given sign.
 private struct NumberDigits {
     let form: NumberForm
     let bounds: MagnitudeBounds
@@ -141,7 +146,7 @@ private struct NumberDigits {
         return index
     }
 
-    /// The place behind one more digit; nil where none may come, or the number is too large.
+    /// The state after one more digit, or nil if the digit is not allowed.
     private func following(_ place: NumberPlace, _ digit: UInt8) -> NumberPlace? {
         var next = place
         next.count += 1
@@ -152,7 +157,7 @@ private struct NumberDigits {
             next.far = order(place.far, digit, bounds.far?.value.fraction, place.count)
             guard next.near != .less, next.far != .greater else { return nil }
         } else {
-            // Only a single zero begins with one.
+            // Only the number zero may start with 0.
             let limit = form.step == nil ? Limits.wholeDigitCount : Limits.multipleDigitCount
             guard !place.isZero, place.count < limit else { return nil }
             next.isZero = place.count == 0 && digit == 0
@@ -169,7 +174,7 @@ private struct NumberDigits {
         if let step = form.step {
             next.remainder = (10 * place.remainder + Int(digit)) % step.units
         } else if place.isFraction, next.near != .equal, next.far != .equal {
-            // How many they are matters no more.
+            // The digit count no longer matters.
             next.count = 1
         }
         return next
@@ -183,7 +188,7 @@ private struct NumberDigits {
         return digit == other ? .equal : digit < other ? .less : .greater
     }
 
-    /// How the whole part compares with the bounds' when it ends here; nil where it is outside.
+    /// Finishes comparing the integer part with the bounds. Returns nil if it is out of range.
     private func settled(_ place: NumberPlace) -> NumberPlace? {
         guard !place.isFraction else { return place }
         var place = place

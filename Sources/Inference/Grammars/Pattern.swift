@@ -1,22 +1,23 @@
 import Primitives
 
-/// A regular expression: what ECMAScript and Python write in the same way.
+/// The syntax tree of a regular expression, in the subset common to ECMAScript and Python.
 indirect enum Pattern: Hashable, Sendable {
     case set(CharacterSet)
     case sequence([Pattern])
     case choice([Pattern])
     case repetition(Pattern, minimum: Int, maximum: Int?)
-    /// The beginning and the end of the text.
+    /// The anchors for the start and end of the text.
     case start
     case end
 }
 
-/// Why a pattern can't be used, as the rest of a sentence that begins with its name.
+/// An invalid or unsupported pattern. The reason completes a sentence whose subject is the pattern.
 struct PatternError: Error, Hashable {
     let reason: String
 }
 
-/// What a text must match, and must not: a pattern may begin with conditions on what follows.
+/// The patterns that a string must match, and those that it must not. Leading lookaheads become
+/// separate patterns.
 struct PatternRules: Hashable, Sendable {
     var matched: [Pattern] = []
     var avoided: [Pattern] = []
@@ -41,11 +42,12 @@ struct PatternRules: Hashable, Sendable {
     }
 }
 
+/// A recursive-descent parser for regular expressions.
 private struct PatternParser {
     private let scalars: [Unicode.Scalar]
     private var index = 0
     private var depth = 0
-    /// Conditions at the beginning of the text: `(?=…)` and `(?!…)`.
+    /// The lookaheads at the start of the pattern: `(?=…)` and `(?!…)`.
     private(set) var followed: [Pattern] = []
     private(set) var notFollowed: [Pattern] = []
 
@@ -54,14 +56,15 @@ private struct PatternParser {
     mutating func parse() throws(PatternError) -> Pattern {
         let conditionCount = try parseConditions()
         let pattern = try choice()
-        guard index == scalars.count else { throw PatternError(reason: "has a ')' too many") }
+        guard index == scalars.count else { throw PatternError(reason: "has an unmatched ')'") }
         if conditionCount > 0, case .choice = pattern {
-            throw PatternError(reason: "has a condition like (?=…) beside alternatives")
+            throw PatternError(reason: "combines a lookahead with top-level alternatives")
         }
         return conditionCount > 0 ? .sequence([.start, pattern]) : pattern
     }
 
-    /// Conditions that hold for the whole text, since nothing but its beginning is before them.
+    /// Parses the lookaheads directly after `^`, which apply to the whole text, and returns their
+    /// number.
     private mutating func parseConditions() throws(PatternError) -> Int {
         let start = index
         _ = skip("^")
@@ -69,14 +72,14 @@ private struct PatternParser {
         while skip("(?=") || skip("(?!") {
             let isNegative = scalars[index - 1] == "!"
             let condition = Pattern.sequence([.start, try choice()])
-            guard skip(")") else { throw PatternError(reason: "lacks a ')'") }
+            guard skip(")") else { throw PatternError(reason: "is missing a ')'") }
             if isNegative { notFollowed.append(condition) } else { followed.append(condition) }
             count += 1
         }
-        // Without `^` a condition may hold anywhere.
+        // Without `^`, a lookahead could apply at any position.
         if count == 0 || scalars[start] != "^" { index = start }
         if count > 0, scalars[start] != "^" {
-            throw PatternError(reason: "has a condition like (?=…) that isn't at its beginning")
+            throw PatternError(reason: "has a lookahead that doesn't follow a leading '^'")
         }
         return count
     }
@@ -89,7 +92,7 @@ private struct PatternParser {
     }
 
     private mutating func next() throws(PatternError) -> Unicode.Scalar {
-        guard index < scalars.count else { throw PatternError(reason: "ends too early") }
+        guard index < scalars.count else { throw PatternError(reason: "ends unexpectedly") }
         index += 1
         return scalars[index - 1]
     }
@@ -132,16 +135,16 @@ private struct PatternParser {
             default: return part
             }
             if part == .start || part == .end {
-                throw PatternError(reason: "repeats the beginning or the end of the text")
+                throw PatternError(reason: "applies a quantifier to an anchor")
             }
-            // How greedy it is changes what is captured, not what matches.
+            // Laziness changes what is captured, not whether the text matches.
             _ = skip("?")
             part = .repetition(part, minimum: minimum, maximum: maximum)
         }
         return part
     }
 
-    /// `{2}`, `{2,}` or `{2,5}`; nil where the brace stands for itself.
+    /// Parses `{2}`, `{2,}` or `{2,5}`. Returns nil if the brace is a literal.
     private mutating func counts() throws(PatternError) -> (Int, Int?)? {
         index += 1
         guard let minimum = number() else { return nil }
@@ -150,7 +153,7 @@ private struct PatternParser {
         guard skip("}") else { return nil }
         if let maximum, maximum < minimum {
             throw PatternError(
-                reason: "has a repetition of at least \(minimum), at most \(maximum)")
+                reason: "has a quantifier whose minimum \(minimum) exceeds its maximum \(maximum)")
         }
         return (minimum, maximum)
     }
@@ -173,7 +176,7 @@ private struct PatternParser {
         case "\\": return try escape()
         case "(": return try group()
         case let scalar where "*+?".unicodeScalars.contains(scalar):
-            throw PatternError(reason: "repeats nothing with '\(scalar)'")
+            throw PatternError(reason: "has nothing to repeat before '\(scalar)'")
         case let scalar: return .set(CharacterSet([scalar.value...scalar.value]))
         }
     }
@@ -190,7 +193,7 @@ private struct PatternParser {
             }
         }
         let inside = try choice()
-        guard skip(")") else { throw PatternError(reason: "lacks a ')'") }
+        guard skip(")") else { throw PatternError(reason: "is missing a ')'") }
         return inside
     }
 
@@ -242,18 +245,18 @@ private struct PatternParser {
             for _ in 0..<digitCount { digits.unicodeScalars.append(try next()) }
         }
         guard let value = UInt32(digits, radix: 16), Unicode.Scalar(value) != nil else {
-            throw PatternError(reason: "has the escape '\(digits)', which is no character")
+            throw PatternError(reason: "has the escape '\(digits)', which is not a valid character")
         }
         return value
     }
 
-    /// What stands between square brackets.
+    /// Parses a character class after its `[`.
     private mutating func bracketed() throws(PatternError) -> CharacterSet {
         let isNegated = skip("^")
         var ranges: [ClosedRange<UInt32>] = []
         var isFirst = true
         while isFirst || !skip("]") {
-            // Python takes a bracket that comes first for itself.
+            // As in Python, a `]` in first position is a literal.
             isFirst = false
             let lower = try bracketedItem()
             guard lower.ranges.count == 1, lower.ranges[0].count == 1,
@@ -267,7 +270,7 @@ private struct PatternParser {
             let first = lower.ranges[0].lowerBound
             guard upper.ranges.count == 1, upper.ranges[0].count == 1,
                 first <= upper.ranges[0].lowerBound
-            else { throw PatternError(reason: "has a range that ends before it begins") }
+            else { throw PatternError(reason: "has an invalid character range") }
             ranges.append(first...upper.ranges[0].lowerBound)
         }
         let set = CharacterSet(ranges)

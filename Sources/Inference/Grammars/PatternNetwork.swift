@@ -1,13 +1,14 @@
 import Primitives
 
-/// A pattern as a network over characters (Thompson 1968), found anywhere in a text.
+/// A pattern's NFA over characters (Thompson 1968), which searches for a match anywhere in a text.
 struct PatternNetwork: Sendable {
+    /// An NFA state: a character set, a branch, an anchor or the match.
     enum Node: Sendable {
         case set(Int, next: Int)
         case fork([Int])
         case start(next: Int)
         case end(next: Int)
-        /// Found: whatever follows, the text matches.
+        /// The pattern has matched, regardless of what follows.
         case found
     }
 
@@ -15,7 +16,7 @@ struct PatternNetwork: Sendable {
     private(set) var first = 0
     static let found = 0
 
-    /// `sets` gets the characters that the network's nodes take.
+    /// Appends the character sets that the NFA's nodes consume to `sets`.
     init(_ pattern: Pattern, sets: inout [CharacterSet]) throws(PatternError) {
         first = try build(pattern, next: Self.found, &sets)
         guard !pattern.beginsAtStart else { return }
@@ -72,8 +73,8 @@ struct PatternNetwork: Sendable {
         }
     }
 
-    /// Of the nodes reached, those that matter for the rest of the text, in order. What is found
-    /// stays found, whatever else might be.
+    /// Reduces the reached nodes to a sorted list of those that affect the rest of the text. Once
+    /// the pattern has matched, no other node does.
     func simplified(_ reached: Set<Int>) -> [Int] {
         if reached.contains(Self.found) { return [Self.found] }
         return reached.sorted().filter {
@@ -84,7 +85,7 @@ struct PatternNetwork: Sendable {
         }
     }
 
-    /// Adds `index` and all nodes behind it up to those that take characters.
+    /// Adds the epsilon closure of node `index` to `nodes`.
     func reach(
         _ index: Int, atStart: Bool = false, atEnd: Bool = false, into nodes: inout Set<Int>
     ) {
@@ -102,7 +103,7 @@ struct PatternNetwork: Sendable {
 }
 
 extension Pattern {
-    /// Whether it can only be found at the beginning of a text.
+    /// Whether the pattern is anchored at the start of the text.
     fileprivate var beginsAtStart: Bool {
         switch self {
         case .start: true

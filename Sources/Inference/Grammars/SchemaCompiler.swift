@@ -1,7 +1,7 @@
 import JSON
 import Primitives
 
-/// A schema and the automaton of the JSON that it allows.
+/// A JSON Schema and its compiled program.
 struct SchemaGrammar: Hashable, Sendable {
     let schema: JSONValue
     let program: GrammarProgram
@@ -21,7 +21,8 @@ struct SchemaGrammar: Hashable, Sendable {
     func hash(into hasher: inout Hasher) { hasher.combine(schema) }
 }
 
-/// Writes a rule for each part of a schema, or rather for all parts that hold for a value together.
+/// Compiles a JSON Schema to a program, with one rule for each set of subschemas that apply to a
+/// value together.
 struct SchemaCompiler {
     let document: SchemaDocument
     var program = GrammarProgram()
@@ -43,16 +44,17 @@ struct SchemaCompiler {
         while let (parts, rule) = pending.popLast() {
             program[rule] = .fork(try ways(of: parts))
             guard program.nodes.count <= Limits.grammarNodeCount else {
-                throw document.root.error("is too large to hold an answer to it")
+                throw document.root.error("is too large for constrained decoding")
             }
         }
         guard program.prune(from: start) else {
-            throw document.root.error("allows no JSON at all")
+            throw document.root.error("allows no JSON value")
         }
         return start
     }
 
-    /// The rule for a value for which all these parts hold. It may be written later.
+    /// Returns the rule for a value that satisfies all these subschemas. Its body may be compiled
+    /// later.
     mutating func rule(for parts: [SchemaPart]) throws(GrammarError) -> Int {
         let parts = try document.flattened(parts)
         if let known = rules[parts] { return known }
@@ -63,11 +65,11 @@ struct SchemaCompiler {
         return rule
     }
 
-    /// Counts parts that were looked at: alternatives that hold together multiply.
+    /// Charges for visited subschemas. Combined alternatives multiply, so the work must be bounded.
     mutating func spend(_ count: Int) throws(GrammarError) {
         workCount += count
         guard workCount <= Limits.schemaWorkCount else {
-            throw document.root.error("has too many parts and alternatives")
+            throw document.root.error("has too many subschemas and alternatives")
         }
     }
 
@@ -90,8 +92,8 @@ struct SchemaCompiler {
         return try ways(of: facts, parts)
     }
 
-    /// Those of the values that `enum` and `const` list for which everything else holds, too. Where
-    /// no value has a format that the schema names, the list says what is meant.
+    /// Filters the values of `enum` and `const` by the other constraints. If no value has the
+    /// schema's format, the format is ignored.
     mutating func allowed(
         _ values: [JSONValue], _ parts: [SchemaPart]
     ) throws(GrammarError) -> [JSONValue] {
@@ -118,7 +120,7 @@ struct SchemaCompiler {
         return true
     }
 
-    /// A way for each alternative, in which everything else holds, too.
+    /// Returns one rule per alternative, each combined with the other constraints.
     private mutating func alternatives(
         _ keyword: String, of index: Int, _ parts: [SchemaPart]
     ) throws(GrammarError) -> [Int] {
@@ -139,7 +141,7 @@ struct SchemaCompiler {
         return rules
     }
 
-    /// A way for each type.
+    /// Returns one branch per allowed type.
     private mutating func ways(
         of facts: SchemaFacts, _ parts: [SchemaPart]
     ) throws(GrammarError) -> [Int] {
@@ -160,7 +162,7 @@ struct SchemaCompiler {
         return ways
     }
 
-    /// The rule for strings of this form.
+    /// Returns the rule for strings that satisfy `form`.
     mutating func string(_ form: TextForm, _ part: SchemaPart) throws(GrammarError) -> Int {
         if let known = strings[form] { return known }
         do throws(PatternError) {
@@ -176,6 +178,7 @@ struct SchemaCompiler {
 // MARK: arrays
 
 extension SchemaCompiler {
+    /// An array's constraints: its prefix items, its remaining items and its length.
     private struct Items {
         var first: [[SchemaPart]] = []
         var rest: [SchemaPart] = []
@@ -202,7 +205,7 @@ extension SchemaCompiler {
         items.rest = all.compactMap(\.rest)
         isOpen = firstCount == 0 || !items.rest.isEmpty || firstCount < minimum ?? 0
         if !isOpen { items.maximum = min(items.maximum ?? firstCount, firstCount) }
-        // Where a list's first elements are named, people want all of them.
+        // Without `minItems`, assume that all prefix items are wanted.
         items.minimum = minimum ?? min(firstCount, items.maximum ?? firstCount)
         return items
     }
@@ -240,7 +243,7 @@ extension SchemaCompiler {
         return program.byte("[", next: maximum == 0 ? bracket : program.space(next: next))
     }
 
-    /// A list without the same element twice: of a few values, whose every subset has a node.
+    /// Compiles `uniqueItems` over a few possible values, with one node for each subset.
     private mutating func uniqueList(_ items: Items, _ part: SchemaPart) throws(GrammarError) -> Int
     {
         let parts = try document.flattened(items.rest)
@@ -252,12 +255,12 @@ extension SchemaCompiler {
         }
         guard !values.isEmpty, values.count <= Limits.uniqueValueCount else {
             throw part.error(
-                "uses 'uniqueItems' for more than a choice of \(Limits.uniqueValueCount) values, "
-                    + "which is not supported")
+                "uses 'uniqueItems' on items that aren't a choice of at most "
+                    + "\(Limits.uniqueValueCount) values, which is not supported")
         }
         let bracket = program.byte("]", next: GrammarProgram.end)
         let closing = program.space(next: bracket)
-        // By the set of values that are written, as bits.
+        // Indexed by the bitmask of the values written so far.
         var nodes = Array(repeating: 0, count: 1 << values.count)
         for written in nodes.indices.reversed() {
             let count = written.nonzeroBitCount

@@ -1,15 +1,15 @@
 import JSON
 import Primitives
 
-/// A part of a schema: an object or a boolean, and where it stands.
+/// A subschema, which is an object or a boolean, and its location in the document.
 struct SchemaPart: Hashable, Sendable {
-    /// A JSON pointer.
+    /// The location as a JSON Pointer.
     let path: String
     let value: JSONValue
-    /// Alternatives of this part are chosen already.
+    /// Whether an alternative of this subschema's `anyOf` or `oneOf` has already been chosen.
     var hasChosenAny = false
     var hasChosenOne = false
-    /// What it refers to stands beside it already.
+    /// Whether `$ref` and `allOf` have already been expanded into separate parts.
     var isFlat = false
 
     subscript(keyword: String) -> JSONValue? {
@@ -18,7 +18,7 @@ struct SchemaPart: Hashable, Sendable {
         return value[keyword]
     }
 
-    /// The part below a keyword, and below names or indices in it.
+    /// Returns the subschema under a keyword, and optionally under a name or index within it.
     func part(_ keyword: String, _ name: String? = nil, _ value: JSONValue) -> SchemaPart {
         var path = path + "/" + keyword
         if let name { path += "/" + Self.escaped(name) }
@@ -45,13 +45,13 @@ struct SchemaPart: Hashable, Sendable {
     }
 }
 
-/// A whole schema, with the parts that others refer to.
+/// A complete JSON Schema, within which references are resolved.
 struct SchemaDocument: Sendable {
     let root: SchemaPart
 
     init(_ schema: JSONValue) { root = SchemaPart(path: "#", value: schema) }
 
-    /// The part that a `$ref` names.
+    /// Resolves a `$ref` to its subschema.
     func resolve(_ reference: String, in part: SchemaPart) throws(GrammarError) -> SchemaPart {
         guard reference.first == "#" else {
             throw part.error("refers to another document, '\(reference.prefix(80))'")
@@ -61,7 +61,7 @@ struct SchemaDocument: Sendable {
         for name in pointer.split(separator: "/", omittingEmptySubsequences: false).dropFirst() {
             let key = Self.unescaped(name)
             guard let next = value[key] ?? Int(key).flatMap({ value.element($0) }) else {
-                throw part.error("refers to '\(reference.prefix(80))', which it does not have")
+                throw part.error("refers to '\(reference.prefix(80))', which does not exist")
             }
             value = next
         }
@@ -79,7 +79,7 @@ struct SchemaDocument: Sendable {
                 return root.part(keyword, key, value)
             }
         }
-        throw part.error("refers to '#\(name.prefix(80))', which it does not have")
+        throw part.error("refers to '#\(name.prefix(80))', which does not exist")
     }
 
     private static func unescaped(_ name: Substring) -> String {
@@ -89,8 +89,8 @@ struct SchemaDocument: Sendable {
             .joined(separator: "~")
     }
 
-    /// All parts that hold at the same time, without references and `allOf`, and without those that
-    /// ask for nothing.
+    /// Expands `$ref` and `allOf` into a flat list of subschemas that all apply, dropping those
+    /// without constraints.
     func flattened(_ parts: [SchemaPart]) throws(GrammarError) -> [SchemaPart] {
         var result: [SchemaPart] = []
         var kept: Set<SchemaPart> = []
@@ -100,12 +100,12 @@ struct SchemaDocument: Sendable {
             guard seen.insert(part).inserted else { continue }
             guard seen.count <= Limits.schemaPartCount else {
                 throw part.error(
-                    "has more than \(Limits.schemaPartCount) parts that hold at the same time")
+                    "has more than \(Limits.schemaPartCount) subschemas that apply to one value")
             }
             guard part.value != .bool(true) else { continue }
             guard let object = part.value.object else {
                 guard part.value == .bool(false) else {
-                    throw part.error("has \(part.value.kind) in place of an object")
+                    throw part.error("has \(part.value.kind) instead of an object")
                 }
                 result.append(part)
                 continue
@@ -114,7 +114,7 @@ struct SchemaDocument: Sendable {
             var added: [SchemaPart] = []
             if let reference = part["$ref"] {
                 guard let text = reference.string else {
-                    throw part.error("has a '$ref' that is no text")
+                    throw part.error("has a '$ref' that is not a string")
                 }
                 added.append(try resolve(text, in: part))
             }
@@ -134,7 +134,7 @@ struct SchemaDocument: Sendable {
     }
 }
 
-/// What JSON Schema's words do here.
+/// Classifies the keywords of JSON Schema as supported constraints or as unsupported.
 enum SchemaKeywords {
     static let constraints: Set<String> = [
         "type", "enum", "const", "anyOf", "oneOf", "nullable", "properties", "required",
@@ -144,7 +144,7 @@ enum SchemaKeywords {
         "exclusiveMinimum", "exclusiveMaximum", "multipleOf",
     ]
 
-    /// They change what is valid, and no automaton of a sensible size can say how.
+    /// Keywords that affect validity but can't be expressed by an automaton of reasonable size.
     static let refused: Set<String> = [
         "not", "if", "then", "else", "contains", "minContains", "maxContains", "dependentRequired",
         "dependentSchemas", "dependencies", "$dynamicRef", "$recursiveRef", "extends", "disallow",
@@ -152,42 +152,42 @@ enum SchemaKeywords {
 }
 
 extension SchemaPart {
-    /// Throws for words that change what is valid and are not supported. Unknown ones are notes for
-    /// people, as the standard has it.
+    /// Throws for unsupported keywords that affect validity. Unknown keywords are annotations, as
+    /// the standard specifies.
     fileprivate func checkKeywords() throws(GrammarError) {
         guard let object = value.object else { return }
         for key in object.keys where SchemaKeywords.refused.contains(key) {
             throw error("uses '\(key)', which is not supported")
         }
         for key in ["unevaluatedProperties", "unevaluatedItems"] {
-            // Nothing is written that isn't named, so `false` holds by itself.
+            // The grammar generates only what the schema names, so `false` is always satisfied.
             if let value = object[key], value.bool == nil {
                 throw error("uses '\(key)', which is not supported")
             }
         }
     }
 
-    /// A list of schemas; empty where the keyword is missing.
+    /// Reads a keyword whose value is an array. Returns an empty array if it is absent.
     func list(_ keyword: String) throws(GrammarError) -> [JSONValue] {
         guard let value = self[keyword], value != .null else { return [] }
-        guard let list = value.array else { throw error("has a '\(keyword)' that is no list") }
+        guard let list = value.array else { throw error("has a '\(keyword)' that is not an array") }
         return list
     }
 
-    /// An object of schemas; nil where the keyword is missing.
+    /// Reads a keyword whose value is an object of schemas. Returns nil if it is absent.
     func members(_ keyword: String) throws(GrammarError) -> JSONObject? {
         guard let value = self[keyword], value != .null else { return nil }
         guard let object = value.object else {
-            throw error("has '\(keyword)' that is no object")
+            throw error("has a '\(keyword)' that is not an object")
         }
         return object
     }
 
-    /// A number of things; nil where the keyword is missing.
+    /// Reads a keyword whose value is a non-negative integer. Returns nil if it is absent.
     func count(_ keyword: String) throws(GrammarError) -> Int? {
         guard let value = self[keyword], value != .null else { return nil }
         guard let count = value.integer, count >= 0 else {
-            throw error("has a '\(keyword)' that is no count")
+            throw error("has a '\(keyword)' that is not a non-negative integer")
         }
         return min(count, Int(Int32.max))
     }

@@ -1,7 +1,7 @@
 import JSON
 import Primitives
 
-/// The kinds of JSON values. Whole numbers are apart from others.
+/// A set of JSON types, in which integers are distinct from other numbers.
 struct JSONTypes: OptionSet, Hashable, Sendable {
     let rawValue: Int
 
@@ -44,10 +44,11 @@ struct JSONTypes: OptionSet, Hashable, Sendable {
     }
 }
 
-/// What all parts that hold for one value say of simple values together.
+/// The combined type, value, number and string constraints of all subschemas that apply to one
+/// value.
 struct SchemaFacts: Sendable {
     var types = JSONTypes.all
-    /// The values that `enum` and `const` name; nil where none does.
+    /// The values that `enum` and `const` allow, or nil if neither is present.
     var values: [JSONValue]?
     var number = NumberForm()
     var text = TextForm()
@@ -61,7 +62,7 @@ struct SchemaFacts: Sendable {
             types.formIntersection(try part.types() ?? part.likelyTypes())
             if let values = try part.values() {
                 guard values.count * (self.values?.count ?? 0) <= Limits.comparedValueCount else {
-                    throw part.error("has too long lists of values that hold together")
+                    throw part.error("combines lists of values that are too long")
                 }
                 self.values = self.values.map { old in
                     old.filter { value in values.contains { $0.isSame(as: value) } }
@@ -82,7 +83,7 @@ extension NumberForm {
         for isLower in [true, false] {
             let name = isLower ? "minimum" : "maximum"
             let exclusive = isLower ? "exclusiveMinimum" : "exclusiveMaximum"
-            // Draft 4 has a boolean beside the bound.
+            // In draft 4, the exclusive keyword is a boolean that modifies the bound.
             let isExclusive = part[exclusive]?.bool ?? false
             if let value = try part.decimal(name) {
                 add(Bound(value: value, isExclusive: isExclusive), isLower: isLower)
@@ -101,20 +102,20 @@ extension NumberForm {
 }
 
 extension SchemaPart {
-    /// The types that it names; nil where it names none.
+    /// The types that `type` allows, or nil if it is absent.
     func types() throws(GrammarError) -> JSONTypes? {
         guard let value = self["type"] else { return nil }
         var types = self["nullable"]?.bool == true ? JSONTypes.null : []
         for item in value.array ?? [value] {
             guard let name = item.string, let type = JSONTypes(named: name) else {
-                throw error("has the type \(item.kind), which JSON does not have")
+                throw error("has \(item.kind) as the type, which is not a JSON type")
             }
             types.formUnion(type)
         }
         return types
     }
 
-    /// What people mean who name no type: the one that the other words are about.
+    /// Infers the intended type from the other keywords when `type` is absent.
     fileprivate func likelyTypes() -> JSONTypes {
         guard self["enum"] == nil, self["const"] == nil, self["anyOf"] == nil, self["oneOf"] == nil
         else { return .all }
@@ -139,11 +140,11 @@ extension SchemaPart {
         return .all
     }
 
-    /// What `enum` and `const` allow; nil without both.
+    /// The values that `enum` and `const` allow, or nil if neither is present.
     func values() throws(GrammarError) -> [JSONValue]? {
         var values: [JSONValue]?
         if let list = self["enum"] {
-            guard let all = list.array else { throw error("has an 'enum' that is no list") }
+            guard let all = list.array else { throw error("has an 'enum' that is not an array") }
             values = all
         }
         if let value = self["const"] {
@@ -155,12 +156,12 @@ extension SchemaPart {
     fileprivate func decimal(_ keyword: String) throws(GrammarError) -> DecimalNumber? {
         guard let value = self[keyword], value != .null else { return nil }
         guard let number = DecimalNumber(value) else {
-            throw error("has a '\(keyword)' that is no number")
+            throw error("has a '\(keyword)' that is not a number")
         }
         return number
     }
 
-    /// What `pattern`, `format` and the bounds of the length say.
+    /// The string constraints from `pattern`, `format`, `minLength` and `maxLength`.
     func textForm() throws(GrammarError) -> TextForm {
         var form = TextForm()
         form.minimum = try count("minLength") ?? 0
@@ -171,13 +172,13 @@ extension SchemaPart {
             if let known = try TextFormat(named: format) { form.formats = [known] }
             return form
         } catch {
-            // What a pattern says is enough.
+            // An unsupported format is ignored if there is also a pattern.
             guard form.rules.isEmpty else { return form }
             throw self.error("uses the format '\(format.prefix(80))', which is not supported")
         }
     }
 
-    /// A pattern of texts, or of members' names.
+    /// Parses a pattern for strings or property names.
     func rules(_ pattern: String) throws(GrammarError) -> PatternRules {
         do throws(PatternError) {
             return try PatternRules(pattern)
@@ -190,7 +191,7 @@ extension SchemaPart {
 }
 
 extension JSONValue {
-    /// Equal as JSON Schema has it: 1 is 1.0, and members have no order.
+    /// Equality as JSON Schema defines it: 1 equals 1.0, and member order is ignored.
     func isSame(as other: JSONValue) -> Bool {
         switch (self, other) {
         case (.integer, .number), (.number, .integer), (.number, .number):

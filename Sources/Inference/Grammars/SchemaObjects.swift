@@ -1,9 +1,11 @@
 import JSON
 import Primitives
 
-/// Objects: members in the order of the schema, then those that it does not name.
+/// Compiles objects. Named properties come first, in schema order, followed by any others.
 extension SchemaCompiler {
+    /// An object's constraints: its named properties, its other properties and their number.
     private struct Members {
+        /// A property that the schema names.
         struct Named {
             var name: String
             var isRequired: Bool
@@ -11,7 +13,7 @@ extension SchemaCompiler {
         }
 
         var named: [Named] = []
-        /// Other names, and what holds for their values.
+        /// The constraints on the names and values of other properties.
         var others: [(name: TextForm, parts: [SchemaPart])] = []
         var minimum = 0
         var maximum: Int?
@@ -36,18 +38,19 @@ extension SchemaCompiler {
                 "{", "}", of: other, minimum: members.minimum, maximum: members.maximum,
                 next: GrammarProgram.end)
         }
-        // Members are counted only where their number matters.
+        // Count properties only if a bound on their number can be violated.
         let requiredCount = members.named.count(where: \.isRequired)
         if members.minimum <= requiredCount { members.minimum = 0 }
         if other == nil, members.maximum ?? .max >= members.named.count { members.maximum = nil }
         let highest = max(1, members.minimum, members.maximum ?? 0)
         guard (members.named.count + 1) * highest <= Limits.grammarNodeCount / 8 else {
-            throw parts[0].error("uses 'minProperties' or 'maxProperties' with too many members")
+            throw parts[0].error("uses 'minProperties' or 'maxProperties' with too many properties")
         }
         return write(members, rules, other: other, highest: highest)
     }
 
-    /// Writes nodes for each number of members written, from the last member to the first.
+    /// Builds the nodes from the last property to the first, with one for each count of properties
+    /// written.
     private mutating func write(
         _ members: Members, _ rules: [Int], other: Int?, highest: Int
     ) -> Int {
@@ -122,7 +125,7 @@ extension SchemaCompiler {
         return members
     }
 
-    /// The names that `propertyNames` lists, if it does.
+    /// The names that `propertyNames` enumerates, or nil if it does not.
     private func listedNames(_ parts: [SchemaPart]) throws(GrammarError) -> [String]? {
         for part in parts {
             guard let names = part["propertyNames"] else { continue }
@@ -132,8 +135,8 @@ extension SchemaCompiler {
         return nil
     }
 
-    /// Members without a name in the schema. Where it says nothing of them, they are wanted only if
-    /// it names none at all.
+    /// The constraints on properties that the schema does not name. Unless the schema mentions such
+    /// properties, they are generated only if it has no `properties` at all.
     private func others(
         _ parts: [SchemaPart], named: [String]
     ) throws(GrammarError) -> [(name: TextForm, parts: [SchemaPart])] {
@@ -153,17 +156,19 @@ extension SchemaCompiler {
             guard parts.allSatisfy({ $0 == part || $0["additionalProperties"] == nil }),
                 patterned.count == 1
             else {
-                throw part.error("uses 'patternProperties' in several parts that hold together")
+                throw part.error(
+                    "uses 'patternProperties' together with other subschemas for additional "
+                        + "properties")
             }
             for (pattern, value) in zip(patterns.keys, patterns.values) {
                 let rules = try part.rules(pattern)
                 guard rules.avoided.isEmpty, rules.matched.count == 1 else {
-                    throw part.error("uses 'patternProperties' with a condition like (?=…)")
+                    throw part.error("uses 'patternProperties' with a lookahead")
                 }
                 var own = form
                 own.rules.add(rules)
                 result.append((own, [part.part("patternProperties", pattern, value)]))
-                // A name that two patterns match is left out.
+                // Later patterns exclude the names that this one matches.
                 form.rules.avoided += rules.matched
             }
         }

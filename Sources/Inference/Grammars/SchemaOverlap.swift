@@ -1,8 +1,8 @@
 import JSON
 import Primitives
 
-/// `oneOf` allows what exactly one of its schemas does. A text may follow any of them as long as
-/// nothing that is written for one is valid for another.
+/// `oneOf` requires a value to match exactly one alternative. It can be compiled like `anyOf` if
+/// nothing generated for one alternative is valid for another.
 extension SchemaCompiler {
     mutating func checkOverlap(
         _ ways: [[SchemaPart]], _ part: SchemaPart
@@ -22,7 +22,8 @@ extension SchemaCompiler {
         }
     }
 
-    /// Whether nothing that is written for `way` is valid for `other`. False where that is unclear.
+    /// Whether nothing generated for `way` is valid for `other`. Returns false if that can't be
+    /// shown.
     private mutating func excludes(
         _ way: [SchemaPart], _ other: [SchemaPart], depth: Int
     ) throws(GrammarError) -> Bool {
@@ -107,7 +108,8 @@ extension SchemaCompiler {
         return false
     }
 
-    /// Objects differ where one always has a member that the other must not have, or lacks one.
+    /// Whether objects generated for `way` always have a property that is invalid for `other`, or
+    /// lack one that it requires.
     private mutating func excludesObjects(
         _ way: [SchemaPart], _ other: [SchemaPart], depth: Int
     ) throws(GrammarError) -> Bool {
@@ -117,7 +119,7 @@ extension SchemaCompiler {
             let others = try memberParts(name, other)
             if try excludes(own, others, depth: depth + 1) { return true }
         }
-        // What isn't named isn't written.
+        // Properties that the schema does not name are not generated.
         guard way.allSatisfy({ $0["patternProperties"] == nil }),
             way.contains(where: { $0["properties"] != nil }),
             way.allSatisfy({ $0["additionalProperties"]?.bool ?? false == false }),

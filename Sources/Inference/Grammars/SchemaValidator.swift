@@ -1,10 +1,10 @@
 public import JSON
 import Primitives
 
-/// Says whether a value is valid, for the words of JSON Schema that grammars support.
+/// Validates JSON values against the subset of JSON Schema that grammars support.
 public struct SchemaValidator: Sendable {
     let document: SchemaDocument
-    /// Whether texts need not have the formats that the schema names.
+    /// Whether to ignore `format`.
     var passesFormats = false
     private var automata: [TextForm: TextAutomaton] = [:]
     private var stepCount = 0
@@ -23,7 +23,7 @@ public struct SchemaValidator: Sendable {
     ) throws(GrammarError) -> Bool {
         stepCount += 1
         guard depth < Limits.validationDepth, stepCount <= Limits.validationStepCount else {
-            throw part.error("refers to itself without an end, or has too many alternatives")
+            throw part.error("recurses too deeply, or has too many alternatives")
         }
         for part in try document.flattened([part]) {
             guard try acceptsAlone(value, part, depth: depth) else { return false }
@@ -31,7 +31,7 @@ public struct SchemaValidator: Sendable {
         return true
     }
 
-    /// Without what the part refers to.
+    /// Validates a value against one subschema, without following `$ref` or `allOf`.
     ///
     /// - Parameter isListed: whether `enum` and `const` are known to allow the value.
     mutating func acceptsAlone(
@@ -78,7 +78,7 @@ public struct SchemaValidator: Sendable {
         return try matches(text, form, part)
     }
 
-    /// Whether the text has the patterns and the formats.
+    /// Whether the text satisfies the form's patterns and formats.
     mutating func matches(
         _ text: String, _ form: TextForm, _ part: SchemaPart
     ) throws(GrammarError) -> Bool {
@@ -134,9 +134,9 @@ public struct SchemaValidator: Sendable {
 }
 
 extension SchemaPart {
-    /// The schemas of a list's first elements, and that of all others.
+    /// The schemas for an array's prefix items, and the schema for the remaining items.
     func itemParts() throws(GrammarError) -> (first: [SchemaPart], rest: SchemaPart?) {
-        // Before 2020 `items` could be a list.
+        // Before draft 2020-12, `items` could be an array.
         let isOld = self["items"]?.array != nil
         let keyword = isOld ? "items" : "prefixItems"
         var first: [SchemaPart] = []
@@ -148,19 +148,19 @@ extension SchemaPart {
     }
 
     func requiredNames() throws(GrammarError) -> [String] {
-        // Draft 3 had a boolean here, and people still write it.
+        // Draft 3 had a boolean here, and schemas still use it.
         guard self["required"]?.bool == nil else { return [] }
         var names: [String] = []
         for value in try list("required") {
             guard let name = value.string else {
-                throw error("has a 'required' name that is no text")
+                throw error("has a 'required' name that is not a string")
             }
             names.append(name)
         }
         return names
     }
 
-    /// What holds for the member of this name.
+    /// The subschemas that apply to the property with this name.
     func memberParts(
         _ name: String, _ validator: inout SchemaValidator
     ) throws(GrammarError) -> [SchemaPart] {

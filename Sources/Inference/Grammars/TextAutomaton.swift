@@ -1,19 +1,20 @@
 import Primitives
 
-/// Which texts match all of some patterns and none of others: a deterministic automaton over
-/// characters.
+/// A DFA over characters that accepts the strings matching all required patterns and no forbidden
+/// ones.
 struct TextAutomaton: Sendable {
+    /// A DFA state and its transitions.
     struct State: Sendable {
         var isAccepted: Bool
-        /// By class of characters; nil where no text goes on from there.
+        /// The next state for each character class, or nil for a dead end.
         var next: [Int?]
     }
 
     private(set) var states: [State] = []
-    /// The characters that are all treated alike, for each class.
+    /// The equivalence classes of characters.
     private(set) var classes: [CharacterSet] = []
 
-    /// Whether it has no text at all.
+    /// Whether the automaton accepts no string.
     var isEmpty: Bool { !lives.contains(true) || !lives[0] }
     private var lives: [Bool] = []
 
@@ -30,8 +31,8 @@ struct TextAutomaton: Sendable {
         prune()
     }
 
-    /// Finds the classes of characters that the sets can tell apart. Returns for each set which
-    /// classes are in it.
+    /// Partitions the characters into the classes that `sets` distinguish. Returns which classes
+    /// each set contains.
     private static func classify(
         _ sets: [CharacterSet], into classes: inout [CharacterSet]
     ) -> [[Bool]] {
@@ -61,7 +62,7 @@ struct TextAutomaton: Sendable {
         return sets.indices.map { set in kinds.map { $0[set] } }
     }
 
-    /// Takes out what leads to no text.
+    /// Removes the transitions that can't lead to an accepting state.
     private mutating func prune() {
         var origins: [[Int]] = Array(repeating: [], count: states.count)
         for (index, state) in states.enumerated() {
@@ -92,12 +93,12 @@ struct TextAutomaton: Sendable {
     }
 }
 
-/// Finds the states: which nodes of each network can be reached at once.
+/// Builds the DFA by subset construction over all NFAs at once.
 private struct TextAutomatonBuilder {
     let networks: [PatternNetwork]
-    /// The others must not be found.
+    /// The number of leading NFAs that must match. The others must not.
     let matchedCount: Int
-    /// For each set of characters, the classes in it.
+    /// For each character set, which classes it contains.
     let members: [[Bool]]
     private var numbers: [[[Int]]: Int] = [:]
     private var places: [[[Int]]] = []
@@ -138,7 +139,8 @@ private struct TextAutomatonBuilder {
         return places.count - 1
     }
 
-    /// Nil where no text can match any more.
+    /// Advances every NFA by one character class. Returns nil if no string can be accepted any
+    /// more.
     private func follow(_ place: [[Int]], _ kind: Int) -> [[Int]]? {
         var result: [[Int]] = []
         for (index, network) in networks.enumerated() {

@@ -1,19 +1,19 @@
 import Primitives
 
-/// How many characters a text may have.
+/// The bounds on a string's length in characters.
 struct TextBounds: Hashable, Sendable {
-    /// 0 and nil where no text has fewer or more.
+    /// The bounds are 0 and nil if no matching string could violate them.
     var minimum = 0
     var maximum: Int?
-    /// With so many characters left, any that the text's form allows may come.
+    /// With at least this many characters left, the maximum does not restrict the next character.
     var reserve = 0
 }
 
-/// How the length of an automaton's texts is held to its bounds, character by character.
+/// The tables that keep an automaton's strings within their length bounds, character by character.
 struct TextCount: Sendable {
     private(set) var bounds = TextBounds()
-    /// For each state the fewest characters with which a text ends, where at least 0, 1, 2, …,
-    /// `minimum` have to follow; `impossible` where no text has so many.
+    /// `rests[state][n]` is the length of the shortest completion from `state` that has at least
+    /// `n` characters, for `n` up to the minimum. It is `impossible` if there is none.
     private(set) var rests: [[Int32]] = []
 
     static let impossible = Int32.max
@@ -27,7 +27,7 @@ struct TextCount: Sendable {
         if let maximum, maximum < Self.most(followers) ?? .max { bounds.maximum = maximum }
         bounds.reserve = Int(fewest.lazy.filter { $0 != Self.impossible }.max() ?? 0)
         guard fewest.count * (bounds.minimum + 1) <= Limits.grammarNodeCount else {
-            throw PatternError(reason: "is too large together with the least length of the text")
+            throw PatternError(reason: "is too large when combined with 'minLength'")
         }
         rests = fewest.map { [$0] }
         for count in 0..<bounds.minimum {
@@ -39,16 +39,16 @@ struct TextCount: Sendable {
         }
     }
 
-    /// Whether any text has the right length.
+    /// Whether any accepted string has a valid length.
     var isPossible: Bool {
         let least = rests[0][bounds.minimum]
         return least != Self.impossible && Int(least) <= bounds.maximum ?? .max
     }
 
-    /// Whether any text has a wrong one.
+    /// Whether any accepted string has an invalid length.
     var matters: Bool { bounds.minimum > 0 || bounds.maximum != nil }
 
-    /// The fewest characters that lead from each state to the end of a text.
+    /// The distance from each state to the nearest accepting state.
     private static func fewest(_ automaton: TextAutomaton, _ followers: [[Int]]) -> [Int32] {
         var origins: [[Int]] = Array(repeating: [], count: followers.count)
         for (state, states) in followers.enumerated() {
@@ -69,9 +69,9 @@ struct TextCount: Sendable {
         return fewest
     }
 
-    /// The characters of the longest text; nil where a text can always go on.
+    /// The length of the longest accepted string, or nil if it is unbounded.
     private static func most(_ followers: [[Int]]) -> Int? {
-        // Kahn's order: a state comes when all before it have come, and never within a circle.
+        // Kahn's topological sort, which never visits the states in a cycle.
         var originCounts = Array(repeating: 0, count: followers.count)
         for next in followers.joined() { originCounts[next] += 1 }
         var lengths = Array(repeating: 0, count: followers.count)

@@ -1,12 +1,13 @@
 import Primitives
 
-/// What a string must be.
+/// A schema's constraints on a string.
 struct TextForm: Hashable, Sendable {
-    /// What patterns say.
+    /// The constraints from `pattern`.
     var rules = PatternRules()
-    /// They are notes: they hold where all else leaves a text that has them.
+    /// The formats. They are annotations, and are enforced only if the other constraints allow a
+    /// string in these formats.
     var formats: [TextFormat] = []
-    /// Characters.
+    /// The length bounds, in characters.
     var minimum = 0
     var maximum: Int?
 
@@ -26,8 +27,8 @@ struct TextForm: Hashable, Sendable {
         return count >= minimum && count <= maximum ?? .max
     }
 
-    /// The patterns that hold, with those of the formats that do, and the texts that match them.
-    /// There is no automaton where any text does.
+    /// Returns the effective patterns, including those of enforceable formats, and their automaton.
+    /// The automaton is nil if every string matches.
     func settled() throws(PatternError) -> (rules: PatternRules, automaton: TextAutomaton?) {
         if let format = formats.first {
             var all = rules
@@ -45,7 +46,7 @@ struct TextForm: Hashable, Sendable {
 }
 
 extension Pattern {
-    /// One of these texts and nothing else.
+    /// A pattern that matches exactly one of these strings.
     static func words(_ words: [String]) -> Pattern {
         let ways = words.map { word in
             Pattern.sequence(
@@ -56,7 +57,7 @@ extension Pattern {
 }
 
 extension GrammarProgram {
-    /// A string of this form, with its quotation marks.
+    /// Matches a quoted string that satisfies `form`.
     mutating func string(_ form: TextForm, next: Int) throws(PatternError) -> Int {
         guard let automaton = try form.settled().automaton else {
             return string(minimum: form.minimum, maximum: form.maximum, next: next)
@@ -74,27 +75,29 @@ extension GrammarProgram {
     }
 }
 
-/// Writes an automaton over characters as nodes over the bytes of a JSON string.
+/// Translates a character automaton into program nodes over the bytes of a JSON string.
 private struct TextFormWriter {
+    /// The cache key for a character's continuation bytes.
     private struct Rest: Hashable {
         var bytes: ArraySlice<ClosedRange<UInt8>>
         var target: Int
     }
 
+    /// The cache key for the letters that may follow a backslash.
     private struct Escapes: Hashable {
         var letters: [UInt8]
         var target: Int
     }
 
     private let automaton: TextAutomaton
-    /// Nil where every text has the right length.
+    /// Nil if every accepted string has a valid length.
     private let count: TextCount?
     private let next: Int
-    /// For each class of characters the bytes of those that stand for themselves, and the letters
-    /// of those that are written with a backslash.
+    /// For each character class, the bytes of its literal characters and the escape letters of the
+    /// others.
     private var plain: [[ByteRanges]] = []
     private var escaped: [[UInt8]] = []
-    /// By state.
+    /// The program node for each automaton state.
     private var nodes: [Int: Int] = [:]
     private var pending: [(state: Int, node: Int)] = []
     private var rests: [Rest: Int] = [:]
@@ -104,10 +107,10 @@ private struct TextFormWriter {
         (0x08, "b"), (0x09, "t"), (0x0A, "n"), (0x0C, "f"), (0x0D, "r"), (0x22, "\""), (0x5C, "\\"),
     ]
 
-    /// - Parameter next: what follows the text.
+    /// - Parameter next: the node that follows the string's contents.
     init(_ automaton: TextAutomaton, _ count: TextCount? = nil, next: Int) {
         (self.automaton, self.count, self.next) = (automaton, count, next)
-        // Other control characters are never written.
+        // Control characters without a short escape are never generated.
         let special = CharacterSet([0...0x1F, 0x22...0x22, 0x5C...0x5C]).complement
         for set in automaton.classes {
             let itself = special.complement.union(set.complement).complement
@@ -138,8 +141,8 @@ private struct TextFormWriter {
         return index
     }
 
-    /// The nodes for the next character: one, or where characters are counted one for each state
-    /// that follows, since each needs as many more of its own.
+    /// Builds the nodes for the next character. A counted string needs one node per next state,
+    /// because each has its own remaining length. Otherwise one node is enough.
     private mutating func characters(
         from state: TextAutomaton.State, _ program: inout GrammarProgram
     ) -> [Int] {
@@ -156,7 +159,7 @@ private struct TextFormWriter {
         return ways
     }
 
-    /// - Parameter wanted: the state that follows; nil for all.
+    /// - Parameter wanted: the only next state to include, or nil for all.
     private mutating func edges(
         of state: TextAutomaton.State, to wanted: Int?, _ program: inout GrammarProgram
     ) -> [GrammarProgram.Edge] {
@@ -181,7 +184,7 @@ private struct TextFormWriter {
         return edges
     }
 
-    /// The node for a character's other bytes.
+    /// Builds the nodes for a character's continuation bytes.
     private mutating func rest(
         _ bytes: ArraySlice<ClosedRange<UInt8>>, _ target: Int, _ program: inout GrammarProgram
     ) -> Int {

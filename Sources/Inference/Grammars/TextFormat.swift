@@ -1,11 +1,11 @@
-/// The formats of JSON Schema that an answer is held to. Each allows only texts of its format,
-/// though not always all of them.
+/// The JSON Schema formats that constrained decoding enforces. Each generates only valid strings,
+/// though not necessarily all of them.
 enum TextFormat: Hashable, Sendable {
     case date, time, dateTime, duration, uuid, email, hostname, ipv4, ipv6, uri, jsonPointer
     case relativeJSONPointer
 
-    /// Nil where the format is only a hint for people, as most names are that the standard doesn't
-    /// know. Throws where it changes what is valid, and no pattern can say how.
+    /// Returns nil for a format that is only an annotation, as most nonstandard names are. Throws
+    /// for a format that affects validity but can't be expressed as a pattern.
     init?(named name: String) throws(PatternError) {
         switch name {
         case "date": self = .date
@@ -25,7 +25,7 @@ enum TextFormat: Hashable, Sendable {
         }
     }
 
-    /// What a text of this format matches, and the automaton of these texts: each is made once.
+    /// The format's patterns and their automaton, each built once.
     var known: (rules: PatternRules, automaton: TextAutomaton) {
         switch self {
         case .date: Self.dates
@@ -66,7 +66,7 @@ enum TextFormat: Hashable, Sendable {
         }
     }
 
-    /// Days that exist, of the years from 1 to 9999.
+    /// Valid calendar dates in the years 1 to 9999.
     private static let datePattern: String = {
         let year = "(?:\\d{3}[1-9]|\\d\\d[1-9]0|\\d[1-9]00|[1-9]000)"
         let fourth = "0[48]|[2468][048]|[13579][26]"
@@ -77,7 +77,7 @@ enum TextFormat: Hashable, Sendable {
         return "(?:\(year)-(?:\(long)|\(short)|\(february))|\(leapYear)-02-29)"
     }()
 
-    /// RFC 3339: always with an offset.
+    /// An RFC 3339 time, which always has an offset.
     private static let timePattern: String = {
         let clock = "(?:[01]\\d|2[0-3]):[0-5]\\d"
         return "\(clock):[0-5]\\d(?:\\.\\d{1,9})?(?:Z|[+-]\(clock))"
@@ -102,7 +102,7 @@ enum TextFormat: Hashable, Sendable {
         return "(?:\(byte)\\.){3}\(byte)"
     }()
 
-    /// All groups, or fewer around a `::`.
+    /// Eight groups, or fewer around a `::`.
     private static let ipv6Pattern: String = {
         let group = "[0-9a-fA-F]{1,4}"
         var ways = ["(?:\(group):){7}\(group)", "::(?:\(group)(?::\(group)){0,6})?"]
@@ -114,7 +114,7 @@ enum TextFormat: Hashable, Sendable {
         return "^(?:\(ways.joined(separator: "|")))$"
     }()
 
-    /// With a host, as nearly all have; RFC 3986 for the characters.
+    /// URIs with a host, which covers nearly all. The characters follow RFC 3986.
     private static let uriPattern: String = {
         let character = "(?:[A-Za-z0-9._~!$&'()*+,;=:@-]|%[0-9A-Fa-f]{2})"
         let rest = "(?:\(character)|[/?])*"
