@@ -2,7 +2,7 @@ import JSON
 import Templates
 import Testing
 
-/// Numbers and dates as text. The expected values are Python 3.11's.
+/// Tests number and date formatting. The expected values are from Python 3.11.
 struct FormattingTests {
     @Test(arguments: [
         ("'%.0f' % 0.5", "0"), ("'%.0f' % 1.5", "2"), ("'%.2f' % 2.675", "2.67"),

@@ -2,7 +2,7 @@ import JSON
 import Templates
 import Testing
 
-/// What a template makes has its limits before it is made.
+/// Tests that limits are checked before a template builds a value.
 struct LimitTests {
     private func isTooLarge(_ source: String) -> Bool {
         if case .tooLarge = error(source) { true } else { false }
@@ -10,7 +10,7 @@ struct LimitTests {
 
     private static let start = "{% set ns = namespace(t=1, u=1) %}"
 
-    /// `count` rounds of a statement on `ns`.
+    /// A template that runs a statement on `ns` `count` times.
     private func grown(_ statement: String, _ count: Int = 100_000, then end: String = "") -> String
     {
         Self.start + "{% for i in range(\(count)) %}{% \(statement) %}{% endfor %}" + end
@@ -97,7 +97,8 @@ struct LimitTests {
         let clock = ContinuousClock()
         let source = "{{ \(expression) }}"
         let time = clock.measure { #expect(error(source) != nil || source.contains("length")) }
-        // Half a second at most; what was made first took minutes or all memory.
+        // This takes at most half a second. Building the value first would take minutes or exhaust
+        // memory.
         #expect(time < .seconds(10), "\(time)")
     }
 
@@ -119,7 +120,8 @@ struct LimitTests {
             + "|map('join')|batch(2)|selectattr(1)|list)) %}"
             + "{% for i in range(9999) %}{% if \(expression) %}{% endif %}{% endfor %}"
         let time = clock.measure { _ = error(source) }
-        // A second or two; unpaid, many of these took minutes, some hours.
+        // This takes a second or two. Without being charged, many of these would take minutes or
+        // hours.
         #expect(time < .seconds(30), "\(time)")
     }
 

@@ -3,7 +3,7 @@ import Primitives
 import Templates
 import Testing
 
-/// A template comes from a stranger, so no number in it may stop the process.
+/// Templates are untrusted, so no number in one may crash the process.
 struct NumberTests {
     private static let filters = [
         "abs", "attr", "batch", "capitalize", "center", "count", "d", "default", "dictsort", "e",
@@ -44,7 +44,7 @@ struct NumberTests {
         .array([.string("a"), .string("b")]), .string("%d"), .string("{:d}"),
     ]
 
-    /// `n0`, `n1`, ... are the numbers and `v0`, ... they and the other values.
+    /// `n0`, `n1`, ... are the numbers, and `v0`, `v1`, ... are the numbers plus the other values.
     private static let variables: JSONObject = {
         var object = JSONObject()
         for (index, value) in numbers.enumerated() { object.add(value, for: "n\(index)") }
@@ -56,7 +56,7 @@ struct NumberTests {
     private static let numberNames = numbers.indices.map { "n\($0)" }
     private static let valueNames = (0..<numbers.count + others.count).map { "v\($0)" }
 
-    /// Whether it renders; a trap would end the test.
+    /// Whether the expression renders. A trap would end the test.
     private func renders(_ expression: String) -> Bool {
         do throws(TemplateError) {
             _ = try Template("{{ " + expression + " }}").render(Self.variables)
@@ -147,7 +147,8 @@ struct NumberTests {
     @Test func `numbers that Python would take further are refused by name`() {
         for (source, reason) in [
             ("n0|abs", "64 bits"), ("-n0", "64 bits"), ("n0 // n2", "64 bits"),
-            ("'%c' % n2", "no character"), ("'{:c}'.format(n7)", "no character"),
+            ("'%c' % n2", "not a valid code point"),
+            ("'{:c}'.format(n7)", "not a valid code point"),
             ("'abc'|truncate(n0)", "length"), ("'abc'|truncate(9, leeway=n2)", "leeway"),
         ] {
             do throws(TemplateError) {
@@ -157,7 +158,7 @@ struct NumberTests {
                 #expect("\(error)".contains(reason), "\(source): \(error)")
             }
         }
-        // As Python has them.
+        // These results match Python's.
         for (source, expected) in [
             ("'a'.ljust(n0) ~ 'b'.center(n1) ~ 'c'.zfill(n0) ~ '-d'.zfill(n1)", "abc-d"),
             ("'a b c'.rsplit(' ', n7)", "['a', 'b', 'c']"), ("n0 is divisibleby(n2)", "True"),

@@ -1,7 +1,7 @@
 import JSON
 import Templates
 
-/// Why a template can't be rendered; nil where it can.
+/// The error from rendering a template, or nil if it renders.
 func error(_ source: String, _ variables: JSONObject = JSONObject()) -> TemplateError? {
     do throws(TemplateError) {
         _ = try Template(source).render(variables)

@@ -3,7 +3,7 @@ import JSON
 import Templates
 import Testing
 
-/// Chats and expressions that Python's jinja2 rendered (Tests/Vectors/chat-templates.py).
+/// Chats and expressions rendered by Python's jinja2 (Tests/Vectors/chat-templates.py).
 enum Vectors {
     static let all: JSONValue? = {
         let path =
@@ -13,7 +13,7 @@ enum Vectors {
         return try? JSONValue(parsing: bytes)
     }()
 
-    /// The text, or nil where the template fails: jinja2 must have failed, too.
+    /// The rendered text, or nil on failure, in which case jinja2 must have failed too.
     static func rendered(_ source: String, _ variables: JSONObject) -> String? {
         try? Template(source).render(
             variables, secondsSince1970: all?["secondsSince1970"]?.integer)
@@ -56,7 +56,7 @@ struct VectorTests {
         }
     }
 
-    /// By jinja2 without the sandbox, which refuses them.
+    /// The expected values are from jinja2 without its sandbox, which forbids these calls.
     @Test func `lists of a namespace can grow and shrink`() {
         let source =
             "{% set n = namespace(ids=[]) %}{% for x in 'abcd' %}{% set _ = n.ids.append(x) %}"
@@ -66,7 +66,7 @@ struct VectorTests {
         #expect(Vectors.rendered(empty, JSONObject()) == nil)
     }
 
-    /// Swift calls equivalent texts equal, and these must have the same characters.
+    /// Compares exact characters, since Swift treats canonically equivalent strings as equal.
     private func same(_ left: String?, _ right: String?) -> Bool {
         left.map { Array($0.utf8) } == right.map { Array($0.utf8) }
     }

@@ -1,8 +1,9 @@
-/// Jinja's `cycler(...)`: gives its items in turn, from the first again after the last.
+/// Jinja's `cycler(...)`, which returns its items in turn and wraps around.
 final class Cycler {
     private let items: [Value]
     private var index = 0
-    /// What the template sees: `next()`, `reset()` and `current`. The budget owns it.
+    /// The members that the template sees: `next()`, `reset()` and `current`. The budget owns this
+    /// namespace.
     private unowned let members: Namespace
 
     init(_ items: [Value], members: Namespace) {
@@ -11,7 +12,7 @@ final class Cycler {
         show()
     }
 
-    /// The current item; the next one is current then.
+    /// Returns the current item and advances.
     func next() -> Value {
         defer {
             index = (index + 1) % items.count
@@ -26,12 +27,13 @@ final class Cycler {
     }
 
     private func show() {
-        // Deeper than its items by none: it was checked when the cycler was made.
+        // This can't fail, because the items' depth was checked when the cycler was created.
         try? members.members.set("current", items[index])
     }
 }
 
-/// Jinja's `joiner(...)`: empty when it is called first, then a text between others.
+/// Jinja's `joiner(...)`, which returns an empty string on the first call and the separator
+/// afterwards.
 final class Joiner {
     private let separator: Value
     private var isUsed = false

@@ -1,6 +1,6 @@
-/// Runs the statements of one rendering, within the limits of its budget.
+/// Evaluates a template's statements for one rendering, within the limits of its budget.
 struct Evaluator {
-    /// How a body ended: at its end, or at a `break` or `continue` for the loop around it.
+    /// How a body ended: normally, or with a `break` or `continue` for the enclosing loop.
     enum ControlFlow { case normal, breaks, continues }
 
     let secondsSince1970: Int?
@@ -41,7 +41,7 @@ struct Evaluator {
         return .normal
     }
 
-    /// The output of a body that runs in a scope of its own.
+    /// Runs a body in a new scope and returns its output.
     mutating func text(of body: [Statement], in parent: Scope) throws(TemplateError) -> Value {
         var output = ""
         _ = try run(body, budget.scope(in: parent), into: &output)
@@ -99,14 +99,14 @@ struct Evaluator {
         case .name(let name): scope.set(name, value)
         case .member(let name, let member):
             guard case .namespace(let namespace)? = scope.value(name) else {
-                throw .failed("'\(name)' is no namespace, so '\(member)' can't be set")
+                throw .failed("'\(name)' is not a namespace, so '\(member)' can't be set")
             }
             guard !member.hasPrefix("_") else { throw .failed("'\(member)' can't be set") }
             try namespace.members.set(member, value)
         case .tuple(let targets):
             guard try value.count(budget) == targets.count,
                 let elements = try value.elements(budget)
-            else { throw .failed("\(targets.count) names don't fit \(value.typeName)") }
+            else { throw .failed("can't unpack \(value.typeName) into \(targets.count) names") }
             for (target, element) in zip(targets, elements) {
                 try assign(element, to: target, scope)
             }
@@ -119,7 +119,7 @@ struct Evaluator {
         _ loop: Loop, _ items: Value, _ scope: Scope, depth: Int
     ) throws(TemplateError) -> String {
         guard var elements = try items.elements(budget) else {
-            throw .failed("there is nothing to go through in \(items.typeName)")
+            throw .failed("\(items.typeName) is not iterable")
         }
         try budget.charge(elements.count)
         if let condition = loop.condition {
@@ -266,7 +266,7 @@ extension Evaluator {
 // MARK: attributes, items and slices
 
 extension Evaluator {
-    /// `whole.name`: a method goes before an item of that name.
+    /// Evaluates `whole.name`. A method takes precedence over an item with the same name.
     func attribute(_ name: String, of whole: Value) throws(TemplateError) -> Value {
         switch whole {
         case .undefined(let what): throw .failed("\(what) is undefined, so it has no '\(name)'")
@@ -296,7 +296,7 @@ extension Evaluator {
         return .undefined("'\(whole.typeName) object' has no attribute '\(short)', which")
     }
 
-    /// `whole[key]`: an item goes before a method of that name.
+    /// Evaluates `whole[key]`. An item takes precedence over a method with the same name.
     func item(_ key: Value, of whole: Value) throws(TemplateError) -> Value {
         switch whole {
         case .undefined(let what): throw .failed("\(what) is undefined, so it has no items")
@@ -318,10 +318,10 @@ extension Evaluator {
         return try attribute(name, of: whole)
     }
 
-    /// The character at `index`, counted from the nearer end; charges for the distance.
+    /// The character at `index`, counted from the end if negative. Charges for the distance walked.
     func character(_ index: Int, of text: String) throws(TemplateError) -> Value? {
         let all = text.unicodeScalars
-        // A text has no more characters than bytes. `~index` is `-index - 1` without overflow.
+        // A string has no more characters than bytes. `~index` is `-index - 1` without overflow.
         let distance = index < 0 ? ~index : index
         guard distance < text.utf8.count else { return nil }
         try budget.charge(distance / 64)
@@ -336,7 +336,7 @@ extension Evaluator {
         let value = try evaluate(expression, scope)
         if case .none = value { return nil }
         guard let number = value.wholeNumber else {
-            throw .failed("a slice takes whole numbers, not \(value.typeName)")
+            throw .failed("a slice takes integers, not \(value.typeName)")
         }
         return number
     }
@@ -357,7 +357,7 @@ extension Evaluator {
             try budget.charge(for: whole)
             return try .tuple(of: sliceIndices(items.all.count, from, to, by).map { items.all[$0] })
         case .undefined(let what): throw .failed("\(what) is undefined, so it has no items")
-        // As in Jinja, this is undefined and no error.
+        // As in Jinja, the result is undefined rather than an error.
         default: return missing("slice", of: whole)
         }
     }
@@ -368,7 +368,7 @@ extension Evaluator {
     ) throws(TemplateError) -> StrideTo<Int> {
         let step = by ?? 1
         guard step != 0, step.magnitude <= 1 << 40 else {
-            throw .failed("a slice's step is \(step)")
+            throw .failed("a slice's step can't be \(step)")
         }
         func clamped(_ bound: Int, low: Int, high: Int) -> Int {
             max(low, min(bound < 0 ? bound + count : bound, high))
@@ -409,12 +409,12 @@ extension Evaluator {
 
 // MARK: calls
 
-/// The values of a call's arguments, by position and by name.
+/// The evaluated positional and keyword arguments of a call.
 struct BoundArguments {
     var positional: [Value] = []
     var named: [(name: String, value: Value)] = []
 
-    /// The argument with this name, else the one at this position.
+    /// The keyword argument with this name, or else the positional argument at this index.
     func value(_ name: String, _ position: Int) -> Value? {
         if let found = named.first(where: { $0.name == name }) { return found.value }
         return positional.indices.contains(position) ? positional[position] : nil
@@ -431,14 +431,14 @@ extension Evaluator {
         }
         if let spread = arguments.spread {
             guard let more = try evaluate(spread, scope).elements(budget) else {
-                throw .failed("what stands behind '*' is no list")
+                throw .failed("the argument after '*' is not a list")
             }
             try budget.charge(more.count)
             bound.positional += more
         }
         if let spread = arguments.namedSpread {
             guard case .mapping(let mapping) = try evaluate(spread, scope) else {
-                throw .failed("what stands behind '**' is no mapping")
+                throw .failed("the argument after '**' is not a mapping")
             }
             try budget.charge(mapping.keys.count)
             for (key, value) in zip(mapping.keys, mapping.values) {
@@ -469,8 +469,8 @@ extension Evaluator {
         }
     }
 
-    /// `names.list.append(x)` and `names.list.pop(0)` where `names` is a namespace; nil for other
-    /// calls. jinja2's sandbox refuses all changes, but templates of Kimi K2 need these.
+    /// Handles `ns.list.append(x)` and `ns.list.pop(0)` on a namespace's list, and returns nil for
+    /// other calls. Jinja2's sandbox forbids all mutation, but Kimi K2's templates need these two.
     private mutating func changedList(
         _ callee: Expression, _ arguments: Arguments, _ scope: Scope
     ) throws(TemplateError) -> Value? {
@@ -490,7 +490,7 @@ extension Evaluator {
         {
             result = all.remove(at: index < 0 ? index + all.count : index)
         } else {
-            throw .failed("the list '\(member)' can't do this: \(name)")
+            throw .failed("invalid call to \(name) on the list '\(member)'")
         }
         try namespace.members.set(member, .list(of: all))
         return result
@@ -525,7 +525,7 @@ extension Evaluator {
         }
     }
 
-    /// A scope with a macro's parameters set, for its body.
+    /// Creates the scope for a macro's body, with its parameters bound.
     private mutating func macroScope(
         _ signature: MacroParameters, _ arguments: BoundArguments, _ scope: Scope, name: String
     ) throws(TemplateError) -> Scope {
@@ -535,7 +535,7 @@ extension Evaluator {
         for (position, parameter) in names.enumerated() {
             if arguments.positional.indices.contains(position) {
                 guard !arguments.named.contains(where: { $0.name == parameter }) else {
-                    throw .failed("'\(name)' gets '\(parameter)' twice")
+                    throw .failed("'\(name)' got multiple values for '\(parameter)'")
                 }
                 inner.set(parameter, arguments.positional[position])
             } else if let value = arguments.named.first(where: { $0.name == parameter })?.value {
@@ -605,7 +605,7 @@ extension Evaluator {
                 for pair in try first.elements(budget) ?? [] {
                     guard try pair.count(budget) == 2, let parts = try pair.elements(budget),
                         let key = try Key(parts[0], budget)
-                    else { throw .failed("a mapping is made of pairs") }
+                    else { throw .failed("a mapping must be built from key-value pairs") }
                     try mapping.set(key, parts[0], parts[1])
                 }
             }
@@ -617,12 +617,12 @@ extension Evaluator {
     private func range(_ bounds: [Value]) throws(TemplateError) -> Value {
         let numbers = bounds.compactMap(\.wholeNumber)
         guard numbers.count == bounds.count, (1...3).contains(numbers.count) else {
-            throw .failed("range takes one to three whole numbers")
+            throw .failed("range takes one to three integers")
         }
         let first = numbers.count > 1 ? numbers[0] : 0
         let end = numbers.count > 1 ? numbers[1] : numbers[0]
         let step = numbers.count > 2 ? numbers[2] : 1
-        guard step != 0 else { throw .failed("range's step is 0") }
+        guard step != 0 else { throw .failed("range's step can't be 0") }
         guard [first, end, step].allSatisfy({ $0.magnitude < 1 << 40 }),
             (end - first) / step <= 100_000
         else { throw .tooLarge("a range of more than 100000 numbers") }

@@ -1,4 +1,4 @@
-/// Jinja's filters, and its tests at the end.
+/// Jinja's filters and tests.
 extension Evaluator {
     mutating func filter(
         _ value: Value, _ name: String, _ arguments: Arguments, _ scope: Scope
@@ -6,7 +6,7 @@ extension Evaluator {
         try filter(value, name, evaluate(arguments, scope))
     }
 
-    /// `value | name(...)`.
+    /// Evaluates `value | name(...)`.
     mutating func filter(_ value: Value, _ name: String, _ arguments: BoundArguments)
         throws(TemplateError)
         -> Value
@@ -23,8 +23,8 @@ extension Evaluator {
         return result
     }
 
-    /// Filters that cost the same for a list of any length. `length` of a text counts its
-    /// characters, and charges for them.
+    /// Filters whose cost does not depend on a list's length. `length` of a string counts its
+    /// characters and charges for them.
     private func constantTimeFilter(
         _ value: Value, _ name: String
     ) throws(TemplateError) -> Value? {
@@ -38,17 +38,19 @@ extension Evaluator {
             if case .string(let text) = value, let first = try character(0, of: text) {
                 return first
             }
-            return try elements(of: value, name).first ?? .undefined("the first item of nothing")
+            return try elements(of: value, name).first
+                ?? .undefined("the first item of an empty sequence")
         case "last":
             if case .string(let text) = value, let last = try character(-1, of: text) {
                 return last
             }
-            return try elements(of: value, name).last ?? .undefined("the last item of nothing")
+            return try elements(of: value, name).last
+                ?? .undefined("the last item of an empty sequence")
         default: return nil
         }
     }
 
-    // MARK: texts
+    // MARK: strings
 
     private func stringFilter(
         _ value: Value, _ name: String, _ arguments: BoundArguments
@@ -71,7 +73,7 @@ extension Evaluator {
         case "replace":
             guard let old = try arguments.value("old", 0)?.str(budget),
                 let new = try arguments.value("new", 1)?.str(budget)
-            else { throw .failed("replace takes two texts") }
+            else { throw .failed("replace takes two strings") }
             let limit = arguments.value("count", 2)?.wholeNumber ?? .max
             return .string(
                 try Text.replaced(text(), old, by: new, limit: limit < 0 ? .max : limit))
@@ -100,7 +102,7 @@ extension Evaluator {
         return .mapping(mapping)
     }
 
-    /// Jinja's own rule: a word begins after a space, a hyphen or an opening bracket.
+    /// Jinja's title case, in which a word starts after a space, a hyphen or an opening bracket.
     private func title(_ text: String) -> String {
         var result = ""
         var word: [Unicode.Scalar] = []
@@ -129,7 +131,7 @@ extension Evaluator {
             width.text ?? String(repeating: " ", count: min(max(width.wholeNumber ?? 4, 0), 10_000))
         let first = arguments.value("first", 1)?.isTrue ?? false
         let blank = arguments.value("blank", 2)?.isTrue ?? false
-        // As in Jinja, a text that ends with a line break has an empty last line.
+        // As in Jinja, a string that ends with a newline has an empty last line.
         let lines = try Text.lines(text + "\n", keepsEnds: false)
         var writer = TextWriter()
         if first { try writer.write(prefix) }
@@ -151,7 +153,8 @@ extension Evaluator {
         let leeway = arguments.value("leeway", 3)?.wholeNumber ?? 5
         let endCount = end.unicodeScalars.count
         guard length >= endCount, leeway >= 0 else {
-            throw .failed("truncate takes a length of \(endCount) at least, and a positive leeway")
+            throw .failed(
+                "truncate takes a length of at least \(endCount) and a non-negative leeway")
         }
         let all = Text.scalars(text)
         guard all.count - length > leeway else { return text }
@@ -179,7 +182,7 @@ extension Evaluator {
 
 // MARK: values
 
-/// Filters of one value of any type.
+/// Filters that take a single value of any type.
 extension Evaluator {
     func valueFilter(
         _ value: Value, _ name: String, _ arguments: BoundArguments
@@ -210,7 +213,7 @@ extension Evaluator {
                 ?? arguments.value("default", 0) ?? .number(0)
         case "abs":
             if let number = value.wholeNumber {
-                guard number > .min else { throw .failed("a number of more than 64 bits") }
+                guard number > .min else { throw .failed("an integer overflows 64 bits") }
                 return .integer(abs(number))
             }
             guard let number = value.realNumber else { throw .failed("abs takes a number") }
@@ -252,10 +255,10 @@ extension Evaluator {
         }
     }
 
-    /// Rounds to a power of ten; halves go to the even neighbour.
+    /// Rounds to a power of ten, with ties to even.
     private static func rounded(_ whole: Int, _ digits: Int) throws(TemplateError) -> Int {
         guard digits < 0 else { return whole }
-        // A 64-bit number has no more digits.
+        // A 64-bit integer has no more digits than this.
         guard digits >= -18 else { return 0 }
         let unit = (0..<(-digits)).reduce(1) { product, _ in product * 10 }
         let (quotient, rest) = whole.quotientAndRemainder(dividingBy: unit)
@@ -264,7 +267,7 @@ extension Evaluator {
             rest.magnitude > half || rest.magnitude == half && !quotient.isMultiple(of: 2)
         let nearest = isUp ? quotient + rest.signum() : quotient
         let (rounded, overflow) = nearest.multipliedReportingOverflow(by: unit)
-        guard !overflow else { throw .failed("round gives a number of more than 64 bits") }
+        guard !overflow else { throw .failed("the result of round overflows 64 bits") }
         return rounded
     }
 
@@ -294,12 +297,12 @@ extension Evaluator {
 extension Evaluator {
     func elements(of value: Value, _ name: String) throws(TemplateError) -> [Value] {
         guard let elements = try value.elements(budget) else {
-            throw .failed("'\(name)' does not go with \(value.typeName)")
+            throw .failed("'\(name)' can't be applied to \(value.typeName)")
         }
         return elements
     }
 
-    /// Filters that look at all elements.
+    /// Filters that iterate over all elements.
     mutating func listFilter(
         _ value: Value, _ name: String, _ arguments: BoundArguments
     ) throws(TemplateError) -> Value? {
@@ -315,7 +318,7 @@ extension Evaluator {
             if value.isUndefined { return try .list(of: []) }
             guard case .mapping(let mapping) = value else { throw .failed("items takes a mapping") }
             return try .list(of: mapping.pairs())
-        // As in Python, the arguments are not checked where there are no elements.
+        // As in Python, the arguments are not checked if there are no elements.
         case "map" where !value.isTrue, "select" where !value.isTrue,
             "reject" where !value.isTrue, "selectattr" where !value.isTrue,
             "rejectattr" where !value.isTrue:
@@ -346,8 +349,8 @@ extension Evaluator {
         return writer.text
     }
 
-    /// `attribute` of an element: a path such as `function.name`, or an index. Nil stands for the
-    /// element itself.
+    /// Looks up an element's `attribute`, which is a path such as `function.name` or an index. A
+    /// nil attribute returns the element itself.
     func member(_ attribute: Value?, of element: Value) throws(TemplateError) -> Value {
         guard let attribute else { return element }
         if case .none = attribute { return element }
@@ -443,7 +446,7 @@ extension Evaluator {
                     : Operators(budget).precedes(old.key, key)
                 if isBetter { best = (key, element) }
             }
-            return best?.element ?? .undefined("the \(name) of nothing")
+            return best?.element ?? .undefined("the \(name) of an empty sequence")
         case "unique":
             let isCased = arguments.value("case_sensitive", 0)?.isTrue ?? false
             let attribute = arguments.value("attribute", 1)
@@ -452,7 +455,7 @@ extension Evaluator {
             for element in try elements(of: value, name) {
                 let value = try caseFolded(member(attribute, of: element), isCased)
                 guard let key = try Key(value, budget) else {
-                    throw .failed("unique does not go with \(value.typeName)")
+                    throw .failed("unique can't be applied to \(value.typeName)")
                 }
                 guard seen.insert(key).inserted else { continue }
                 results.append(element)
@@ -488,7 +491,7 @@ extension Evaluator {
             keyed.append((keys, element))
         }
         try budget.charge(all.count)
-        // A merge sort of our own: comparisons may throw, and equal elements keep their order.
+        // Use a custom merge sort, because comparisons can throw and the sort must be stable.
         let order = try mergeSorted(Array(keyed.indices)) { left, right throws(TemplateError) in
             let (a, b) = (keyed[left].key, keyed[right].key)
             return try isReversed
@@ -497,7 +500,7 @@ extension Evaluator {
         return order.map { keyed[$0].element }
     }
 
-    /// `isBehind` says whether its first argument belongs after its second.
+    /// A stable merge sort. `isBehind` returns whether its first argument sorts after its second.
     private func mergeSorted(
         _ indices: [Int], _ isBehind: (Int, Int) throws(TemplateError) -> Bool
     ) throws(TemplateError) -> [Int] {
@@ -579,7 +582,7 @@ extension Evaluator {
 // MARK: tests
 
 extension Evaluator {
-    /// `value is name(...)`.
+    /// Evaluates `value is name(...)`.
     func test(_ value: Value, _ name: String, _ arguments: [Value]) throws(TemplateError) -> Bool {
         if let result = typeTest(value, name) { return result }
         if let sign = Self.comparisons[name] {
@@ -595,7 +598,7 @@ extension Evaluator {
             return try Operators(budget).areEqual(value, other)
         case "odd", "even", "divisibleby":
             guard let number = value.wholeNumber else {
-                throw .failed("the test '\(name)' takes a whole number, not \(value.typeName)")
+                throw .failed("the test '\(name)' takes an integer, not \(value.typeName)")
             }
             guard name == "divisibleby" else { return (number % 2 != 0) == (name == "odd") }
             guard let divisor = arguments.first?.wholeNumber, divisor != 0 else {
@@ -634,7 +637,7 @@ extension Evaluator {
         text.unicodeScalars.contains { $0.properties.isCased }
     }
 
-    /// Tests of a value's type; nil where the name is none of them.
+    /// Evaluates a type test. Returns nil if `name` is not one.
     private func typeTest(_ value: Value, _ name: String) -> Bool? {
         switch name {
         case "defined": return !value.isUndefined

@@ -5,9 +5,9 @@ import struct Glibc.tm
 import func Glibc.uselocale
 import func Glibc.vsnprintf
 
-/// Python's two ways of formatting values: `%` and `str.format`.
+/// Python's two string formatting mechanisms, `%` and `str.format`.
 struct Format {
-    /// What stands in `{:...}`, or between `%` and the type.
+    /// A format specification: the contents of `{:...}`, or a `%` conversion.
     struct Specification {
         var fill: Unicode.Scalar = " "
         /// `<`, `>`, `^` or `=`; nil for the default of the type.
@@ -24,7 +24,7 @@ struct Format {
 
     init(_ budget: RenderBudget) { self.budget = budget }
 
-    /// `format % values`.
+    /// Evaluates `format % values`.
     func percent(_ format: String, _ values: Value) throws(TemplateError) -> String {
         let all = Text.scalars(format)
         var queue = [values][...]
@@ -39,7 +39,7 @@ struct Format {
                 continue
             }
             index += 1
-            guard index < all.count else { throw .failed("a '%' stands at the end of a format") }
+            guard index < all.count else { throw .failed("a format ends with an incomplete '%'") }
             if all[index] == "%" {
                 try result.write("%")
                 index += 1
@@ -52,7 +52,7 @@ struct Format {
                 }
                 let name = Text.string(all[index + 1..<end])
                 guard let member = members[name] else {
-                    throw .failed("no member \(Value.string(name).brief)")
+                    throw .failed("a format refers to the missing key \(Value.string(name).brief)")
                 }
                 (value, mapped, index) = (member, true, end + 1)
             }
@@ -110,7 +110,7 @@ struct Format {
         return value
     }
 
-    /// `text.format(...)`.
+    /// Evaluates `text.format(...)`.
     func braces(
         _ format: String, _ positional: [Value], _ named: [(name: String, value: Value)],
         member: (Value, String, _ isItem: Bool) throws(TemplateError) -> Value
@@ -131,7 +131,7 @@ struct Format {
                 continue
             }
             guard scalar == "{", let end = all[index...].firstIndex(of: "}") else {
-                throw .failed("a format has a brace by itself")
+                throw .failed("a format has an unmatched brace")
             }
             let field = all[index..<end]
             index = end + 1
@@ -162,12 +162,13 @@ struct Format {
             let position = Int(first) ?? counter
             if first.isEmpty { counter += 1 }
             guard positional.indices.contains(position) else {
-                throw .failed("a format has no value number \(position)")
+                throw .failed("a format refers to the missing argument \(position)")
             }
             value = positional[position]
         } else {
             guard let found = named.first(where: { $0.name == first }) else {
-                throw .failed("a format has no value \(Value.string(first).brief)")
+                throw .failed(
+                    "a format refers to the missing argument \(Value.string(first).brief)")
             }
             value = found.value
         }
@@ -223,7 +224,7 @@ struct Format {
             index += 1
         }
         guard index == text.count else {
-            throw .failed("a format's specification is not understood")
+            throw .failed("a format specification is invalid")
         }
         if specification.alignment == nil { specification.alignment = isNumber ? ">" : "<" }
         return specification
@@ -249,7 +250,7 @@ extension Format {
             return padded(try character(value.wholeNumber ?? 63), specification)
         case "d", "x", "X", "o", "b":
             guard let number = value.wholeNumber ?? truncated(value, specification) else {
-                throw .failed("a format wants a whole number, not \(value.typeName)")
+                throw .failed("the format requires an integer, not \(value.typeName)")
             }
             isNegative = number < 0
             let radix = ["x": 16, "X": 16, "o": 8, "b": 2][String(specification.type)] ?? 10
@@ -259,7 +260,7 @@ extension Format {
             }
         case "f", "F", "e", "E", "g", "G", "%":
             guard let number = value.realNumber else {
-                throw .failed("a format wants a number, not \(value.typeName)")
+                throw .failed("the format requires a number, not \(value.typeName)")
             }
             isNegative = number < 0 || number.sign == .minus
             body = Decimals.text(number.magnitude, specification)
@@ -276,10 +277,11 @@ extension Format {
         return sign + String(repeating: String(specification.fill), count: max(missing, 0)) + body
     }
 
-    /// A surrogate becomes "?": Swift's texts can't contain it.
+    /// Converts a code point to a string. A surrogate becomes "?", because Swift strings can't
+    /// contain one.
     private func character(_ code: Int) throws(TemplateError) -> String {
         guard let code = UInt32(exactly: code), code < 0x110000 else {
-            throw .failed("no character has the number \(code)")
+            throw .failed("\(code) is not a valid code point")
         }
         return Unicode.Scalar(code).map { String($0) } ?? "?"
     }
@@ -292,7 +294,7 @@ extension Format {
         return Int(number)
     }
 
-    /// With commas between thousands.
+    /// Inserts commas as thousands separators.
     private func grouped(_ body: String) -> String {
         let whole = body.prefix { ("0"..."9").contains($0) }
         var result = ""
@@ -310,11 +312,11 @@ extension Format {
     }
 }
 
-// MARK: numbers and dates by the C library
+// MARK: formatting numbers and dates with the C library
 
-/// Decimal digits by C's `printf`, which rounds exactly, as Python does.
+/// Formats numbers with C's `printf`, which rounds exactly, as Python does.
 enum Decimals {
-    /// A number by one of the types e, f, g and %.
+    /// Formats a number as type e, f, g or %.
     static func text(_ value: Double, _ specification: Format.Specification) -> String {
         let precision = specification.precision ?? 6
         guard specification.type != "%" else { return fixed(value * 100, precision) + "%" }
@@ -322,18 +324,18 @@ enum Decimals {
         return printed("%" + flag + ".*" + String(specification.type), precision, value)
     }
 
-    /// A number with `digitCount` digits after the point.
+    /// Formats a number with `digitCount` decimal places.
     static func fixed(_ value: Double, _ digitCount: Int) -> String {
         printed("%.*f", digitCount, value)
     }
 
     private static func printed(_ format: String, _ precision: Int, _ value: Double) -> String {
-        // The largest number has 309 digits before the point.
+        // The largest Double has 309 digits before the point.
         var buffer = [CChar](repeating: 0, count: precision + 320)
         let capacity = buffer.count
-        // The locale of this thread decides how a decimal point looks, and is put back at once.
+        // The thread's locale determines the decimal point, so switch it for this call only.
         let locale = unsafe uselocale(cLocale)
-        // The format takes an Int32 and a Double, and no more than the buffer holds is written.
+        // The format takes an Int32 and a Double, and the write is bounded by the buffer's size.
         let count = unsafe withVaList([Int32(precision), value]) {
             unsafe vsnprintf(&buffer, capacity, format, $0)
         }
@@ -346,14 +348,14 @@ enum Decimals {
     }
 }
 
-/// The C locale, whatever that of the process is. It is constant, and the C library never frees it.
+/// The C locale, independent of the process's locale. It is immutable and never freed.
 private nonisolated(unsafe) let cLocale = unsafe newlocale(1 << LC_ALL, "C", nil)
 
-/// A time in UTC as text, as Python's `datetime.strftime` writes a time without a zone.
+/// Formats a UTC time the way Python's `datetime.strftime` formats a naive datetime.
 struct DateText {
     private let secondsSince1970: Int
     private let year: Int32
-    /// From 0, like the day of the year; Sunday is weekday 0.
+    /// The month and the day of the year count from 0, and Sunday is weekday 0.
     private let month: Int32
     private let day: Int32
     private let dayOfYear: Int32
@@ -364,7 +366,7 @@ struct DateText {
     /// the time zone's file, which may count leap seconds.
     init(secondsSince1970: Int) {
         self.secondsSince1970 = secondsSince1970
-        // A billion years either way: more does not fit into C's fields.
+        // Clamp to about a billion years either way, which is as much as C's fields can hold.
         let seconds = min(max(secondsSince1970, -1 << 55), 1 << 55)
         let second = (seconds % 86_400 + 86_400) % 86_400
         let days = (seconds - second) / 86_400
@@ -404,7 +406,8 @@ struct DateText {
         return result.text
     }
 
-    /// The directive that a text begins with: a percent sign, flags, a width, a modifier, a letter.
+    /// Parses the directive at the start of `text`: a percent sign, flags, a width, a modifier and
+    /// a letter.
     private func directive(_ text: Text.Scalars) -> Text.Scalars? {
         guard text.first == "%" else { return nil }
         let flags = text.dropFirst().prefix { "_-0^#+".unicodeScalars.contains($0) }
@@ -418,24 +421,24 @@ struct DateText {
 
     private func text(of directive: Text.Scalars) throws(TemplateError) -> String {
         switch directive.last {
-        // There is no zone.
+        // A naive datetime has no time zone.
         case "z", "Z": return ""
         case "f": return "000000"
-        // C would take the fields for local time.
+        // C would interpret the fields as local time.
         case "s": return String(secondsSince1970)
         default: break
         }
-        // Without a zone: no directive that gets here reads it.
+        // The zone is left empty, because no remaining directive reads it.
         var fields = unsafe tm(
             tm_sec: second % 60, tm_min: second / 60 % 60, tm_hour: second / 3_600, tm_mday: day,
             tm_mon: month, tm_year: year - 1_900, tm_wday: weekday, tm_yday: dayOfYear, tm_isdst: 0,
             tm_gmtoff: 0, tm_zone: nil)
         var buffer = [CChar](repeating: 0, count: 1_024)
         let capacity = buffer.count
-        // No more than the buffer holds is written; 0 says that it was too small.
+        // The write is bounded by the buffer's size. A result of 0 means that it did not fit.
         let count = unsafe strftime_l(
             &buffer, capacity, Text.string(directive), &fields, cLocale)
-        guard count > 0 else { throw .tooLarge("a part of a date of more than 1023 characters") }
+        guard count > 0 else { throw .tooLarge("a date field of more than 1023 characters") }
         return Decimals.text(buffer, count)
     }
 }

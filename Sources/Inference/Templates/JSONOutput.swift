@@ -1,6 +1,6 @@
-/// The filter `tojson`.
+/// The `tojson` filter.
 extension Value {
-    /// Python's `json.dumps`. Throws where a value has no JSON.
+    /// Python's `json.dumps`. Throws if a value is not JSON serializable.
     func json(_ style: JSONStyle, _ budget: RenderBudget) throws(TemplateError) -> String {
         var writer = TextWriter()
         try write(style, into: &writer, depth: 0, budget)
@@ -43,7 +43,7 @@ extension Value {
         }
     }
 
-    private var noJSON: TemplateError { .failed("\(typeName) has no JSON") }
+    private var noJSON: TemplateError { .failed("\(typeName) is not JSON serializable") }
 
     private var jsonLiteral: String {
         switch self {

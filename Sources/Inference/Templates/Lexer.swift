@@ -1,5 +1,6 @@
-/// A token of a template, and the line that it stands on.
+/// A lexical token of a template, with its line number.
 struct Token: Hashable {
+    /// A token's type and value.
     enum Kind: Hashable {
         case data(String)
         case variableBegin, variableEnd, blockBegin, blockEnd
@@ -16,11 +17,11 @@ struct Token: Hashable {
     var line: Int
 }
 
-/// Splits a template into tokens by the rules of Jinja's lexer, whitespace control included.
+/// Splits a template into tokens like Jinja's lexer, including whitespace control.
 struct Lexer {
     let text: [Unicode.Scalar]
     var index = 0
-    /// Line breaks before `countedIndex` are counted already: it stands on `countedLine`.
+    /// A cache for line numbers: the character at `countedIndex` is on `countedLine`.
     private var countedLine = 1
     private var countedIndex = 0
     var tokens: [Token] = []
@@ -40,7 +41,7 @@ struct Lexer {
             text.append(scalar)
         }
         text = text.map { $0 == "\r" ? "\n" : $0 }
-        // Jinja drops one line break at the end (`keep_trailing_newline` is off).
+        // Jinja drops one trailing newline (`keep_trailing_newline` is off).
         if text.last == "\n" { text.removeLast() }
         self.text = text
     }
@@ -81,8 +82,8 @@ struct Lexer {
         return (text.count, nil)
     }
 
-    /// The text before a tag without the whitespace that the tag removes: all of it for `{%-`, and
-    /// the indentation of a block or comment unless it begins with `{%+`.
+    /// Strips the whitespace that a tag removes before it: all of it for `{%-`, and otherwise the
+    /// indentation of a block or comment, unless the tag starts with `{%+`.
     func trimmed(
         _ part: ArraySlice<Unicode.Scalar>, mark: Unicode.Scalar, before open: Unicode.Scalar
     ) -> ArraySlice<Unicode.Scalar> {
@@ -113,7 +114,7 @@ struct Lexer {
 
     mutating func syntaxError(_ text: String) -> TemplateError { .syntax(line: line(), text) }
 
-    /// The line of `index`, counted from 1. Each line break is counted once.
+    /// The 1-based line number of `index`. Each newline is counted only once.
     mutating func line() -> Int {
         let end = min(index, text.count)
         if countedIndex < end {
@@ -123,8 +124,8 @@ struct Lexer {
         return countedLine
     }
 
-    /// Skips what a tag removes behind it: all whitespace for `-%}`, else the line break behind a
-    /// block or comment.
+    /// Skips the whitespace that a tag removes after it: all of it for `-%}`, and otherwise one
+    /// newline after a block or comment.
     mutating func endTag(isStripped: Bool, isBlock: Bool) {
         if isStripped {
             while index < text.count, text[index].properties.isWhitespace { index += 1 }
@@ -147,11 +148,11 @@ struct Lexer {
             }
             index += 1
         }
-        throw syntaxError("a comment has no end")
+        throw syntaxError("unterminated comment")
     }
 }
 
-// MARK: inside of tags
+// MARK: tag contents
 
 extension Lexer {
     mutating func readTag(
@@ -171,7 +172,7 @@ extension Lexer {
             }
             try readToken(&brackets)
         }
-        throw syntaxError("a tag has no end")
+        throw syntaxError("unterminated tag")
     }
 
     private func endOfTag(_ close: Unicode.Scalar) -> (length: Int, mark: Unicode.Scalar?)? {
@@ -212,7 +213,7 @@ extension Lexer {
         }
         let scalar = text[index]
         guard "+-*/%~<>=.:,|;()[]{}".unicodeScalars.contains(scalar) else {
-            throw syntaxError("'\(scalar)' has no meaning here")
+            throw syntaxError("unexpected '\(scalar)'")
         }
         switch scalar {
         case "(": brackets.append(")")
@@ -220,7 +221,7 @@ extension Lexer {
         case "{": brackets.append("}")
         case ")", "]", "}":
             guard brackets.popLast() == scalar else {
-                throw syntaxError("'\(scalar)' closes nothing")
+                throw syntaxError("unmatched '\(scalar)'")
             }
         default: break
         }
@@ -263,10 +264,10 @@ extension Lexer {
         let digits = string(text[start..<index]).filter { $0 != "_" }
         if isFloat, let value = Double(digits) { return .number(value) }
         if !isFloat, let value = Int(digits) { return .integer(value) }
-        throw syntaxError("'\(digits)' is no number that is known here")
+        throw syntaxError("'\(digits)' is not a supported number")
     }
 
-    /// A string with Python's escapes.
+    /// Reads a string literal with Python's escapes.
     mutating func quotedString(_ quote: Unicode.Scalar) throws(TemplateError) -> String {
         index += 1
         var result = String.UnicodeScalarView()
@@ -299,14 +300,14 @@ extension Lexer {
                 result.append(escape)
             }
         }
-        throw syntaxError("a string has no end")
+        throw syntaxError("unterminated string")
     }
 
     private mutating func hexadecimal(_ count: Int) throws(TemplateError) -> Unicode.Scalar {
         let digits = string(text[index..<min(index + count, text.count)])
         guard digits.unicodeScalars.count == count, let code = UInt32(digits, radix: 16),
             let scalar = Unicode.Scalar(code)
-        else { throw syntaxError("an escape has no character") }
+        else { throw syntaxError("invalid character escape") }
         index += count
         return scalar
     }
@@ -325,7 +326,7 @@ extension Lexer {
 
 // MARK: raw blocks
 
-/// `{% raw %}`: text in which nothing is a tag.
+/// `{% raw %}` blocks, whose contents are literal text.
 extension Lexer {
     /// Whether the block that begins at `index` is `raw`.
     func isRaw() -> Bool {
@@ -377,6 +378,6 @@ extension Lexer {
             }
             return endTag(isStripped: end == "-", isBlock: true)
         }
-        throw syntaxError("a raw block has no end")
+        throw syntaxError("unterminated raw block")
     }
 }

@@ -1,4 +1,4 @@
-/// Methods of Python's strings, dictionaries and lists, without those that change them.
+/// The non-mutating methods of Python's strings, dictionaries and lists.
 enum Methods {
     private static let stringMethods = [
         "strip", "lstrip", "rstrip", "split", "rsplit", "splitlines", "startswith", "endswith",
@@ -10,7 +10,7 @@ enum Methods {
     ]
     private static let dictionaryMethods = ["get", "items", "keys", "values", "copy"]
     private static let listMethods = ["index", "count", "copy"]
-    /// Jinja's immutable sandbox refuses them.
+    /// The methods that Jinja's immutable sandbox forbids.
     private static let mutatingMethods = [
         "append", "clear", "extend", "insert", "pop", "popitem", "remove", "reverse", "setdefault",
         "sort", "update",
@@ -33,7 +33,9 @@ enum Methods {
         _ name: String, on value: Value, _ arguments: BoundArguments, _ evaluator: Evaluator
     ) throws(TemplateError) -> Value {
         guard !mutatingMethods.contains(name) else {
-            throw .failed("'\(name)' would change \(value.typeName), which templates may not")
+            throw .failed(
+                "'\(name)' would modify a \(value.typeName), which templates are not allowed to "
+                    + "do")
         }
         let operators = Operators(evaluator.budget)
         switch value {
@@ -108,7 +110,7 @@ extension Methods {
             let keepsEnds = arguments.value("keepends", 0)?.isTrue ?? false
             return try .texts(Text.lines(text, keepsEnds: keepsEnds))
         case "startswith", "endswith":
-            guard let first else { throw .failed("\(name) needs a text") }
+            guard let first else { throw .failed("\(name) needs a string") }
             let part = bounded(text, arguments)
             return .bool(
                 try texts(of: first, name, evaluator.budget).contains {
@@ -118,7 +120,7 @@ extension Methods {
             guard let old = arguments.value("old", 0)?.text,
                 let new = arguments.value("new", 1)?.text
             else {
-                throw .failed("replace takes two texts")
+                throw .failed("replace takes two strings")
             }
             let limit = arguments.value("count", 2)?.wholeNumber ?? -1
             return .string(
@@ -129,7 +131,7 @@ extension Methods {
             }
             var writer = TextWriter()
             for (position, element) in all.enumerated() {
-                guard let part = element.text else { throw .failed("join takes texts") }
+                guard let part = element.text else { throw .failed("join takes strings") }
                 if position > 0 { try writer.write(text) }
                 try writer.write(part)
             }
@@ -156,7 +158,7 @@ extension Methods {
         var texts: [String] = []
         for value in all {
             guard let text = value.text else {
-                throw .failed("\(name) takes a text, not \(value.typeName)")
+                throw .failed("\(name) takes a string, not \(value.typeName)")
             }
             try budget.charge(for: value)
             texts.append(text)
@@ -173,7 +175,7 @@ extension Methods {
         text.utf8.reversed().starts(with: part.utf8.reversed())
     }
 
-    /// The part of the text that `startswith(prefix, start, end)` looks at.
+    /// The substring that `startswith(prefix, start, end)` examines.
     private static func bounded(_ text: String, _ arguments: BoundArguments) -> String {
         guard arguments.positional.count > 1 else { return text }
         let all = Text.scalars(text)
@@ -194,7 +196,7 @@ extension Methods {
         let count = limit < 0 ? Int.max : limit
         let parts: [String]
         if let separator = arguments.value("sep", 0)?.text {
-            guard !separator.isEmpty else { throw .failed("\(name) can't cut at nothing") }
+            guard !separator.isEmpty else { throw .failed("\(name) needs a non-empty separator") }
             parts =
                 name == "split" || limit < 0
                 ? try Text.split(text, by: separator, limit: count)
@@ -208,7 +210,7 @@ extension Methods {
         return try .texts(parts)
     }
 
-    /// `isdigit` and the like; nil where the name is none of them.
+    /// Evaluates `isdigit` and similar predicates. Returns nil if `name` is not one.
     private static func predicate(_ text: String, _ name: String) -> Bool? {
         let all = Text.scalars(text)
         func every(_ holds: (Unicode.Scalar) -> Bool) -> Bool {
@@ -240,7 +242,7 @@ extension Methods {
         }
     }
 
-    /// Methods that pad a text, cut it at another one, or look for one in it.
+    /// Methods that pad, partition or search a string.
     private static func searchingMethod(
         _ name: String, _ text: String, _ arguments: BoundArguments
     ) throws(TemplateError) -> Value {
@@ -257,7 +259,7 @@ extension Methods {
         case "ljust": return .string(Text.padded(text, to: width, with: fill, left: 0, of: 1))
         case "rjust": return .string(Text.padded(text, to: width, with: fill, left: 1, of: 1))
         case "center":
-            // Python puts the odd space before the text where the width is odd, too.
+            // Python puts the extra space on the left if the width is odd too.
             let missing = width - text.unicodeScalars.count
             let extra = missing > 0 && missing % 2 == 1 && width % 2 == 1 ? 1 : 0
             let before = missing > 0 ? missing / 2 + extra : 0
@@ -267,7 +269,7 @@ extension Methods {
         default: break
         }
         guard let part = arguments.positional.first?.text else {
-            throw .failed("\(name) needs a text")
+            throw .failed("\(name) needs a string")
         }
         switch name {
         case "removeprefix":
@@ -280,7 +282,7 @@ extension Methods {
                 isThere
                     ? String(decoding: text.utf8.dropLast(part.utf8.count), as: UTF8.self) : text)
         case "partition", "rpartition":
-            guard !part.isEmpty else { throw .failed("\(name) can't cut at nothing") }
+            guard !part.isEmpty else { throw .failed("\(name) needs a non-empty separator") }
             let isLeft = name == "partition"
             let cut =
                 try isLeft
@@ -302,7 +304,7 @@ extension Methods {
             if cut.count == 2 { return .integer(cut[0].unicodeScalars.count) }
             if part.isEmpty { return .integer(isLeft ? 0 : text.unicodeScalars.count) }
             guard name.hasSuffix("find") else {
-                throw .failed("\(Value.string(part).brief) is not in the text")
+                throw .failed("\(Value.string(part).brief) is not in the string")
             }
             return .integer(-1)
         }

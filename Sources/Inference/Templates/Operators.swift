@@ -1,4 +1,4 @@
-/// Python's operators. They charge for what they compare and make.
+/// Python's operators. Each charges the budget for the values that it compares or creates.
 struct Operators {
     let budget: RenderBudget
 
@@ -9,7 +9,7 @@ struct Operators {
         if let a = left.realNumber, let b = right.realNumber { return a == b }
         switch (left, right) {
         case (.undefined, .undefined), (.none, .none): return true
-        // Bytes, because Swift's `==` calls canonically equivalent texts equal.
+        // Compare bytes, because Swift's `==` treats canonically equivalent strings as equal.
         case (.string(let a), .string(let b)):
             guard a.utf8.count == b.utf8.count else { return false }
             try budget.charge(for: left)
@@ -112,13 +112,13 @@ struct Operators {
         for case .undefined(let name) in [left, right] {
             return .failed("\(name) is undefined")
         }
-        return .failed("'\(operation)' does not go with \(left.typeName) and \(right.typeName)")
+        return .failed("'\(operation)' can't be applied to \(left.typeName) and \(right.typeName)")
     }
 }
 
 // MARK: arithmetic
 
-/// Arithmetic, and what the same operators do with texts and lists.
+/// Arithmetic operators, including their overloads for strings and lists.
 extension Operators {
     func binary(_ left: Value, _ operation: String, _ right: Value) throws(TemplateError) -> Value {
         let result = try result(left, operation, right)
@@ -189,7 +189,8 @@ extension Operators {
         }
     }
 
-    /// How often to repeat a sequence of `count` elements, and how many elements that makes.
+    /// The resulting length and repeat count when a sequence of `count` elements is multiplied by
+    /// `number`.
     private func repetitions(of count: Int, _ number: Int) -> (count: Int, times: Int) {
         let times = count == 0 ? 0 : max(number, 0)
         let (product, isOver) = count.multipliedReportingOverflow(by: times)
@@ -208,13 +209,13 @@ extension Operators {
         default:
             guard b != 0 else { throw .failed("division by zero") }
             let (quotient, isOver) = a.dividedReportingOverflow(by: b)
-            guard !isOver else { throw .failed("a number of more than 64 bits") }
+            guard !isOver else { throw .failed("an integer overflows 64 bits") }
             let rest = a - quotient * b
             let isOff = rest != 0 && (rest < 0) != (b < 0)
             return .integer(
                 operation == "//" ? (isOff ? quotient - 1 : quotient) : (isOff ? rest + b : rest))
         }
-        guard !result.overflow else { throw .failed("a number of more than 64 bits") }
+        guard !result.overflow else { throw .failed("an integer overflows 64 bits") }
         return .integer(result.partialValue)
     }
 
@@ -225,14 +226,14 @@ extension Operators {
         if base == -1 { return exponent % 2 == 0 ? 1 : -1 }
         for _ in 0..<min(exponent, 64) {
             let (product, isOver) = result.multipliedReportingOverflow(by: base)
-            guard !isOver else { throw .failed("a number of more than 64 bits") }
+            guard !isOver else { throw .failed("an integer overflows 64 bits") }
             result = product
         }
-        guard exponent <= 64 else { throw .failed("a number of more than 64 bits") }
+        guard exponent <= 64 else { throw .failed("an integer overflows 64 bits") }
         return result
     }
 
-    /// Integer exponents and square roots: no chat template needs others.
+    /// Supports only integer exponents and square roots, which is all that chat templates need.
     private func power(_ base: Double, _ exponent: Double) throws(TemplateError) -> Double {
         if exponent == 0.5, base >= 0 { return base.squareRoot() }
         guard exponent == exponent.rounded(), exponent.magnitude <= 1_024 else {

@@ -6,14 +6,14 @@ struct Parser {
     var index = 0
     private var depth = 0
     var loopDepth = 0
-    /// Operators in the tag that is being parsed.
+    /// The number of operators in the current tag.
     var operatorCount = 0
 
     init(tokens: [Token]) { self.tokens = tokens }
 
     mutating func template() throws(TemplateError) -> [Statement] {
         let body = try statements(until: [])
-        guard current == .end else { throw syntaxError("a block ends that was not begun") }
+        guard current == .end else { throw syntaxError("an end tag has no matching block") }
         return body
     }
 
@@ -89,7 +89,7 @@ struct Parser {
 // MARK: statements
 
 extension Parser {
-    /// Statements up to a block with one of these names; the parser stays before that block.
+    /// Parses statements until a block tag with one of these names, and stops before that tag.
     mutating func statements(until ends: [String]) throws(TemplateError) -> [Statement] {
         var body: [Statement] = []
         while true {
@@ -111,19 +111,19 @@ extension Parser {
                     throw syntaxError("\(ends.joined(separator: " or ")) is missing")
                 }
                 return body
-            default: throw syntaxError("\(found) has no meaning here")
+            default: throw syntaxError("unexpected \(found)")
             }
         }
     }
 
-    /// The body of a block, from the end of its opening tag through its closing tag.
+    /// Parses a block's body, from the end of its opening tag through its closing tag.
     private mutating func body(until end: String) throws(TemplateError) -> [Statement] {
         let body = try openBody(until: [end])
         advance()
         return try closed(body)
     }
 
-    /// The body of a block up to the name of the tag that ends it.
+    /// Parses a block's body, and stops at the name of the tag that ends it.
     private mutating func openBody(until ends: [String]) throws(TemplateError) -> [Statement] {
         _ = skip(symbol: ":")
         try expect(.blockEnd)
@@ -132,7 +132,7 @@ extension Parser {
         return body
     }
 
-    /// Ends a tag, and returns what was parsed of it.
+    /// Consumes the end of a tag and returns `result`.
     private mutating func closed<Result>(_ result: Result) throws(TemplateError) -> Result {
         try expect(.blockEnd)
         return result
@@ -175,7 +175,7 @@ extension Parser {
         }
     }
 
-    /// A body in which `break` can't refer to a loop outside of it.
+    /// Parses a body in which `break` can't refer to an enclosing loop.
     private mutating func isolatedBody(_ end: String) throws(TemplateError) -> [Statement] {
         let outside = loopDepth
         loopDepth = 0
@@ -254,7 +254,7 @@ extension Parser {
             if skip(symbol: "=") {
                 signature.defaults.append(try expression())
             } else if !signature.defaults.isEmpty {
-                throw syntaxError("a parameter without a default stands behind one that has one")
+                throw syntaxError("a parameter without a default follows one with a default")
             }
         }
         advance()
@@ -297,7 +297,7 @@ extension Parser {
 // MARK: expressions
 
 extension Parser {
-    /// One expression, or a tuple of several with commas between them.
+    /// Parses one expression, or a comma-separated tuple.
     mutating func tuple(
         allowsConditional: Bool = true, end: String? = nil, isInParentheses: Bool = false
     ) throws(TemplateError) -> Expression {
@@ -563,7 +563,7 @@ extension Parser {
         return FilterCall(name: name, arguments: arguments)
     }
 
-    /// A chain of filters; the first one of a filter block has no bar before it.
+    /// Parses a chain of filters. In a filter block, the first one has no leading `|`.
     mutating func filterCalls(beginsWithName: Bool = true) throws(TemplateError) -> [FilterCall] {
         var calls: [FilterCall] = beginsWithName ? [try filterCall()] : []
         while skip(symbol: "|") { calls.append(try filterCall()) }
@@ -595,11 +595,13 @@ extension Parser {
             if current == .symbol(")") { break }
             isFirst = false
             if skip(symbol: "*") {
-                guard arguments.spread == nil else { throw syntaxError("two lists of arguments") }
+                guard arguments.spread == nil else {
+                    throw syntaxError("more than one '*' argument")
+                }
                 arguments.spread = try expression()
             } else if skip(symbol: "**") {
                 guard arguments.namedSpread == nil else {
-                    throw syntaxError("two maps of arguments")
+                    throw syntaxError("more than one '**' argument")
                 }
                 arguments.namedSpread = try expression()
             } else if case .name(let name) = current, next == .symbol("=") {
@@ -608,7 +610,7 @@ extension Parser {
                 arguments.named.append((name, try expression()))
             } else {
                 guard arguments.named.isEmpty, arguments.spread == nil else {
-                    throw syntaxError("an argument without a name stands behind one with a name")
+                    throw syntaxError("a positional argument follows a keyword argument")
                 }
                 arguments.positional.append(try expression())
             }

@@ -1,7 +1,7 @@
-/// The filter `pprint`: Python's `pprint.pformat`, in lines of up to 80 characters.
+/// The `pprint` filter, which follows Python's `pprint.pformat` with a width of 80.
 ///
-/// A value that fits a line is written as `repr` does it, but with sorted keys. Of a longer one,
-/// each element has a line of its own, and a text is cut between words.
+/// A value that fits on one line is written like `repr`, but with sorted keys. Otherwise each
+/// element gets its own line, and strings are split between words.
 struct PrettyPrinter {
     private static let width = 80
     private let budget: RenderBudget
@@ -16,7 +16,7 @@ struct PrettyPrinter {
 
     private init(budget: RenderBudget) { self.budget = budget }
 
-    /// The value with the keys of its mappings in order.
+    /// Returns the value with the keys of every mapping sorted.
     private func sorted(_ value: Value) throws(TemplateError) -> Value {
         try budget.charge()
         switch value {
@@ -54,8 +54,8 @@ struct PrettyPrinter {
     }
 
     /// - Parameters:
-    ///   - indent: characters before the value on its line.
-    ///   - room: characters that have to fit behind it.
+    ///   - indent: the number of characters before the value on its line.
+    ///   - room: the number of characters that must fit after it.
     private mutating func layOut(
         _ value: Value, indent: Int, room: Int, isOutermost: Bool = false
     ) throws(TemplateError) {
@@ -101,7 +101,8 @@ struct PrettyPrinter {
         try writer.write(",\n" + String(repeating: " ", count: indent))
     }
 
-    /// A long text as several, one below the other; in brackets where nothing is around it.
+    /// Writes a long string as several literals on consecutive lines, in parentheses at the top
+    /// level.
     private mutating func layOut(
         _ text: String, indent: Int, room: Int, isOutermost: Bool
     ) throws(TemplateError) {
@@ -125,7 +126,7 @@ struct PrettyPrinter {
         if isOutermost { try writer.write(")") }
     }
 
-    /// A line in parts of whole words; a longer word has a part of its own.
+    /// Wraps a line at word boundaries. A word longer than the width gets a line of its own.
     private func cut(_ line: String, width: Int, lastWidth: Int) throws(TemplateError) -> [String] {
         var words: [String] = []
         var endsInSpace = true

@@ -1,10 +1,10 @@
 import Primitives
 
-/// Counts the work of one rendering against its limits, and owns the objects that it makes.
+/// Tracks the work of one rendering against its limits, and owns the objects that the rendering
+/// creates.
 ///
-/// Scopes, loops and namespaces can refer to each other, in cycles and in chains of any length. At
-/// the end of the rendering each is emptied: that breaks the cycles, and no long chain is freed
-/// recursively.
+/// Scopes, loops and namespaces can form reference cycles and arbitrarily long chains. Emptying
+/// each one at the end breaks the cycles and avoids deeply recursive deallocation.
 final class RenderBudget {
     private var stepCount = 0
     private var scopes: [Scope] = []
@@ -19,7 +19,7 @@ final class RenderBudget {
 
     // MARK: limits
 
-    /// Charges steps of work: about one for each value that is touched.
+    /// Charges steps of work, about one per value touched.
     func charge(_ count: Int = 1) throws(TemplateError) {
         stepCount += count
         guard stepCount <= Limits.templateStepCount else {
@@ -27,8 +27,8 @@ final class RenderBudget {
         }
     }
 
-    /// Charges for a text or list that is made or read through, by its length: a loop that doubles
-    /// a text has few steps, and much work in the last ones.
+    /// Charges for creating or scanning a string or list, in proportion to its length. A loop that
+    /// doubles a string does a lot of work in few iterations.
     func charge(for value: Value) throws(TemplateError) {
         switch value {
         case .string(let text):
@@ -39,14 +39,14 @@ final class RenderBudget {
         }
     }
 
-    /// Filters and methods that look at each character by itself, and take some twenty times as
-    /// long for a text as those that copy it.
+    /// The filters and methods that process each character individually, and so take about twenty
+    /// times as long as a copy.
     private static let dearNames: Set<String> = [
         "capitalize", "float", "indent", "int", "isalnum", "isalpha", "islower", "istitle",
         "isupper", "pprint", "splitlines", "swapcase", "title", "urlencode", "wordcount",
     ]
 
-    /// Charges for a text or list that a filter or a method of this name reads.
+    /// Charges for a string or list that the named filter or method reads.
     func charge(for value: Value, readBy name: String) throws(TemplateError) {
         try charge(for: value)
         if case .string(let text) = value, Self.dearNames.contains(name) {
@@ -54,22 +54,22 @@ final class RenderBudget {
         }
     }
 
-    /// Throws where a text would be too long. Called before the text is made.
+    /// Throws if a string would be too long. Call this before building the string.
     static func check(byteCount: Int) throws(TemplateError) {
         guard byteCount <= Limits.templateOutputByteCount else {
-            throw .tooLarge("a text of more than \(Limits.templateOutputByteCount) bytes")
+            throw .tooLarge("a string of more than \(Limits.templateOutputByteCount) bytes")
         }
     }
 
-    /// Throws where a list would be too long. Called before the list is made.
+    /// Throws if a list would be too long. Call this before building the list.
     static func check(elementCount: Int) throws(TemplateError) {
         guard elementCount <= Limits.templateElementCount else {
             throw .tooLarge("a list of more than \(Limits.templateElementCount) elements")
         }
     }
 
-    /// Throws where values would be nested too deeply: comparing, printing and freeing them is
-    /// recursive.
+    /// Throws if values would nest too deeply, since they are compared, printed and freed
+    /// recursively.
     static func check(depth: Int) throws(TemplateError) {
         guard depth <= Limits.templateDepth else {
             throw .tooLarge("more than \(Limits.templateDepth) levels of nesting")
@@ -99,7 +99,7 @@ final class RenderBudget {
     }
 }
 
-/// Builds a text, and throws before it gets longer than the limit.
+/// Builds a string, and throws before it exceeds the length limit.
 struct TextWriter {
     private(set) var text = ""
 

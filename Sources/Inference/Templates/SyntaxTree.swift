@@ -1,4 +1,4 @@
-/// An expression of a template.
+/// An expression in a template's syntax tree.
 indirect enum Expression: Sendable {
     case string(String)
     case integer(Int)
@@ -44,6 +44,7 @@ indirect enum Target: Sendable {
     case member(String, String)
 }
 
+/// A filter's name and its unevaluated arguments.
 struct FilterCall: Sendable {
     var name: String
     var arguments: Arguments
@@ -52,10 +53,11 @@ struct FilterCall: Sendable {
 /// The parameters of a macro or of a call block.
 struct MacroParameters: Sendable {
     var names: [String] = []
-    /// They belong to the last parameters.
+    /// The default values of the trailing parameters.
     var defaults: [Expression] = []
 }
 
+/// A `for` loop, with its optional filter condition and `else` body.
 struct Loop: Sendable {
     var target: Target
     var items: Expression
@@ -65,12 +67,14 @@ struct Loop: Sendable {
     var otherwise: [Statement]
 }
 
+/// A macro definition.
 struct Macro: Sendable {
     var name: String
     var signature: MacroParameters
     var body: [Statement]
 }
 
+/// A statement in a template's syntax tree.
 indirect enum Statement: Sendable {
     case text(String)
     case output(Expression)
@@ -82,7 +86,7 @@ indirect enum Statement: Sendable {
     case callBlock(MacroParameters, Expression, [Statement])
     case filterBlock([FilterCall], [Statement])
     case with([(target: Target, value: Expression)], [Statement])
-    /// A body with a scope of its own: `generation`, `block`, `autoescape`.
+    /// A body with its own scope: `generation`, `block` or `autoescape`.
     case scope([Statement])
     case breakLoop
     case continueLoop

@@ -1,12 +1,12 @@
 public import JSON
 import Primitives
 
-/// A chat template in Jinja, parsed once and rendered many times.
+/// A Jinja chat template, parsed once and rendered many times.
 ///
-/// The language is Jinja 3's as transformers sets it up: `trim_blocks` and `lstrip_blocks`, an
-/// immutable sandbox, loop controls, `tojson` without HTML escapes, `raise_exception`,
-/// `strftime_now` and `{% generation %}`. What only web pages need (inheritance, includes, imports,
-/// markup) is not supported; the error names it.
+/// The language is Jinja 3 as transformers configures it: `trim_blocks` and `lstrip_blocks`, an
+/// immutable sandbox, loop controls, `tojson` without HTML escaping, `raise_exception`,
+/// `strftime_now` and `{% generation %}`. Features for web pages (inheritance, includes, imports
+/// and markup) are not supported, and cause an error that names the feature.
 public struct Template: Sendable {
     let body: [Statement]
 
@@ -37,25 +37,26 @@ public struct Template: Sendable {
     }
 }
 
-/// Why a template could not be parsed or rendered.
+/// An error in parsing or rendering a template.
 public enum TemplateError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// The template can't be parsed: the line, counted from 1, and the reason.
+    /// A syntax error, with its 1-based line number.
     case syntax(line: Int, String)
-    /// An operation fails with the values that it gets.
+    /// An operation failed on its operands.
     case failed(String)
     /// The template itself called `raise_exception`.
     case raised(String)
     /// Rendering exceeds a limit on steps, output or depth.
     case tooLarge(String)
-    /// What it wrote can't be read as tokens: why, as a sentence.
+    /// The rendered text can't be tokenized. The payload is a complete message.
     case unreadable(String)
 
     public var description: String {
         switch self {
-        case .syntax(let line, let text): "The chat template, line \(line): \(text)."
+        case .syntax(let line, let text):
+            "Syntax error in the chat template at line \(line): \(text)."
         case .failed(let text): "The chat template can't be rendered: \(text)."
-        case .raised(let text): "The chat template refuses these messages: \(text)"
-        case .tooLarge(let text): "The chat template takes too much: \(text)."
+        case .raised(let text): "The chat template raised an error: \(text)"
+        case .tooLarge(let text): "The chat template exceeded a limit: \(text)."
         case .unreadable(let text): text
         }
     }

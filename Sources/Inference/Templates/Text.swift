@@ -1,6 +1,7 @@
-/// Python's string functions. They work on Unicode scalars, as Python does: Swift's characters are
+/// Python's string functions. Like Python, they work on Unicode scalars rather than on Swift's
 /// grapheme clusters.
 enum Text {
+    /// A slice of a string's Unicode scalars.
     typealias Scalars = ArraySlice<Unicode.Scalar>
 
     static func scalars(_ text: String) -> [Unicode.Scalar] { Array(text.unicodeScalars) }
@@ -11,7 +12,7 @@ enum Text {
         return String(view)
     }
 
-    /// Python's `split()` at whitespace; after `limit` cuts the rest stays whole.
+    /// Python's `split()` on whitespace, with at most `limit` splits.
     static func words(_ text: String, limit: Int = .max) throws(TemplateError) -> [String] {
         var words: [String] = []
         var rest = scalars(text)[...]
@@ -69,9 +70,9 @@ enum Text {
 
     // MARK: trimming
 
-    /// Python's whitespace: the property White_Space, and the four separators of ASCII.
+    /// Python's definition of whitespace: the White_Space property plus ASCII's four separators.
     static func isSpace(_ scalar: Unicode.Scalar) -> Bool {
-        // Unicode's table is slow, and most texts are ASCII.
+        // The Unicode table is slow, and most text is ASCII.
         scalar.isASCII
             ? (0x09...0x0D).contains(scalar.value) || (0x1C...0x20).contains(scalar.value)
             : scalar.properties.isWhitespace
@@ -83,7 +84,7 @@ enum Text {
         return part
     }
 
-    /// Python's `strip`: without these characters, or whitespace, at its ends.
+    /// Python's `strip`, which removes these characters, or whitespace by default, from the ends.
     static func stripped(
         _ text: String, _ characters: String? = nil, left: Bool = true, right: Bool = true
     ) -> String {
@@ -110,7 +111,7 @@ enum Text {
             text.unicodeScalars.flatMap { Array($0.properties.uppercaseMapping.unicodeScalars) })
     }
 
-    /// Includes the one rule that depends on the context: a sigma at the end of a word.
+    /// Lowercases a string, including the one context-sensitive rule: the final sigma.
     static func lower(_ text: String) -> String {
         if isASCII(text) {
             let bytes = text.utf8.map { (65...90).contains($0) ? $0 + 32 : $0 }
@@ -139,9 +140,10 @@ enum Text {
         return first.properties.titlecaseMapping + string(rest)
     }
 
-    /// Python's `str.title`: a letter that follows no letter is a capital.
+    /// Python's `str.title`, which capitalizes each letter that does not follow another letter.
     static func titled(_ text: String) -> String {
-        // An array: appending several scalars to a string's view looks at all that it has.
+        // Use an array, because appending several scalars to a string's view scans its whole
+        // contents.
         var result: [Unicode.Scalar] = []
         var isInWord = false
         for scalar in text.unicodeScalars {
@@ -178,8 +180,8 @@ enum Text {
 
 /// Searching, splitting and replacing in linear time.
 extension Text {
-    /// Calls `body` with the offset of each match of `part` in `text`, from the left and without
-    /// overlaps, while it returns true (Knuth, Morris & Pratt 1977). `part` is not empty.
+    /// Calls `body` with the offset of each non-overlapping match of `part` in `text`, from left to
+    /// right, until it returns false (Knuth, Morris and Pratt 1977). `part` must not be empty.
     private static func forEachMatch(
         of part: [UInt8], in text: [UInt8], _ body: (Int) throws(TemplateError) -> Bool
     ) throws(TemplateError) {
@@ -206,7 +208,7 @@ extension Text {
         return try count(of: part, in: text, limit: 1) > 0
     }
 
-    /// Counts the matches of `part`, which is not empty, up to `limit`.
+    /// Counts up to `limit` matches of `part`, which must not be empty.
     static func count(
         of part: String, in text: String, limit: Int = .max
     ) throws(TemplateError) -> Int {
@@ -219,7 +221,7 @@ extension Text {
         return count
     }
 
-    /// Python's `split(separator)`; at most `limit` cuts.
+    /// Python's `split(separator)`, with at most `limit` splits.
     static func split(
         _ text: String, by separator: String, limit: Int = .max
     ) throws(TemplateError) -> [String] {

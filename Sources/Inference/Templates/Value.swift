@@ -1,8 +1,8 @@
 import JSON
 
-/// A value of a template: Python's types, as far as chat templates need them.
+/// A runtime value in a template, covering the Python types that chat templates need.
 indirect enum Value {
-    /// The result of looking up what is absent, with a description of it for messages.
+    /// The result of a failed lookup, with a description for error messages.
     case undefined(String)
     case none
     case bool(Bool)
@@ -44,7 +44,7 @@ indirect enum Value {
         try .list(of: all.map { .string($0) })
     }
 
-    /// Python's truth.
+    /// Python's truthiness.
     var isTrue: Bool {
         switch self {
         case .undefined, .none: false
@@ -60,8 +60,8 @@ indirect enum Value {
 
     var isUndefined: Bool { if case .undefined = self { true } else { false } }
 
-    /// How deeply values are nested: 0 for one that holds none. Mutable objects count as 0, since
-    /// the budget empties them at the end.
+    /// The nesting depth, which is 0 for a scalar. Mutable objects count as 0, since the budget
+    /// empties them at the end.
     var depth: Int {
         switch self {
         case .list(let items), .tuple(let items): items.depth
@@ -71,7 +71,7 @@ indirect enum Value {
         }
     }
 
-    /// Whether a loop can go over it.
+    /// Whether a loop can iterate over the value.
     var isIterable: Bool {
         switch self {
         case .undefined, .list, .tuple, .mapping, .string: true
@@ -79,7 +79,8 @@ indirect enum Value {
         }
     }
 
-    /// What a loop goes over; nil where it can't. Charges for the characters of a text.
+    /// The elements that a loop iterates over, or nil if the value is not iterable. Charges for a
+    /// string's characters.
     func elements(_ budget: RenderBudget) throws(TemplateError) -> [Value]? {
         switch self {
         case .undefined: return []
@@ -94,7 +95,7 @@ indirect enum Value {
         }
     }
 
-    /// How many elements a loop would go over.
+    /// The number of elements that a loop would iterate over.
     func count(_ budget: RenderBudget) throws(TemplateError) -> Int? {
         switch self {
         case .undefined: return 0
@@ -107,7 +108,7 @@ indirect enum Value {
         }
     }
 
-    /// Python's name of the type, for messages.
+    /// Python's name for the type, for error messages.
     var typeName: String {
         switch self {
         case .undefined: "undefined"
@@ -125,7 +126,7 @@ indirect enum Value {
         }
     }
 
-    /// Integers, and booleans as 0 and 1.
+    /// The value of an integer, or of a boolean as 0 or 1.
     var wholeNumber: Int? {
         switch self {
         case .integer(let value): value
@@ -145,7 +146,7 @@ indirect enum Value {
 /// The elements of a list or tuple.
 struct Elements {
     let all: [Value]
-    /// One more than that of the deepest element.
+    /// One more than the depth of the deepest element.
     let depth: Int
 
     init(_ all: [Value]) throws(TemplateError) {
@@ -155,7 +156,7 @@ struct Elements {
     }
 }
 
-/// `namespace(...)`: the one object that a template can change, also from inside of a loop.
+/// Jinja's `namespace(...)`, the only object that a template can mutate, even from inside a loop.
 final class Namespace {
     var members: Mapping
 
@@ -166,6 +167,7 @@ final class Namespace {
 
 /// A macro, a function, or a method with its receiver.
 final class Callable {
+    /// The kind of callable and what it captures.
     enum Kind {
         case macro(Macro, Scope)
         case method(Value, String)
@@ -177,7 +179,7 @@ final class Callable {
     }
 
     let kind: Kind
-    /// One more than that of a method's value.
+    /// For a method, one more than the depth of its receiver. Otherwise 0.
     let depth: Int
 
     init(_ kind: Kind) throws(TemplateError) {
@@ -187,7 +189,7 @@ final class Callable {
     }
 }
 
-/// The variable `loop`.
+/// The state behind a `for` loop's `loop` variable.
 final class LoopState {
     private(set) var items: [Value]
     let loop: Loop
@@ -207,7 +209,7 @@ final class LoopState {
     func empty() { (items, seen) = ([], nil) }
 }
 
-/// Variables; those that are absent here are looked up in the parent.
+/// A variable scope. Names that it does not define are looked up in its parent.
 final class Scope {
     private var values: [String: Value] = [:]
     private let parent: Scope?
@@ -238,7 +240,7 @@ struct Mapping {
     private(set) var keys: [Value] = []
     private(set) var values: [Value] = []
     private var positions: [Key: Int] = [:]
-    /// One more than that of the deepest key or value so far.
+    /// One more than the depth of the deepest key or value so far.
     private(set) var depth = 1
 
     subscript(key: Key) -> Value? { positions[key].map { values[$0] } }
@@ -248,7 +250,7 @@ struct Mapping {
         try set(Key(name), .string(name), value)
     }
 
-    /// `key` is the hashable form of `shown`.
+    /// Sets a member. `key` is the hashable form of `shown`.
     mutating func set(_ key: Key, _ shown: Value, _ value: Value) throws(TemplateError) {
         depth = max(depth, 1 + shown.depth, 1 + value.depth)
         try RenderBudget.check(depth: depth)
@@ -261,7 +263,7 @@ struct Mapping {
         }
     }
 
-    /// Its members as tuples of a key and a value.
+    /// The members as `(key, value)` tuples.
     func pairs() throws(TemplateError) -> [Value] {
         var pairs: [Value] = []
         for (key, value) in zip(keys, values) { pairs.append(try .tuple(of: [key, value])) }
@@ -275,7 +277,7 @@ struct Key: Hashable {
 
     init(_ name: String) { append(name) }
 
-    /// Nil where a value is not hashable in Python.
+    /// Returns nil if the value is not hashable in Python.
     init?(_ value: Value, _ budget: RenderBudget) throws(TemplateError) {
         guard try append(value, budget) else { return nil }
     }
@@ -308,7 +310,7 @@ struct Key: Hashable {
 }
 
 extension Value {
-    /// Python's `str`. Charges for the text of a value that is none itself.
+    /// Python's `str`. Charges for the result unless the value is already a string.
     func str(_ budget: RenderBudget) throws(TemplateError) -> String {
         switch self {
         case .undefined: ""
@@ -334,7 +336,7 @@ extension Value {
         }
     }
 
-    /// `repr` of values that hold no others.
+    /// The `repr` of a non-container value other than a string, or nil.
     private var plain: String? {
         switch self {
         case .undefined: "Undefined"
@@ -348,7 +350,8 @@ extension Value {
         }
     }
 
-    /// A namespace may contain itself, so the depth is limited here, too.
+    /// Writes the value's `repr`. The depth is checked here too, because a namespace can contain
+    /// itself.
     private func write(into writer: inout TextWriter, depth: Int) throws(TemplateError) {
         try RenderBudget.check(depth: depth)
         switch self {
@@ -385,12 +388,12 @@ extension Value {
         try writer.write(close)
     }
 
-    /// The shortest digits that read back as the same number, in Python's notation.
+    /// The shortest representation that round-trips, in Python's notation.
     static func repr(_ value: Double) -> String {
         if value.isNaN { return "nan" }
         if value.isInfinite { return value < 0 ? "-inf" : "inf" }
         let text = value.description
-        // Swift writes an exponent from about 2^53 on, Python from 1e16 on.
+        // Swift switches to exponent notation at about 2^53, and Python at 1e16.
         guard let mark = text.firstIndex(of: "e"), value.magnitude >= 1,
             let exponent = Int(text[text.index(after: mark)...]), exponent < 16
         else { return exponentPadded(text) }
@@ -400,7 +403,7 @@ extension Value {
         return (value < 0 ? "-" : "") + digits
     }
 
-    /// Python's exponents have two digits at least.
+    /// Pads the exponent to at least two digits, as Python does.
     private static func exponentPadded(_ text: String) -> String {
         guard let mark = text.firstIndex(of: "e") else { return text }
         var mantissa = String(text[..<mark])
