@@ -1,7 +1,7 @@
 import Downloads
 import Testing
 
-/// The forms in which people copy names of models.
+/// Tests the forms in which users copy model names.
 struct AddressTests {
     private func repository(_ text: String, endpoint: String? = nil) throws -> RepositoryAddress {
         let address = try ModelAddress(text, endpoint: endpoint)

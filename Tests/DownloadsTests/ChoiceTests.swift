@@ -1,7 +1,7 @@
 import Downloads
 import Testing
 
-/// Which files of a repository are the model.
+/// Tests the selection of a model's files from a repository.
 struct ChoiceTests {
     private func listing(_ paths: String...) -> RepositoryListing {
         RepositoryListing(

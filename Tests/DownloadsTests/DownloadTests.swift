@@ -4,9 +4,9 @@ import Synchronization
 import TestServer
 import Testing
 
-/// Whole downloads by libcurl, from servers on loopback.
+/// End-to-end downloads with libcurl from loopback servers.
 @Suite(.serialized) struct DownloadTests {
-    // By sha256sum, and by git hash-object.
+    // The digests are from sha256sum and git hash-object.
     private static let large = HubServer.File(
         bytes: bytes(mebibytes: 40),
         digest: "2f8de3cdc96e1ff2bf66426d4d6163d229af3903243aa06d8bd9a8e34d9eff9c")
@@ -59,7 +59,7 @@ import Testing
         let desk = try Desk(server.hub)
         let result = desk.get(Self.name)
         expectWhole(result)
-        #expect(result.notes.count { $0.contains("a pause of 2 s") } == 1, "\(result.notes)")
+        #expect(result.notes.count { $0.contains("Retrying in 2 s") } == 1, "\(result.notes)")
     }
 
     @Test func `cut connections and faults of a server cost only time`() throws {
@@ -77,7 +77,7 @@ import Testing
         }
         let desk = try Desk(server.hub)
         expectWhole(desk.get(Self.name))
-        // What came before a cut is not asked for again.
+        // Bytes received before an interruption are not requested again.
         let starts = server.files.requests.compactMap { $0.range(of: 40 << 20)?.lowerBound }
         #expect(starts.contains { $0 % (16 << 20) != 0 })
     }
@@ -97,7 +97,7 @@ import Testing
             byteCount = progress.byteCount
             return byteCount < 10_000_000
         }
-        #expect(stopped.error?.description.contains("goes on from here") == true)
+        #expect(stopped.error?.description.contains("again to resume") == true)
         #expect(Desk.read(desk.path + "/downloads/owner--name/name/" + Self.file).isEmpty)
         isSlow.store(false, ordering: .relaxed)
         var first: Int?
@@ -115,9 +115,9 @@ import Testing
         let server = try HubServer([Self.file: wrong])
         let desk = try Desk(server.hub)
         let result = desk.get(Self.name)
-        #expect(result.error?.description.contains("other bytes") == true)
+        #expect(result.error?.description.contains("doesn't match its checksum") == true)
         #expect(Desk.read(desk.path + "/downloads/owner--name/name/" + Self.file).isEmpty)
-        // Nothing of them is left for the next call.
+        // The corrupt bytes are not left for the next run.
         let good = try HubServer([Self.file: Self.large])
         desk.environment["HF_ENDPOINT"] = good.hub.address
         expectWhole(desk.get(Self.name))
@@ -138,7 +138,7 @@ import Testing
         let large = Self.large
         let count = Atomic<Int>(0)
         let server = try TestServer { request in
-            // The second half of the requests see a newer file.
+            // The later requests see a newer file.
             let version = count.add(1, ordering: .relaxed).newValue > 2 ? "new" : "old"
             if let wanted = request.headers["if-range"], wanted != "\"\(version)\"" {
                 return TestServer.Reply(200, ["ETag: \"\(version)\""], large.bytes)
@@ -167,7 +167,7 @@ import Testing
             #expect(Desk.read(desk.path + "/" + place) == Self.medium.bytes)
         }
         #expect(server.files.requests.isEmpty)
-        // A copy that is damaged is none.
+        // A corrupt copy is not used.
         let desk = try Desk(server.hub)
         var wrong = Self.medium.bytes
         wrong[5] ^= 1

@@ -4,15 +4,15 @@ import Primitives
 import Synchronization
 import TestServer
 
-/// A hub of the test's own, on loopback: one repository, whose files lie on a second server.
+/// A mock Hugging Face server on loopback, with one repository whose files are on a second server.
 final class HubServer: Sendable {
     struct File: Sendable {
         var bytes: [UInt8]
-        /// By other programs: sha256sum, or git hash-object.
+        /// The digest, computed independently with sha256sum or git hash-object.
         var digest: String
     }
 
-    /// What the file server does with a request for a part, before it answers as it should.
+    /// A hook that can override the file server's reply to a range request.
     typealias Mood = @Sendable (TestServer.Request, Int) -> TestServer.Reply?
 
     let hub: TestServer
@@ -60,14 +60,14 @@ final class HubServer: Sendable {
     }
 }
 
-/// A folder of a test, with the environment of a person who has nothing else.
+/// A temporary directory with a minimal user environment.
 final class Desk {
     let path: String
     var environment: [String: String]
 
     init(_ hub: TestServer? = nil) throws {
         var template = Array("/tmp/bored-downloads-XXXXXX".utf8CString)
-        // The template is a terminated string of this function's own.
+        // The template is a local, null-terminated string.
         guard unsafe mkdtemp(&template) != nil else { throw TestFailure(text: "mkdtemp") }
         path = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
         environment = ["HOME": path + "/home"]
@@ -76,14 +76,14 @@ final class Desk {
 
     deinit { _ = Self.run("/bin/rm", ["-rf", path]) }
 
-    /// What a download said, and what it threw.
+    /// The outcome of a download: its messages and any error.
     struct Result {
         var model: DownloadedModel?
         var error: DownloadError?
         var notes: [String] = []
     }
 
-    /// Runs a download; `isWanted` hears of its progress, and stops it by false.
+    /// Runs a download. `isWanted` receives its progress, and stops it by returning false.
     func get(_ name: String, while isWanted: @escaping (DownloadProgress) -> Bool = { _ in true })
         -> Result
     {
@@ -107,12 +107,12 @@ final class Desk {
 
     static func now() -> Instant {
         var time = timespec()
-        // The structure is this function's own.
+        // `time` outlives the call.
         unsafe clock_gettime(CLOCK_MONOTONIC, &time)
         return Instant(nanoseconds: UInt64(time.tv_sec) * 1_000_000_000 + UInt64(time.tv_nsec))
     }
 
-    /// The bytes of a file; empty where there is none.
+    /// The contents of a file, or an empty array if it does not exist.
     static func read(_ path: String) -> [UInt8] {
         let file = unsafe fopen(path, "r")
         guard let file = unsafe file else { return [] }
@@ -120,20 +120,20 @@ final class Desk {
         var bytes: [UInt8] = []
         var buffer = [UInt8](repeating: 0, count: 1 << 20)
         while true {
-            // The buffer's own size is passed.
+            // The buffer is passed with its length.
             let count = unsafe fread(&buffer, 1, buffer.count, file)
             guard count > 0 else { return bytes }
             bytes += buffer[..<count]
         }
     }
 
-    /// Writes a file and the folders above it.
+    /// Writes a file, creating its parent directories.
     func write(_ bytes: [UInt8], to name: String) {
         let folder = name.split(separator: "/").dropLast().joined(separator: "/")
         _ = Self.run("/bin/mkdir", ["-p", "\(path)/\(folder)"])
         let file = unsafe fopen("\(path)/\(name)", "w")
         guard let file = unsafe file else { return }
-        // The buffer's own size is passed.
+        // The buffer is passed with its length.
         _ = unsafe fwrite(bytes, 1, bytes.count, file)
         unsafe fclose(file)
     }
@@ -144,7 +144,7 @@ final class Desk {
             unsafe ([program] + arguments).map { unsafe strdup($0) } + [nil]
         defer { unsafe words.forEach { word in unsafe free(word) } }
         var id: pid_t = 0
-        // The vector ends in nil, and its words live until the call returns.
+        // The argument vector is nil-terminated, and its strings outlive the call.
         guard unsafe posix_spawn(&id, program, nil, nil, words, environ) == 0 else { return -1 }
         var status: Int32 = 0
         _ = unsafe waitpid(id, &status, 0)
@@ -152,7 +152,7 @@ final class Desk {
     }
 }
 
-/// Bytes that differ from place to place.
+/// Test data that varies with its position.
 func bytes(mebibytes count: Int) -> [UInt8] {
     var random = SeededRandom(seed: 7)
     var block: [UInt8] = []

@@ -2,7 +2,7 @@ import Downloads
 import Primitives
 import Testing
 
-/// What is asked for next, in virtual time.
+/// Tests the scheduling of range requests in virtual time.
 struct PlanTests {
     private let mebibyte = 1 << 20
     private let start = Instant.origin + .seconds(1)
@@ -54,7 +54,7 @@ struct PlanTests {
         #expect(later.receivedByteCount == 5 + second.range.count)
         #expect(try next(of: &later, at: start).range == 5..<first.range.upperBound)
         #expect(try next(of: &later, at: start).range.lowerBound == second.range.upperBound)
-        // Notes of another file are none.
+        // Saved progress for a different file is ignored.
         #expect(DownloadPlan(byteCount: mebibyte, received: plan.received).receivedByteCount == 0)
         #expect(DownloadPlan(byteCount: mebibyte, received: [-1]).receivedByteCount == 0)
     }

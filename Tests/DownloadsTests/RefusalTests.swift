@@ -4,7 +4,7 @@ import Synchronization
 import TestServer
 import Testing
 
-/// One sentence for each cause, with what to do.
+/// Tests that each failure has its own message, with advice.
 @Suite(.serialized) struct RefusalTests {
     private func sentence(
         _ reply: TestServer.Reply, token: String? = nil, _ name: String = "owner/name"
@@ -17,21 +17,21 @@ import Testing
 
     @Test func `what a hub refuses, and why`() throws {
         let gated = TestServer.Reply(401, ["X-Error-Code: GatedRepo"])
-        #expect(try sentence(gated).contains("accepted its terms"))
-        #expect(try sentence(gated, token: "abc").contains("token in HF_TOKEN may not read"))
+        #expect(try sentence(gated).contains("Accept its terms"))
+        #expect(try sentence(gated, token: "abc").contains("token in HF_TOKEN has no access"))
         let missing = TestServer.Reply(401, ["X-Error-Code: RepoNotFound"])
-        #expect(try sentence(missing).contains("has no owner/name, or it is private"))
-        #expect(try sentence(TestServer.Reply(404)).contains("check the name"))
+        #expect(try sentence(missing).contains("owner/name doesn't exist on"))
+        #expect(try sentence(TestServer.Reply(404)).contains("or is private. Check the name"))
         let unknown = TestServer.Reply(401, ["X-Error-Message: Invalid credentials"])
-        #expect(try sentence(unknown, token: "abc").contains("doesn't know the token in HF_TOKEN"))
+        #expect(try sentence(unknown, token: "abc").contains("rejected the token in HF_TOKEN"))
         let busy = TestServer.Reply(429, ["Retry-After: 400"])
-        #expect(try sentence(busy).contains("a pause for 400 s"))
-        #expect(try sentence(TestServer.Reply("<html>")).contains("no list of files"))
+        #expect(try sentence(busy).contains("from this machine for 400 s"))
+        #expect(try sentence(TestServer.Reply("<html>")).contains("not a file listing"))
     }
 
     @Test func `redirects without an end have one`() throws {
         let loop = TestServer.Reply(302, ["Location: /again"])
-        #expect(try sentence(loop).contains("without an end"))
+        #expect(try sentence(loop).contains("too many redirects"))
     }
 
     @Test func `a renamed repository is followed, and told`() throws {
@@ -42,10 +42,10 @@ import Testing
                 : TestServer.Reply(307, ["Location: /api/models/owner/new?blobs=true"])
         }
         let result = try Desk(server).get("owner/old")
-        #expect(result.notes == ["owner/old is called owner/new now."])
+        #expect(result.notes == ["owner/old has been renamed to owner/new."])
     }
 
-    /// Only a look at the value: no test asks the public hub.
+    /// This only inspects the value. No test contacts Hugging Face.
     @Test func `without variables the hub is the one that HF_ENDPOINT stands for elsewhere`() throws
     {
         let settings = try HubSettings(environment: { _ in nil }, readFile: { _ in nil })
@@ -66,7 +66,7 @@ import Testing
         let start = Desk.now()
         let result = try Desk(server).get("owner/name")
         #expect(result.error?.description.contains("neither GGUF files") == true)
-        #expect(result.notes.count == 1 && result.notes[0].contains("a pause of 2 s: waiting."))
+        #expect(result.notes.count == 1 && result.notes[0].contains("Retrying in 2 s."))
         #expect(Desk.now().since(start) >= .seconds(2) && server.requests.count == 2)
     }
 
@@ -75,7 +75,7 @@ import Testing
         let desk = try Desk(try TestServer { _ in TestServer.Reply(404) })
         desk.environment["HF_TOKEN"] = "secret"
         let result = desk.get(other.address + "/owner/name")
-        #expect(result.error?.description.contains("sent to HF_ENDPOINT only") == true)
+        #expect(result.error?.description.contains("sent only to HF_ENDPOINT") == true)
         #expect(other.requests.allSatisfy { $0.headers["authorization"] == nil })
     }
 
@@ -86,7 +86,7 @@ import Testing
         _ = desk.get("owner/name")
         #expect(server.requests.first?.headers["authorization"] == "Bearer from-file")
         desk.environment["HF_TOKEN"] = "two words"
-        #expect(desk.get("owner/name").error?.description.contains("copy it again") == true)
+        #expect(desk.get("owner/name").error?.description.contains("Copy it again") == true)
     }
 
     @Test func `a hub that lists a model may still refuse its files`() throws {
@@ -99,7 +99,7 @@ import Testing
         }
         let desk = try Desk(server)
         let text = desk.get("owner/name").error?.description ?? ""
-        #expect(text.contains("accepted its terms: do that at \(server.address)/owner/name,"))
+        #expect(text.contains("is gated. Accept its terms at \(server.address)/owner/name,"))
         #expect(Desk.run("/usr/bin/test", ["-e", desk.path + "/downloads"]) != 0)
     }
 
@@ -109,7 +109,7 @@ import Testing
         let listing = #"{"id":"../..","siblings":[\#(files.joined(separator: ","))]}"#
         let server = try TestServer { _ in TestServer.Reply(listing) }
         let text = try Desk(server).get("owner/name").error?.description ?? ""
-        #expect(text.contains("make room") && server.requests.count == 1, "\(text)")
+        #expect(text.contains("Free up space") && server.requests.count == 1, "\(text)")
     }
 
     @Test func `names that lead out of their folder are left out`() throws {

@@ -1,34 +1,34 @@
 import Glibc
 
-/// The file calls of downloads; each that fails ends in a sentence for the person.
+/// File system operations for downloads. Failures are reported as messages for the user.
 enum Disk {
-    /// Makes a folder with those above it.
+    /// Creates a directory and any missing parents.
     static func makeFolder(_ path: String) throws(DownloadError) {
-        // C strings for the length of the call, here and below.
+        // The C strings, here and below, are needed only during the call.
         guard unsafe mkdir(path, 0o755) != 0, errno != EEXIST else { return }
         guard errno == ENOENT, let slash = path.lastIndex(of: "/"), slash > path.startIndex else {
-            throw error("\(path) can't be made", errno)
+            throw error("Can't create \(path)", errno)
         }
         try makeFolder(String(path[..<slash]))
         guard unsafe mkdir(path, 0o755) == 0 || errno == EEXIST else {
-            throw error("\(path) can't be made", errno)
+            throw error("Can't create \(path)", errno)
         }
     }
 
-    /// The size of a regular file, or nil where there is none.
+    /// The size of a regular file, or nil if there is none at the path.
     static func byteCount(_ path: String) -> Int? {
         var status = stat()
-        // The structure lives for the length of the call.
+        // `status` outlives the call.
         guard unsafe stat(path, &status) == 0, status.st_mode & S_IFMT == S_IFREG else {
             return nil
         }
         return Int(status.st_size)
     }
 
-    /// The bytes that a file takes on the disk, which are fewer where it has gaps.
+    /// The disk space that a file uses, which is less than its size if the file is sparse.
     static func usedByteCount(_ path: String) -> Int {
         var status = stat()
-        // The structure lives for the length of the call.
+        // `status` outlives the call.
         return unsafe stat(path, &status) == 0 ? Int(status.st_blocks) * 512 : 0
     }
 
@@ -36,10 +36,11 @@ enum Disk {
         path.lastIndex(of: "/").map { String(path[..<$0]) } ?? "."
     }
 
-    /// The names in a folder, sorted; none where it can't be read.
+    /// The sorted names in a directory, or an empty list if it can't be read.
     static func names(in path: String) -> [String] {
         guard let folder = unsafe opendir(path) else { return [] }
-        // Open until the end of this function, and each entry is copied at once.
+        // The directory stays open until this function returns, and each entry is copied
+        // immediately.
         defer { unsafe closedir(folder) }
         var names: [String] = []
         while let entry = unsafe readdir(folder), names.count < 100_000 {
@@ -53,34 +54,35 @@ enum Disk {
         return names.sorted()
     }
 
-    /// A small text, or nil where it can't be read.
+    /// Reads a small text file. Returns nil on failure.
     static func text(_ path: String) -> String? {
         guard let file = try? OpenFile(path, O_RDONLY) else { return nil }
         return String(validating: file.read(at: 0, count: 1 << 20), as: UTF8.self)
     }
 
-    /// Replaces a small text at once: there is the old one or the new one. False where it can't.
+    /// Atomically replaces a small text file. Returns false on failure.
     static func write(_ text: String, to path: String) -> Bool {
         let draft = path + ".new"
         guard let file = try? OpenFile(draft, O_WRONLY | O_CREAT | O_TRUNC) else { return false }
         let bytes = Array(text.utf8)
-        // The buffer's own size is passed.
+        // The buffer is passed with its length.
         guard unsafe Glibc.write(file.descriptor, bytes, bytes.count) == bytes.count else {
             return false
         }
         return unsafe Glibc.rename(draft, path) == 0
     }
 
-    /// Where a symbolic link leads, or nil where the path is none.
+    /// The target of a symbolic link, or nil if the path is not a link.
     static func link(at path: String) -> String? {
         var text = [CChar](repeating: 0, count: Int(PATH_MAX))
-        // The buffer's own size is passed.
+        // The buffer is passed with its length.
         let count = unsafe readlink(path, &text, text.count)
         guard count > 0 else { return nil }
         return String(decoding: text.prefix(count).map(UInt8.init(bitPattern:)), as: UTF8.self)
     }
 
-    /// Makes a symbolic link in place of whatever has its name; false where the disk knows none.
+    /// Replaces whatever is at `path` with a symbolic link. Returns false if the file system
+    /// doesn't support links.
     static func makeLink(at path: String, to target: String) -> Bool {
         _ = unsafe unlink(path)
         return unsafe symlink(target, path) == 0
@@ -88,13 +90,14 @@ enum Disk {
 
     static func rename(_ path: String, to target: String) throws(DownloadError) {
         guard unsafe Glibc.rename(path, target) == 0 else {
-            throw error("\(path) can't get its name", errno)
+            throw error("Can't rename \(path)", errno)
         }
     }
 
     static func remove(_ path: String) { _ = unsafe unlink(path) }
 
-    /// Removes folders from this one up to `top`, as far as they are empty.
+    /// Removes `path` and its parents up to `top`, stopping at the first directory that is not
+    /// empty.
     static func removeEmptyFolders(_ path: String, upTo top: String) {
         var path = path
         while path.hasPrefix(top), path.count >= top.count, unsafe rmdir(path) == 0,
@@ -104,45 +107,44 @@ enum Disk {
         }
     }
 
-    /// What this user may still write where the path is; nil where that is unknown.
+    /// The free space available to this user at `path`, or nil if it is unknown.
     static func freeByteCount(at path: String) -> Int? {
         var status = statvfs()
-        // The structure lives for the length of the call.
+        // `status` outlives the call.
         guard unsafe statvfs(path, &status) == 0 else { return nil }
         let (count, isHuge) = Int(clamping: status.f_bavail).multipliedReportingOverflow(
             by: Int(clamping: status.f_frsize))
         return isHuge ? Int.max : count
     }
 
-    /// The C library's words for an error, and what to do about a full disk.
+    /// Builds an error from an errno value, with advice if the disk is full.
     static func error(_ what: String, _ code: Int32) -> DownloadError {
         if code == ENOSPC || code == EDQUOT {
             return DownloadError(
-                "The disk is full: make room and give the same command again, which goes on from "
-                    + "here.")
+                "The disk is full. Free up space and run the same command again to resume.")
         }
-        // The text is the C library's own, copied at once.
+        // The C library owns the string, which is copied immediately.
         let reason = unsafe strerror(code).map { unsafe String(cString: $0) } ?? "errno \(code)"
         return DownloadError("\(what): \(reason).")
     }
 }
 
-/// An open file, closed with this value.
+/// A file descriptor that is closed when this value is destroyed.
 struct OpenFile: ~Copyable {
     let descriptor: Int32
 
     init(_ path: String, _ flags: Int32) throws(DownloadError) {
         descriptor = unsafe open(path, flags | O_CLOEXEC, 0o644)
-        guard descriptor >= 0 else { throw Disk.error("\(path) can't be opened", errno) }
+        guard descriptor >= 0 else { throw Disk.error("Can't open \(path)", errno) }
     }
 
     deinit { close(descriptor) }
 
-    /// Up to `count` bytes; fewer where the file ends or can't be read.
+    /// Reads up to `count` bytes, or fewer at the end of the file or after an error.
     func read(at offset: Int, count: Int) -> [UInt8] {
         unsafe [UInt8](unsafeUninitializedCapacity: count) { buffer, filled in
             while filled < count {
-                // Within the buffer: `filled` is below its size.
+                // The write stays in bounds because `filled` is less than the buffer's size.
                 let got = unsafe pread(
                     descriptor, buffer.baseAddress?.advanced(by: filled), count - filled,
                     offset + filled)
@@ -153,11 +155,11 @@ struct OpenFile: ~Copyable {
         }
     }
 
-    /// Whether this process is the only one that has locked the file, until it is closed.
+    /// Takes an exclusive lock until the file is closed. Returns false if another process holds it.
     func lock() -> Bool { flock(descriptor, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK }
 
     func resize(_ byteCount: Int) -> Bool { ftruncate(descriptor, byteCount) == 0 }
 
-    /// Waits until the disk has everything.
+    /// Flushes the file to disk.
     func synchronize() -> Bool { fsync(descriptor) == 0 || errno == EINVAL }
 }

@@ -1,7 +1,7 @@
-/// Why a model could not be fetched and what to do, in one sentence.
+/// A failed download, with a message that says what went wrong and what to do.
 public struct DownloadError: Error, Hashable, Sendable, CustomStringConvertible {
     public let description: String
-    /// Whether the hub could not be asked at all, so that a copy on this machine may do.
+    /// Whether the server was unreachable, in which case a local copy may be used instead.
     public let isOutOfReach: Bool
 
     init(_ sentence: String, isOutOfReach: Bool = false) {

@@ -1,11 +1,11 @@
 public import Primitives
 
-/// What is there of a file, and which part of it to ask for next.
+/// Tracks a file's download progress and decides which range to request next.
 ///
-/// A file is cut into parts that are fetched over several connections. A part that breaks off goes
-/// on where it stopped; the more often in a row, the later.
+/// The file is split into parts that are fetched over several connections. An interrupted part
+/// resumes where it stopped, with exponential backoff after repeated failures.
 public struct DownloadPlan: Hashable, Sendable {
-    /// Bytes of the file to ask for, as a part of it.
+    /// A byte range to request, and the part that it belongs to.
     public struct Request: Hashable, Sendable {
         public var part: Int
         public var range: Range<Int>
@@ -13,31 +13,32 @@ public struct DownloadPlan: Hashable, Sendable {
 
     /// How a request ended.
     public enum Ending: Hashable, Sendable {
-        /// Everything came that was asked for, or the rest of it is lost.
+        /// The transfer either completed or was interrupted.
         case closed
-        /// The server wants fewer requests, and none before this time has passed.
+        /// The server is rate limiting, and may have said how long to wait.
         case busy(Interval?)
     }
 
+    /// One byte range of the file and its progress.
     private struct Part: Hashable {
         var range: Range<Int>
-        /// Bytes that are there, from the start of the part.
+        /// Bytes received, counted from the start of the part.
         var received = 0
-        /// Of them, those that were there when its request began; nil while there is none.
+        /// The value of `received` when the current request began, or nil if there is no request.
         var start: Int?
         var isComplete: Bool { received == range.count }
     }
 
     public let byteCount: Int
-    /// Whether the server sends parts of the file. If not, a broken transfer starts anew.
+    /// Whether the server supports range requests. If not, an interrupted transfer starts over.
     public let hasParts: Bool
     private var parts: [Part]
     private var connectionCount: Int
-    /// Requests in a row that brought nothing.
+    /// Consecutive requests that made no progress.
     private var failureCount = 0
     private var pauseEnd = Instant.origin
 
-    /// - Parameter received: what is there of each part, as `received` gave it before.
+    /// - Parameter received: the progress of each part, saved from an earlier plan's `received`.
     public init(byteCount: Int, hasParts: Bool = true, received: [Int] = []) {
         self.byteCount = byteCount
         self.hasParts = hasParts
@@ -52,20 +53,20 @@ public struct DownloadPlan: Hashable, Sendable {
         }
     }
 
-    /// The same for each file of this size, whenever it is fetched: 64 parts, or fewer of 16 MiB.
+    /// The part size, which depends only on the file's size: 64 parts, or fewer parts of 16 MiB.
     static func partByteCount(of byteCount: Int) -> Int {
         let mebibyte = 1 << 20
         let share = (byteCount / Limits.downloadPartCount + mebibyte) / mebibyte * mebibyte
         return max(Limits.downloadPartByteCount, share)
     }
 
-    // MARK: what is there
+    // MARK: progress
 
     public var received: [Int] { parts.map(\.received) }
     public var receivedByteCount: Int { parts.reduce(0) { $0 + $1.received } }
     public var isComplete: Bool { parts.allSatisfy(\.isComplete) }
 
-    /// Bytes from the start of the file up to the first that is missing.
+    /// The length of the contiguous prefix that has been received.
     public var leadingByteCount: Int {
         parts.first { !$0.isComplete }.map { $0.range.lowerBound + $0.received } ?? byteCount
     }
@@ -84,21 +85,21 @@ public struct DownloadPlan: Hashable, Sendable {
             part: index, range: part.range.lowerBound + part.received..<part.range.upperBound)
     }
 
-    /// When `next` may have a request that it has not now; `never` where one has to end first.
+    /// The earliest time at which `next` can return a request, or `never` if one must end first.
     public var nextDeadline: Instant {
         parts.contains { $0.start == nil && !$0.isComplete }
             && parts.count(where: { $0.start != nil }) < connectionCount ? pauseEnd : .never
     }
 
-    /// The request of a part has brought so many bytes until now.
+    /// Records that a part's current request has received `count` bytes in total.
     public mutating func arrived(_ count: Int, of part: Int) {
         guard let start = parts[part].start, count > 0 else { return }
         parts[part].received = min(start + count, parts[part].range.count)
         failureCount = 0
     }
 
-    /// The request of a part has ended. False where it is time to give up: too many in a row have
-    /// brought nothing.
+    /// Records the end of a part's request. Returns false if the download should give up, because
+    /// too many consecutive requests made no progress.
     public mutating func ended(_ part: Int, _ ending: Ending, at now: Instant) -> Bool {
         let hasGrown = parts[part].received > parts[part].start ?? 0
         parts[part].start = nil
@@ -115,23 +116,23 @@ public struct DownloadPlan: Hashable, Sendable {
     }
 }
 
-/// How fast something goes, from what was there at the last moments.
+/// Estimates a transfer rate over a sliding window.
 public struct SpeedEstimate: Sendable {
     private var samples: [(time: Instant, count: Int)] = []
 
     public init() {}
 
-    /// So many bytes were there at this time.
+    /// Records the total byte count at a point in time.
     public mutating func add(_ count: Int, at now: Instant) {
         if let last = samples.last, now.since(last.time) < .milliseconds(250) { return }
         samples.append((now, count))
-        // Ten seconds are enough to even out what several connections do.
+        // A ten-second window is enough to smooth over several connections.
         while let first = samples.first, now.since(first.time) > .seconds(10), samples.count > 2 {
             samples.removeFirst()
         }
     }
 
-    /// Bytes in a second, or nil while too little is known.
+    /// The current rate, or nil until there are enough samples.
     public var bytesPerSecond: Double? {
         guard let first = samples.first, let last = samples.last else { return nil }
         let seconds = last.time.since(first.time).seconds

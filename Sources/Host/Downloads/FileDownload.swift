@@ -2,26 +2,27 @@ import Glibc
 import JSON
 import Primitives
 
-/// A file to fetch: where it is, and where it goes.
+/// Describes a file to download: its source, its expected content and its destination.
 struct FileOrder {
     var url: String
     var token: String?
     var byteCount: Int
-    /// What the file is checked by; a file without one is whole when all its bytes came.
+    /// The expected hash. A file without one is complete once all its bytes have arrived.
     var digest: FileDigest?
-    /// Differs where the file does, for files without a digest.
+    /// The ETag, which identifies the version of a file without a digest.
     var version: String?
     var hasParts = true
-    /// Its final path. Until the file is whole it is called `.part`, with a `.state` beside it.
+    /// The final path. An incomplete file has the suffix `.part`, and a `.state` file next to it.
     var path: String
 
-    /// What the bytes on the disk belong to; empty where nobody could tell, and they are useless.
+    /// Identifies the content of a partial download. If this is empty, the download can't be
+    /// resumed.
     var identity: String { digest?.digits ?? version ?? "" }
 }
 
-/// Fetches one file over several connections, and gives it its name when it is whole.
+/// Downloads one file over several connections, and renames it into place when it is complete.
 ///
-/// What came is noted every second. Whoever is stopped, or killed, goes on from there.
+/// Progress is saved every second, so a download that is stopped or killed can resume.
 final class FileDownload {
     private var order: FileOrder
     private let transfers: Transfers
@@ -35,7 +36,7 @@ final class FileDownload {
     private var saveTime = Instant.origin
     private var isChecked = false
     private var note: (String) -> Void = { _ in }
-    /// Until when the server wants no requests, as the person was told.
+    /// The end of the last rate limit delay that was reported to the user.
     private var toldPauseEnd = Instant.origin
 
     private var partPath: String { order.path + ".part" }
@@ -51,30 +52,32 @@ final class FileDownload {
         self.now = now
         file = try OpenFile(order.path + ".part", O_RDWR | O_CREAT)
         guard file.lock() else {
-            throw DownloadError("Another process is fetching \(order.path): wait until it is done.")
+            throw DownloadError(
+                "Another process is downloading \(order.path). Wait for it to finish.")
         }
         plan = DownloadPlan(
             byteCount: order.byteCount, hasParts: order.hasParts,
             received: Self.received(at: order.path + ".state", for: order))
         guard file.resize(order.byteCount) else {
             throw Disk.error(
-                "\(order.path).part can't be made \(order.byteCount) bytes long", errno)
+                "Can't resize \(order.path).part to \(order.byteCount) bytes", errno)
         }
     }
 
     deinit { for slot in parts.indices where parts[slot] != nil { transfers.end(slot) } }
 
-    /// Bytes that are there.
+    /// The number of bytes downloaded so far.
     var receivedByteCount: Int { plan.receivedByteCount }
 
-    // MARK: the way to the whole file
+    // MARK: downloading
 
-    /// Fetches what is missing.
+    /// Downloads the missing parts of the file.
     ///
     /// - Parameters:
-    ///   - refusal: why the file can't be used, or nil; asked once, when its beginning is there.
-    ///   - note: hears what the person should know, in a sentence.
-    ///   - tell: hears how many bytes are there, and says whether to go on.
+    ///   - refusal: returns why the file can't be used, or nil. Called once, when the header has
+    ///     arrived.
+    ///   - note: receives messages for the user.
+    ///   - tell: receives the number of bytes downloaded, and returns whether to continue.
     func run(
         refusal: (String) -> String?, note: @escaping (String) -> Void, tell: (Int) -> Bool
     ) throws(DownloadError) {
@@ -82,7 +85,7 @@ final class FileDownload {
         do throws(DownloadError) {
             try finish(refusal: refusal, tell: tell)
         } catch {
-            // Nothing came that a second call could use.
+            // There is nothing for a later run to resume.
             if plan.receivedByteCount == 0 {
                 Disk.remove(partPath)
                 Disk.remove(statePath)
@@ -95,20 +98,22 @@ final class FileDownload {
         var isFresh = plan.receivedByteCount == 0
         while true {
             if try fetch(refusal: refusal, tell: tell) { break }
-            // Bytes of a broken disk or of an older version: all of them once more, but only once.
+            // Resumed data may be corrupt or from an older version, so start over, but only once.
             forget()
             guard !isFresh else {
                 throw DownloadError(
-                    "\(order.url) gives other bytes than it says: try again later.")
+                    "The file from \(order.url) doesn't match its checksum. Try again later.")
             }
             isFresh = true
         }
-        guard file.synchronize() else { throw Disk.error("\(order.path) can't be kept", errno) }
+        guard file.synchronize() else {
+            throw Disk.error("Can't write \(order.path) to disk", errno)
+        }
         try Disk.rename(partPath, to: order.path)
         Disk.remove(statePath)
     }
 
-    /// False where all bytes came but are not those of the digest.
+    /// Returns false if the completed file does not match its digest.
     private func fetch(refusal: (String) -> String?, tell: (Int) -> Bool) throws(DownloadError)
         -> Bool
     {
@@ -139,7 +144,7 @@ final class FileDownload {
         return hash.digits() == digest.digits
     }
 
-    /// The rest of the file reads as zeros until it comes.
+    /// Checks the file's header for compatibility. Parts that have not arrived yet read as zeros.
     private func checkBeginning(_ refusal: (String) -> String?) throws(DownloadError) {
         guard !isChecked, plan.leadingByteCount >= Limits.modelHeaderByteCount else { return }
         isChecked = true
@@ -157,20 +162,20 @@ final class FileDownload {
                     range: order.hasParts ? request.range : nil, version: order.version,
                     body: .file(file.descriptor, byteCount: order.byteCount)), in: slot)
             guard isStarted else {
-                throw DownloadError("\(order.url) is no address that can be asked.")
+                throw DownloadError("\(order.url) is not a valid URL.")
             }
             parts[slot] = request.part
         }
     }
 
-    /// Takes over what a request has brought, and its end.
+    /// Records a request's progress, and handles its result once it has ended.
     private func look(at slot: Int) throws(DownloadError) {
         guard let part = parts[slot] else { return }
         let state = transfers.state(of: slot)
         plan.arrived(state.received, of: part)
         guard state.code != nil else { return }
         let answer = transfers.answer(of: slot)
-        // Servers that don't know If-Range send the part of whatever file they have now.
+        // A server that ignores If-Range sends a range of whichever version it has now.
         let isOther = order.version.map { version in
             (200...299).contains(answer.status) && transfers.header("ETag", of: slot) != version
         }
@@ -184,7 +189,7 @@ final class FileDownload {
             throw DownloadError.changed(order.url)
         }
         if isWhole {
-            // The server knows no parts: the file comes over one connection.
+            // The server doesn't support ranges, so fall back to a single connection.
             order.hasParts = false
             forget()
             return
@@ -205,7 +210,7 @@ final class FileDownload {
         }
     }
 
-    /// Several connections hear of the same pause.
+    /// Reports a rate limit delay once, even if several connections run into it.
     private func tell(ofPause pause: Interval) {
         guard let sentence = explanation.sentence(aboutPause: pause), now() >= toldPauseEnd else {
             return
@@ -214,9 +219,9 @@ final class FileDownload {
         note(sentence)
     }
 
-    // MARK: what is there
+    // MARK: saved progress
 
-    /// Nothing of what came is of any use.
+    /// Discards everything that was downloaded.
     private func forget() {
         for slot in parts.indices where parts[slot] != nil {
             transfers.end(slot)
@@ -232,7 +237,7 @@ final class FileDownload {
         saveTime = now()
     }
 
-    /// Notes how much of each part is there. Bytes without a digest have to be on the disk first.
+    /// Saves the progress of each part. A file without a digest is flushed to disk first.
     private func save() {
         guard order.hasParts, !order.identity.isEmpty, plan.received != savedReceived else {
             return
@@ -242,7 +247,7 @@ final class FileDownload {
         line.add("file", order.identity)
         line.add("bytes", order.byteCount)
         line.add("received", plan.received)
-        // Without it the file is fetched from its start.
+        // Without a state file, the next run starts from the beginning.
         if Disk.write(line.text + "\n", to: statePath) { savedReceived = plan.received }
     }
 
@@ -256,7 +261,7 @@ final class FileDownload {
     }
 }
 
-/// The hash of a file that grows: of as many bytes as are there from its start.
+/// Incrementally hashes the contiguous prefix of a file that is being downloaded.
 struct LeadingHash: ~Copyable {
     private let hash: RunningHash
     private(set) var byteCount = 0
@@ -265,7 +270,7 @@ struct LeadingHash: ~Copyable {
         hash = try RunningHash(for: digest, byteCount: byteCount)
     }
 
-    /// Adds some of the bytes up to `end`; whether there are more.
+    /// Hashes the next block before `end`. Returns whether more remains.
     mutating func add(from file: borrowing OpenFile, upTo end: Int) -> Bool {
         guard byteCount < end else { return false }
         let bytes = file.read(at: byteCount, count: min(end - byteCount, 8 << 20))
@@ -278,13 +283,14 @@ struct LeadingHash: ~Copyable {
 }
 
 extension DownloadError {
-    /// The person pressed Ctrl-C.
+    /// The user pressed Ctrl-C.
     static let stopped = DownloadError(
-        "Stopped. The same command goes on from here.")
+        "Stopped. Run the same command again to resume.")
 
-    /// A server has another file at this address than a moment ago.
+    /// The file at `url` changed during the download.
     static func changed(_ url: String) -> DownloadError {
         DownloadError(
-            "\(url) has changed while it was fetched: give the same command again for the new one.")
+            "\(url) has changed during the download. Run the same command again to get the new "
+                + "version.")
     }
 }

@@ -1,7 +1,7 @@
 import Glibc
 import Primitives
 
-/// Asks a hub, or any server, about files.
+/// Fetches repository listings and file metadata from Hugging Face or another HTTP server.
 final class Hub {
     let settings: HubSettings
     let transfers: Transfers
@@ -16,7 +16,7 @@ final class Hub {
         transfers = try Transfers()
     }
 
-    /// The token for an address: it belongs to the hub of `HF_ENDPOINT` and to nobody else.
+    /// The access token to send to `url`. Only the `HF_ENDPOINT` server ever receives it.
     func token(for url: String) -> String? {
         url.hasPrefix(settings.endpoint + "/") ? settings.token : nil
     }
@@ -32,7 +32,7 @@ final class Hub {
             hasOtherToken: token == nil && settings.token != nil, proxies: proxies)
     }
 
-    /// The files of a repository. `note` hears for how long the hub wants to be left alone.
+    /// Fetches a repository's file listing. `note` receives messages about rate limit delays.
     func listing(
         of address: RepositoryAddress, at endpoint: String, note: (String) -> Void
     ) throws(DownloadError) -> RepositoryListing {
@@ -53,7 +53,8 @@ final class Hub {
             case .fine: return try RepositoryListing(parsing: body, of: address)
             case .busy, .broken:
                 let pause = answer.pause ?? .seconds(tries)
-                // A server that can't be reached is no busy one: whoever waits wants to know.
+                // Don't retry an unreachable server, because the user should hear about it right
+                // away.
                 guard answer.status != 0, tries < 3, pause <= Limits.downloadPauseTime else {
                     fallthrough
                 }
@@ -64,11 +65,11 @@ final class Hub {
         }
     }
 
-    /// What a server says of a file that no listing has described.
+    /// A file's metadata from response headers, for files that no listing describes.
     struct Facts {
         var byteCount: Int
         var digest: FileDigest?
-        /// Differs where the file does; parts of two versions must not be mixed.
+        /// The file's strong ETag, which prevents mixing parts of different versions.
         var version: String?
         var hasParts: Bool
     }
@@ -83,7 +84,8 @@ final class Hub {
             }
             guard let byteCount = transfers.state(of: 0).total else {
                 throw DownloadError(
-                    "\(url) doesn't say how large it is, so nobody could tell whether it is whole.")
+                    "\(url) doesn't report its size, so the download can't be checked for "
+                        + "completeness.")
             }
             let tag = transfers.header("ETag", of: 0)
             return Facts(
@@ -94,12 +96,12 @@ final class Hub {
         }
     }
 
-    /// Runs one request to its end; `read` looks at the answer while it is there.
+    /// Runs one request to completion, and calls `read` with the response before releasing it.
     private func run<Result>(
         _ request: TransferRequest, read: (ServerAnswer, [UInt8]) throws(DownloadError) -> Result
     ) throws(DownloadError) -> Result {
         guard transfers.start(request, in: 0) else {
-            throw DownloadError("\(request.url) is no address that can be asked.")
+            throw DownloadError("\(request.url) is not a valid URL.")
         }
         defer { transfers.end(0) }
         while transfers.state(of: 0).code == nil { transfers.wait(atMost: .seconds(1)) }

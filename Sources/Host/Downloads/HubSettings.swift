@@ -1,23 +1,23 @@
 import Primitives
 
-/// Where models come from, as the environment says it to every tool that fetches them.
+/// Hugging Face settings, read from the same environment variables that other tools use.
 public struct HubSettings: Hashable, Sendable {
-    /// The hub that is asked where neither the environment nor the name has one: the public one
-    /// that `HF_ENDPOINT` stands for in every tool that reads the variable.
+    /// The default for `HF_ENDPOINT`, used when neither the environment nor the model's name gives
+    /// a host.
     public static let standardEndpoint = "https://huggingface.co"
 
-    /// `HF_ENDPOINT`, without a slash at its end.
+    /// `HF_ENDPOINT`, without a trailing slash.
     public var endpoint: String
-    /// Who asks: `HF_TOKEN`, or what is in the file that `HF_TOKEN_PATH` names.
+    /// The access token, from `HF_TOKEN` or the file at `HF_TOKEN_PATH`.
     public var token: String?
-    /// Where the token comes from, for messages.
+    /// The variable or file that the token came from, for messages.
     public var tokenSource = "HF_TOKEN"
-    /// Where other tools keep what they fetched: `HF_HUB_CACHE`.
+    /// `HF_HUB_CACHE`, the download cache of other tools.
     public var cacheFolder: String?
-    /// `HF_HUB_OFFLINE`: nothing is asked over the network.
+    /// `HF_HUB_OFFLINE`, which disables network requests.
     public var isOffline: Bool
 
-    /// - Parameter readFile: gives the text of a small file, or nil where there is none.
+    /// - Parameter readFile: returns the contents of a small file, or nil if it does not exist.
     public init(environment: (String) -> String?, readFile: (String) -> String?)
         throws(DownloadError)
     {
@@ -25,7 +25,7 @@ public struct HubSettings: Hashable, Sendable {
             names.lazy.compactMap(environment).map(\.trimmed).first { !$0.isEmpty }
         }
         let home = value("HOME")
-        /// With the variables that people write into paths.
+        /// Reads a path from a variable, expanding `~` and `$HOME`.
         func path(_ name: String) -> String? {
             guard let text = value(name) else { return nil }
             guard let home else { return text }
@@ -42,7 +42,7 @@ public struct HubSettings: Hashable, Sendable {
         while endpoint.hasSuffix("/") { endpoint.removeLast() }
         if !endpoint.hasPrefix("https://"), !endpoint.hasPrefix("http://") {
             throw DownloadError(
-                "HF_ENDPOINT is '\(endpoint)': it takes an address such as https://hub.example.")
+                "HF_ENDPOINT is '\(endpoint)', but it must be a URL such as https://hub.example.")
         }
         token = value("HF_TOKEN", "HUGGING_FACE_HUB_TOKEN")
         if token == nil, let file = path("HF_TOKEN_PATH") ?? folder.map({ $0 + "/token" }) {
@@ -50,16 +50,16 @@ public struct HubSettings: Hashable, Sendable {
             tokenSource = file
         }
         if token?.isEmpty == true { token = nil }
-        // It becomes a line of each request.
+        // The token goes into a header of every request.
         if let token, !token.utf8.allSatisfy({ (33...126).contains($0) }) {
             throw DownloadError(
-                "The token in \(tokenSource) has a space or a line break in it: copy it again.")
+                "The token in \(tokenSource) contains a space or a line break. Copy it again.")
         }
     }
 }
 
 extension String {
-    /// Without the spaces and line ends around it.
+    /// The string without leading and trailing whitespace.
     var trimmed: String {
         let start = firstIndex { !$0.isWhitespace } ?? endIndex
         let end = lastIndex { !$0.isWhitespace }.map { index(after: $0) } ?? start

@@ -1,12 +1,13 @@
 import Primitives
 
-/// Model files that other tools have fetched on this machine. Nothing is written there.
+/// Finds model files that other tools have already downloaded. Their directories are never
+/// modified.
 struct LocalCopies {
-    /// `HF_HUB_CACHE`: repositories with their files by hash.
+    /// `HF_HUB_CACHE`, which stores each repository's files by hash.
     var hubCache: String?
-    /// Ollama's folders: files by hash.
+    /// Ollama's directories, which store files by hash.
     var ollamaFolders: [String]
-    /// LM Studio's folders: `owner/name/file`.
+    /// LM Studio's directories, which store files as `owner/name/file`.
     var studioFolders: [String]
 
     init(_ settings: HubSettings, environment: (String) -> String?) {
@@ -14,7 +15,7 @@ struct LocalCopies {
         let home = environment("HOME")
         ollamaFolders =
             [environment("OLLAMA_MODELS"), home.map { $0 + "/.ollama/models" }].compactMap { $0 }
-            // Where its service keeps them.
+            // The directory of Ollama's system service.
             + ["/usr/share/ollama/.ollama/models"]
         guard let home else {
             studioFolders = []
@@ -25,7 +26,7 @@ struct LocalCopies {
             .map { $0 + "/models" }
     }
 
-    /// Files that may be the wanted one: of its size, and by its name or hash.
+    /// Returns local files that have the right size and either the right name or the right hash.
     func candidates(for file: RepositoryFile, of repository: String) -> [String] {
         var paths: [String] = []
         if let digest = file.digest {
@@ -46,8 +47,8 @@ struct LocalCopies {
         "models--" + repository.split(separator: "/").joined(separator: "--")
     }
 
-    /// What the hub's cache knows of a repository, for when the hub can't be asked. Its files are
-    /// links to others that are named by their hash.
+    /// Builds a repository's listing from the Hugging Face cache, for offline use. The cache's
+    /// files are symbolic links to blobs that are named by their hash.
     func listing(of address: RepositoryAddress) -> RepositoryListing? {
         guard let hubCache else { return nil }
         let folder = "\(hubCache)/\(Self.folder(of: address.name))"

@@ -1,15 +1,15 @@
 import Primitives
 
-/// What a person asks for, in the forms in which names of models are copied.
+/// A model to download, parsed from any of the forms in which users copy model names.
 public enum ModelAddress: Hashable, Sendable {
     case repository(RepositoryAddress)
-    /// A file that belongs to no repository: `https://files.example/model.gguf`.
+    /// A file outside any repository, such as `https://files.example/model.gguf`.
     case file(url: String)
 
-    /// Reads `owner/repository`, with `:Q4_K_M`, `:file.gguf`, `/file.gguf` or `@revision` behind
-    /// it, `host.example/owner/repository`, and the address of a page or of a file.
+    /// Parses `owner/repository`, optionally followed by `:Q4_K_M`, `:file.gguf`, `/file.gguf` or
+    /// `@revision`. Also accepts `host.example/owner/repository` and the URL of a page or file.
     ///
-    /// - Parameter endpoint: the hub that names without a host belong to. It may have a path.
+    /// - Parameter endpoint: the server for names without a host. It may include a path.
     public init(_ text: String, endpoint: String?) throws(DownloadError) {
         var text = text.trimmed[...]
         if text.hasPrefix("hf://") { text = text.dropFirst(5) }
@@ -24,7 +24,7 @@ public enum ModelAddress: Hashable, Sendable {
             self = .repository(try RepositoryAddress(words, of: text, at: nil))
             return
         }
-        // The page of a hub below a path, or one at the top of its host.
+        // The server may be rooted at the host, or at the endpoint's path.
         var site = text.prefix(upTo: Self.endOfHost(in: text))
         if let endpoint, text.hasPrefix(endpoint + "/") { site = text.prefix(endpoint.count) }
         let path = text.dropFirst(site.count).prefix { $0 != "?" && $0 != "#" }
@@ -35,7 +35,7 @@ public enum ModelAddress: Hashable, Sendable {
             self = .file(url: String(text.prefix { $0 != "#" }))
             return
         }
-        // The short name of the public hub's pages.
+        // hf.co is Hugging Face's short domain.
         let isShort = site == "https://hf.co"
         self = .repository(
             try RepositoryAddress(
@@ -49,38 +49,40 @@ public enum ModelAddress: Hashable, Sendable {
 
     static func wrong(_ text: Substring) -> DownloadError {
         DownloadError(
-            "'\(text.prefix(200))' names no model: give owner/repository as on the model's page, "
-                + "with :Q4_K_M or a file behind it, or the address of the page.")
+            "'\(text.prefix(200))' is not a valid model name. Use owner/repository as shown on "
+                + "the model's page, optionally followed by :Q4_K_M or a file name, or use the "
+                + "page's URL.")
     }
 }
 
-/// A repository of a hub, and what of it is wanted.
+/// A Hugging Face repository, a revision, and the model to select from it.
 public struct RepositoryAddress: Hashable, Sendable {
+    /// Which of a repository's models the user asked for.
     public enum Choice: Hashable, Sendable {
-        /// Whatever there is, if that is one model.
+        /// No particular model was requested.
         case any
-        /// `Q4_K_M`: a part of file names, or a folder.
+        /// A quantization such as `Q4_K_M`, matched against file and directory names.
         case quantisation(String)
         case file(String)
     }
 
-    /// `https://hub.example`, where the address names it.
+    /// The server, such as `https://hub.example`, if the address includes one.
     public var endpoint: String?
     /// `owner/name`.
     public var name: String
     public var revision = "main"
     public var choice = Choice.any
 
-    /// The part behind the owner.
+    /// The repository's name without its owner.
     public var shortName: String { String(name.split(separator: "/").last ?? "") }
 
-    /// Reads the words between the slashes of a path.
+    /// Parses the components of a path.
     init(_ words: [Substring], of text: Substring, at endpoint: String?) throws(DownloadError) {
         self.endpoint = endpoint
         guard words.count > 1 else { throw ModelAddress.wrong(text) }
         var second = words[1]
         var rest = Array(words.dropFirst(2))
-        // What stands behind a colon is the rest of the name, with its slashes.
+        // Everything after a colon is the selector, including any slashes.
         if let colon = second.firstIndex(of: ":") {
             let choice = ([second[colon...].dropFirst()] + rest).joined(separator: "/")
             second = second[..<colon]
@@ -109,13 +111,13 @@ public struct RepositoryAddress: Hashable, Sendable {
         return text.isEmpty || text == "latest" ? .any : .quantisation(text)
     }
 
-    /// `owner/name`, which a hub may have answered, becomes a part of paths.
+    /// Validates an `owner/name`, which may come from the server and is used in file paths.
     static func isName(_ text: String) -> Bool {
         let words = text.split(separator: "/", omittingEmptySubsequences: false)
         return words.count == 2 && words.allSatisfy(isUsable)
     }
 
-    /// These words become parts of addresses and of paths.
+    /// Whether a name component is safe to use in URLs and file paths.
     private static func isUsable(_ word: Substring) -> Bool {
         !word.isEmpty && word.utf8.count <= Limits.repositoryNameByteCount
             && !word.hasPrefix(".") && !word.contains("..")
@@ -123,7 +125,7 @@ public struct RepositoryAddress: Hashable, Sendable {
     }
 }
 
-/// Names of files that hold weights.
+/// Recognizes weight files by their extension.
 enum WeightFile {
     static func isOne(_ name: Substring) -> Bool {
         [".gguf", ".safetensors"].contains { name.lowercased().hasSuffix($0) }

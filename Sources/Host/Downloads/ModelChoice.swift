@@ -1,21 +1,22 @@
 import Checkpoints
 import Primitives
 
-/// The files of one model, chosen from those of a repository.
+/// The files that make up one model, selected from a repository's listing.
 public struct ModelChoice: Hashable, Sendable {
     public var files: [RepositoryFile]
-    /// Whether the model is the folder of these files, not the first of them.
+    /// Whether to import the directory of these files, rather than the first file.
     public var isFolder: Bool
-    /// Says which quantisation was taken, where the person named none and there are others.
+    /// A message that names the selected quantization, if the user gave none and there are several.
     public var note: String?
 
     public var byteCount: Int { files.reduce(0) { $0 + max(0, $1.byteCount) } }
 
-    /// What is taken where a repository has one model in many quantisations, the first that it has:
-    /// also what llama.cpp, Ollama and LM Studio take.
+    /// The default quantizations in order of preference, the same as in llama.cpp, Ollama and LM
+    /// Studio.
     static let standards = ["Q4_K_M", "Q4_0"]
 
-    /// Chooses from `listing`, or says what there is and how to ask for it.
+    /// Selects a model from `listing`, or throws an error that lists the models and how to request
+    /// them.
     public init(_ choice: RepositoryAddress.Choice, from listing: RepositoryListing)
         throws(DownloadError)
     {
@@ -36,13 +37,13 @@ public struct ModelChoice: Hashable, Sendable {
                 self.init(files: found[0].files, isFolder: false)
                 let other = models.first { $0 != found[0] }?.word(among: models) ?? ""
                 note =
-                    "Taking \(standard), the usual one of \(models.count): "
-                    + "\(sizeText(byteCount)). For another one: bored model get "
+                    "Using \(standard), the default of \(models.count) quantizations: "
+                    + "\(sizeText(byteCount)). To choose another: bored model get "
                     + listing.name + other
                 return
             }
             throw Self.ambiguous(
-                "\(listing.name) has \(models.count) models: say which one.", models, listing)
+                "\(listing.name) has \(models.count) models. Choose one:", models, listing)
         case .quantisation(let word):
             let found = models.filter { $0.has(word) }
             guard found.count != 1 else {
@@ -52,12 +53,13 @@ public struct ModelChoice: Hashable, Sendable {
             if found.isEmpty {
                 throw models.isEmpty
                     ? DownloadError(
-                        "\(listing.name) has no GGUF files, so leave ':\(word)' out.")
+                        "\(listing.name) has no GGUF files. Try again without ':\(word)'.")
                     : Self.ambiguous(
-                        "\(listing.name) has no '\(word)'. It has:", models, listing)
+                        "\(listing.name) has no model that matches '\(word)'. Available models:",
+                        models, listing)
             }
             throw Self.ambiguous(
-                "\(found.count) models of \(listing.name) are '\(word)': say which one.", found,
+                "\(found.count) models in \(listing.name) match '\(word)'. Choose one:", found,
                 listing)
         case .file(let path):
             self = try Self.file(path, of: listing, models)
@@ -69,7 +71,7 @@ public struct ModelChoice: Hashable, Sendable {
         self.isFolder = isFolder
     }
 
-    /// A GGUF file with its other parts, by its path or its name alone.
+    /// Selects a file by path or by name, together with the other parts of a split GGUF file.
     private static func file(
         _ path: String, of listing: RepositoryListing, _ models: [GGUFModel]
     ) throws(DownloadError) -> ModelChoice {
@@ -77,7 +79,7 @@ public struct ModelChoice: Hashable, Sendable {
             model.files.contains { $0.path == path || $0.name == path }
         }
         if found.count == 1 { return ModelChoice(files: found[0].files, isFolder: false) }
-        // Weights in safetensors need the files beside them.
+        // Safetensors weights need the files next to them.
         if listing.files.contains(where: { $0.path == path }), path.hasSuffix(".safetensors") {
             return try folder(of: listing)
         }
@@ -87,10 +89,10 @@ public struct ModelChoice: Hashable, Sendable {
         guard !models.isEmpty else {
             throw DownloadError("\(listing.name) has no file '\(path)', and no other GGUF file.")
         }
-        throw ambiguous("\(listing.name) has no file '\(path)'. It has:", models, listing)
+        throw ambiguous("\(listing.name) has no file '\(path)'. Available models:", models, listing)
     }
 
-    /// The weights in safetensors with the configuration and the tokenizer.
+    /// Selects the safetensors weights, the configuration and the tokenizer.
     private static func folder(of listing: RepositoryListing) throws(DownloadError) -> ModelChoice {
         var files = listing.files.filter { file in
             !file.path.contains("/") && SafetensorsDirectory.isWanted(file.path)
@@ -101,9 +103,9 @@ public struct ModelChoice: Hashable, Sendable {
             throw DownloadError(
                 "\(listing.name) has neither GGUF files nor safetensors"
                     + (isOld ? ", only weights in PyTorch's old format" : "")
-                    + ": look for a copy with GGUF in its name.")
+                    + ". Look for a version with GGUF in its name.")
         }
-        // Some repositories have the weights a second time, in one file beside the parts.
+        // Some repositories have the weights twice: sharded, and as a single file.
         if listing.files.contains(where: { $0.path == "model.safetensors.index.json" }),
             weights.contains(where: { $0.path.hasPrefix("model-0") })
         {
@@ -114,16 +116,16 @@ public struct ModelChoice: Hashable, Sendable {
         files += listing.files.filter { file in
             file.path == SafetensorsDirectory.toolTemplateFile
                 || file.path.hasSuffix("_Pooling/config.json")
-                // EmbeddingGemma has two matrices behind its pooling.
+                // EmbeddingGemma has two dense layers after its pooling.
                 || file.path.hasSuffix("_Dense/config.json")
                 || file.path.hasSuffix("_Dense/model.safetensors")
         }
-        // Small ones first: they say whether the model can be used at all.
+        // Small files come first, because they show whether the model is supported.
         files.sort { ($0.byteCount, $0.path) < ($1.byteCount, $1.path) }
         return ModelChoice(files: files, isFolder: true)
     }
 
-    /// A sentence, and below it each model with its size and with what to type for it.
+    /// Builds an error that lists each model's size and download command below `sentence`.
     private static func ambiguous(
         _ sentence: String, _ models: [GGUFModel], _ listing: RepositoryListing
     ) -> DownloadError {
@@ -142,14 +144,14 @@ public struct ModelChoice: Hashable, Sendable {
     }
 }
 
-/// A GGUF file, or all parts of one.
+/// A model in GGUF format: one file, or all parts of a split file.
 struct GGUFModel: Hashable {
-    /// In the order of their numbers.
+    /// The files in part order.
     var files: [RepositoryFile]
-    /// The path without the part's number and the ending.
+    /// The path without the part number and extension.
     var stem: String
 
-    /// The models of a repository; files of images, statistics and the like are none.
+    /// Returns the models in a repository, skipping vision projectors and importance matrices.
     static func all(in files: [RepositoryFile]) -> [GGUFModel] {
         var models: [GGUFModel] = []
         for file in files.sorted(by: { $0.path < $1.path }) {
@@ -167,7 +169,7 @@ struct GGUFModel: Hashable {
         return models
     }
 
-    /// Whether a word such as `Q4_K_M` stands in the path as a whole one.
+    /// Whether the path contains `word`, such as `Q4_K_M`, as a whole word.
     func has(_ word: String) -> Bool {
         let text = Array(stem.lowercased().utf8)
         let wanted = Array(word.lowercased().utf8)
@@ -181,7 +183,7 @@ struct GGUFModel: Hashable {
         }
     }
 
-    /// What to type behind the repository for this one: `:Q4_K_M`, or its file.
+    /// The suffix to the repository's name that selects this model: `:Q4_K_M`, or a file path.
     func word(among models: [GGUFModel]) -> String {
         let name = stem.split(separator: "/").last ?? ""
         if let mark = name.lastIndex(where: { $0 == "-" || $0 == "." }) {
@@ -194,7 +196,7 @@ struct GGUFModel: Hashable {
     }
 }
 
-/// Bytes for people: `1.5 GiB`.
+/// Formats a byte count for display, such as `1.5 GiB`.
 public func sizeText(_ byteCount: Int) -> String {
     let units = ["B", "KiB", "MiB", "GiB", "TiB"]
     var value = Double(byteCount)

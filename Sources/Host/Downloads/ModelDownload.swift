@@ -1,16 +1,17 @@
 import Glibc
 public import Primitives
 
-/// How far a download is.
+/// The progress of a model download.
 public struct DownloadProgress: Hashable, Sendable {
+    /// The current phase of a download.
     public enum Step: Hashable, Sendable {
         case fetching
-        /// Comparing a file that this machine has already with its hash.
+        /// Verifying the hash of a file that is already on this machine.
         case checking
     }
 
     public var step: Step
-    /// Bytes that are there, and those of all files of the model.
+    /// The bytes completed, and the total for all of the model's files.
     public var byteCount: Int
     public var totalByteCount: Int
     public var bytesPerSecond: Double?
@@ -20,21 +21,21 @@ public struct DownloadProgress: Hashable, Sendable {
     }
 }
 
-/// What a download tells its caller.
+/// An event that a download reports to its caller.
 public enum DownloadEvent: Hashable, Sendable {
-    /// A sentence for the person.
+    /// A message for the user.
     case note(String)
     case progress(DownloadProgress)
 }
 
-/// A model whose files are all there, whole and checked.
+/// A model whose files are all downloaded and verified.
 public struct DownloadedModel: Sendable {
-    /// What to import: a GGUF file, or a folder with safetensors.
+    /// The path to import: a GGUF file or a safetensors directory.
     public let path: String
     fileprivate let paths: [String]
     fileprivate let folder: String
 
-    /// Removes what was fetched for it; copies of other tools stay.
+    /// Deletes the downloaded files. Other tools' copies are left alone.
     public func remove() {
         for path in paths {
             Disk.remove(path)
@@ -43,7 +44,7 @@ public struct DownloadedModel: Sendable {
     }
 }
 
-/// Brings the files of one model onto this machine, by the name that people copy.
+/// Downloads all files of a model, given its name or URL.
 public final class ModelDownload {
     private let hub: Hub
     private let copies: LocalCopies
@@ -51,17 +52,17 @@ public final class ModelDownload {
     private let now: () -> Instant
     private let refusal: (String) -> String?
     private let tell: (DownloadEvent) -> Bool
-    /// Bytes of files that are done, and of all.
+    /// The size of the completed files, and of all files.
     private var doneByteCount = 0
     private var totalByteCount = 0
     private var speed = SpeedEstimate()
 
     /// - Parameters:
-    ///   - folder: where files lie until they are imported.
+    ///   - folder: the directory that holds files until they are imported.
     ///   - now: reads the monotonic clock.
-    ///   - refusal: why the GGUF file at a path can't be used, or nil. It is asked when the file's
-    ///     beginning is there: nobody should wait for gigabytes in vain.
-    ///   - tell: hears what happens, several times a second; false stops the download.
+    ///   - refusal: returns why the GGUF file at a path can't be used, or nil. Called as soon as
+    ///     the header has arrived, to avoid downloading gigabytes for nothing.
+    ///   - tell: receives events several times a second. Returning false stops the download.
     public init(
         into folder: String, environment: (String) -> String?, now: @escaping () -> Instant,
         refusal: @escaping (String) -> String? = { _ in nil },
@@ -76,7 +77,7 @@ public final class ModelDownload {
         self.tell = tell
     }
 
-    /// Fetches what `text` names, as far as it isn't here. Throws one sentence that says why not.
+    /// Downloads the missing files of the model that `text` names.
     public func run(_ text: String) throws(DownloadError) -> DownloadedModel {
         switch try ModelAddress(text, endpoint: hub.settings.endpoint) {
         case .file(let url): try fetchFile(at: url)
@@ -84,7 +85,7 @@ public final class ModelDownload {
         }
     }
 
-    // MARK: a repository
+    // MARK: repositories
 
     private func fetchModel(_ address: RepositoryAddress) throws(DownloadError) -> DownloadedModel {
         let endpoint = address.endpoint ?? hub.settings.endpoint
@@ -122,7 +123,7 @@ public final class ModelDownload {
             path: choice.isFolder ? place : paths[0], paths: paths, folder: folder)
     }
 
-    /// What the hub says, or what its cache on this machine knows where the hub can't be asked.
+    /// Fetches the repository's listing, falling back to the local Hugging Face cache when offline.
     private func listing(of address: RepositoryAddress, at endpoint: String)
         throws(DownloadError) -> RepositoryListing
     {
@@ -130,20 +131,20 @@ public final class ModelDownload {
         if hub.settings.isOffline {
             guard let local else {
                 throw DownloadError(
-                    "HF_HUB_OFFLINE is set, and this machine has no copy of \(address.name): "
-                        + "take the variable out to fetch it.")
+                    "HF_HUB_OFFLINE is set, and there is no local copy of \(address.name). Unset "
+                        + "the variable to download it.")
             }
             return local
         }
         do throws(DownloadError) {
             let listing = try hub.listing(of: address, at: endpoint, note: note)
             if listing.name.lowercased() != address.name.lowercased() {
-                note("\(address.name) is called \(listing.name) now.")
+                note("\(address.name) has been renamed to \(listing.name).")
             }
             return listing
         } catch {
             guard error.isOutOfReach, let local else { throw error }
-            note("\(error) Taking the copy that this machine has.")
+            note("\(error) Using the local copy.")
             return local
         }
     }
@@ -153,15 +154,15 @@ public final class ModelDownload {
     ) throws(DownloadError) -> String {
         guard !hub.settings.isOffline else {
             throw DownloadError(
-                "This machine has only some files of \(listing.name): the hub has to be asked for "
-                    + "\(file.path).")
+                "The local copy of \(listing.name) is incomplete: \(file.path) must be "
+                    + "downloaded.")
         }
         let revision = PercentEncoding.encode(listing.commit).replacing("/", with: "%2F")
         return "\(endpoint)/\(listing.name)/resolve/\(revision)/"
             + PercentEncoding.encode(file.path)
     }
 
-    /// Removes files that an earlier version of the repository had, and that would be read too.
+    /// Removes files left by an earlier revision, which the import would otherwise read.
     private func tidy(_ place: String, for files: [RepositoryFile]) {
         for name in Disk.names(in: place) {
             let isWanted = files.contains { file in
@@ -171,11 +172,11 @@ public final class ModelDownload {
         }
     }
 
-    // MARK: a file of its own
+    // MARK: direct URLs
 
     private func fetchFile(at url: String) throws(DownloadError) -> DownloadedModel {
         guard !hub.settings.isOffline else {
-            throw DownloadError("HF_HUB_OFFLINE is set: take the variable out to fetch \(url).")
+            throw DownloadError("HF_HUB_OFFLINE is set. Unset it to download \(url).")
         }
         var orders: [FileOrder] = []
         for url in SplitName.all(of: url) {
@@ -201,7 +202,7 @@ public final class ModelDownload {
         return DownloadedModel(path: orders[0].path, paths: orders.map(\.path), folder: folder)
     }
 
-    // MARK: one file of the model
+    // MARK: individual files
 
     /// - Parameter isAlone: whether the file is the whole model.
     private func fetch(_ order: FileOrder, _ explanation: Explanation, isAlone: Bool)
@@ -217,14 +218,14 @@ public final class ModelDownload {
             tell: { tellProgress(.fetching, $0) })
     }
 
-    /// Whether the file is on this machine: fetched before, or by another tool, which gets a link.
+    /// Whether the file is already on this machine. A copy from another tool is linked to `path`.
     private func isHere(_ file: RepositoryFile, at path: String, of repository: String)
         throws(DownloadError) -> Bool
     {
         if Disk.byteCount(path) == file.byteCount, try isWhole(file, at: path) { return true }
         for copy in copies.candidates(for: file, of: repository) {
             guard try isWhole(file, at: copy), Disk.makeLink(at: path, to: copy) else { continue }
-            note("\(file.path) is on this machine: \(copy)")
+            note("Found a local copy of \(file.path): \(copy)")
             return true
         }
         return false
@@ -242,17 +243,17 @@ public final class ModelDownload {
         return hash.digits() == digest.digits
     }
 
-    /// Refuses what can't fit before it is fetched. Importing takes at least half as much again:
-    /// weights of 32 bits become 16.
+    /// Fails early if the disk is too small. Importing needs at least half the download's size on
+    /// top, since 32-bit weights become 16-bit.
     private func checkRoom(at path: String) throws(DownloadError) {
         guard let free = Disk.freeByteCount(at: Disk.folder(of: path)) else { return }
         let missing = totalByteCount - doneByteCount - Disk.usedByteCount(path + ".part")
         let needed = missing + totalByteCount / 2
         guard free < needed else { return }
         throw DownloadError(
-            "The disk of \(folder) has room for \(sizeText(free)), but fetching and importing this "
-                + "model takes \(sizeText(needed)) at least: make room, or set --data to a folder "
-                + "on another disk.")
+            "\(folder) has \(sizeText(free)) free, but downloading and importing this model "
+                + "needs at least \(sizeText(needed)). Free up space, or set --data to a "
+                + "directory on another disk.")
     }
 
     private func note(_ sentence: String) { _ = tell(.note(sentence)) }
@@ -267,12 +268,12 @@ public final class ModelDownload {
     }
 }
 
-/// Names of a GGUF file's parts: `model-00002-of-00003.gguf`.
+/// Parses the names of a split GGUF file's parts, such as `model-00002-of-00003.gguf`.
 enum SplitName {
     private static let tail = "-00001-of-00003"
 
-    /// The name before the part's number and `.gguf`, and how many parts there are; nil for a file
-    /// of its own.
+    /// Returns the name before the part number, and the number of parts. Nil if the file is not
+    /// split.
     static func parse(_ name: String) -> (stem: String, count: Int)? {
         guard name.lowercased().hasSuffix(".gguf") else { return nil }
         let stem = name.dropLast(".gguf".count)
@@ -285,7 +286,7 @@ enum SplitName {
         return (String(stem.dropLast(tail.count)), count)
     }
 
-    /// The addresses of all parts of the file at this one.
+    /// Returns the URLs of all parts, given the URL of any one.
     static func all(of url: String) -> [String] {
         let path = url.prefix { $0 != "?" }
         guard let (stem, count) = parse(String(path)) else { return [url] }

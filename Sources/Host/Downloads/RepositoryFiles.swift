@@ -1,9 +1,9 @@
 import JSON
 import Primitives
 
-/// A file of a repository, as its hub describes it.
+/// A file in a repository's listing.
 public struct RepositoryFile: Hashable, Sendable {
-    /// Within the repository, with slashes.
+    /// The slash-separated path within the repository.
     public var path: String
     public var byteCount: Int
     public var digest: FileDigest?
@@ -17,14 +17,14 @@ public struct RepositoryFile: Hashable, Sendable {
     var name: String { String(path.split(separator: "/").last ?? "") }
 }
 
-/// What a hub knows files by.
+/// The hash by which Hugging Face identifies a file.
 public enum FileDigest: Hashable, Sendable {
-    /// SHA-256 of the bytes, of large files.
+    /// The SHA-256 of the contents, used for large files.
     case sha256(String)
-    /// Git's name for the bytes: SHA-1 of a header and of them.
+    /// The Git blob ID: the SHA-1 of a header followed by the contents.
     case gitBlob(String)
 
-    /// Reads an ETag or a file's name in a cache; nil where it is no hash.
+    /// Parses an ETag or the name of a cached file. Returns nil if it is not a hash.
     init?(_ text: String) {
         let digits = text.trimmingQuotes.lowercased()
         guard digits.utf8.allSatisfy({ (48...57).contains($0) || (97...102).contains($0) }) else {
@@ -45,7 +45,7 @@ public enum FileDigest: Hashable, Sendable {
 }
 
 extension String {
-    /// `W/"abc"` is `abc`.
+    /// Strips an ETag's quotes and weak prefix, so that `W/"abc"` becomes `abc`.
     fileprivate var trimmingQuotes: String {
         let text = hasPrefix("W/") ? dropFirst(2) : self[...]
         return text.filter { $0 != "\"" }
@@ -54,9 +54,9 @@ extension String {
 
 /// The files of a repository at one commit.
 public struct RepositoryListing: Hashable, Sendable {
-    /// What the hub calls it now: it may have been renamed.
+    /// The repository's current name, which differs from the requested one after a rename.
     public var name: String
-    /// The commit that its files belong to, or a revision's name where the hub doesn't say it.
+    /// The commit hash, or the revision's name if the server does not report a hash.
     public var commit: String
     public var files: [RepositoryFile]
 
@@ -66,21 +66,22 @@ public struct RepositoryListing: Hashable, Sendable {
         self.files = files
     }
 
-    /// Reads the hub's answer about a model (`GET /api/models/OWNER/NAME?blobs=true`).
+    /// Parses the response to `GET /api/models/OWNER/NAME?blobs=true`.
     init(parsing bytes: [UInt8], of address: RepositoryAddress) throws(DownloadError) {
         let text: JSONValue
         do { text = try JSONValue(parsing: bytes) } catch {
             throw DownloadError(
-                "The answer about \(address.name) is no list of files: is HF_ENDPOINT the "
-                    + "address of a hub, and does no proxy answer in its place?")
+                "The response for \(address.name) is not a file listing. Check that HF_ENDPOINT "
+                    + "points to Hugging Face or a mirror, and that no proxy is intercepting the "
+                    + "request.")
         }
         guard let entries = text["siblings"]?.array else {
-            throw DownloadError("The hub's answer about \(address.name) names no files.")
+            throw DownloadError("The server's response for \(address.name) lists no files.")
         }
         guard entries.count <= Limits.repositoryFileCount else {
             throw DownloadError(
-                "\(address.name) has \(entries.count) files, more than the "
-                    + "\(Limits.repositoryFileCount) that are read: name the file behind it.")
+                "\(address.name) has \(entries.count) files, more than the limit of "
+                    + "\(Limits.repositoryFileCount). Add the file's name after the repository.")
         }
         let id = text["id"]?.string ?? ""
         name = RepositoryAddress.isName(id) ? id : address.name
@@ -101,7 +102,7 @@ public struct RepositoryListing: Hashable, Sendable {
         FileDigest(text).flatMap { if case .gitBlob(let digits) = $0 { digits } else { nil } }
     }
 
-    /// Names from elsewhere become paths here: none may lead out of its folder.
+    /// Whether a path from the server is safe to use locally and cannot escape its directory.
     static func isUsable(_ path: String) -> Bool {
         let words = path.split(separator: "/", omittingEmptySubsequences: false)
         return path.utf8.count <= Limits.repositoryPathByteCount

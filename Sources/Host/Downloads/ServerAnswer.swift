@@ -1,30 +1,31 @@
 import Glibc
 import Primitives
 
-/// How a request ended, and what that means for whoever asked.
+/// The outcome of an HTTP request: its status, transport error and relevant headers.
 struct ServerAnswer: Hashable, Sendable {
-    /// HTTP's status, or 0 where no answer came.
+    /// The HTTP status, or 0 if there was no response.
     var status = 0
-    /// libcurl's code (libcurl-errors(3)); 0 where all went well.
+    /// libcurl's result code (libcurl-errors(3)), or 0 on success.
     var code = 0
-    /// libcurl's own words for the code.
+    /// libcurl's error message.
     var reason = ""
-    /// What a proxy answered instead of making a way to the server.
+    /// The status with which a proxy refused to open a tunnel to the server.
     var proxyStatus = 0
-    /// The errno of a write that failed.
+    /// The errno of a failed write.
     var fileError: Int32?
-    /// The hub's headers X-Error-Code and X-Error-Message.
+    /// Hugging Face's X-Error-Code and X-Error-Message headers.
     var errorCode = ""
     var errorMessage = ""
-    /// For how long the server wants no more requests.
+    /// How long the server asked clients to wait before retrying.
     var pause: Interval?
 
+    /// Whether a request succeeded, and if not, whether to retry it.
     enum Meaning {
         case fine
-        /// The same request may work in a moment.
+        /// A retry may succeed, both for this case and for `broken`.
         case busy
         case broken
-        /// It never will.
+        /// A retry will not help.
         case refused
     }
 
@@ -38,7 +39,7 @@ struct ServerAnswer: Hashable, Sendable {
         }
         switch code {
         case 0: return (200...299).contains(status) ? .fine : .refused
-        // An address that is none, certificates, endless redirects: nothing that passes.
+        // Malformed URLs, certificate errors and redirect loops are permanent.
         case 1, 3, 47, 60, 77: return .refused
         default: return .broken
         }
@@ -62,8 +63,8 @@ extension Transfers {
 }
 
 extension ServerAnswer {
-    /// What a server says of the next request: `Retry-After` (RFC 9110), or else when the window of
-    /// its `RateLimit` ends (`"api";r=0;t=55`, draft-ietf-httpapi-ratelimit-headers-09).
+    /// Returns the retry delay from `Retry-After` (RFC 9110), or else from the end of the
+    /// `RateLimit` window (`"api";r=0;t=55`, draft-ietf-httpapi-ratelimit-headers-09).
     static func pause(retryAfter: String?, rateLimit: String?) -> Interval? {
         let fields = rateLimit?.split(separator: ";").map { String($0).trimmed } ?? []
         let time = fields.first { $0.hasPrefix("t=") }?.dropFirst(2)
@@ -72,45 +73,45 @@ extension ServerAnswer {
     }
 }
 
-/// Says what an answer means for the person who asked.
+/// Turns failed requests into error messages for the user.
 struct Explanation {
     /// `https://hub.example`, without a path.
     var site: String
-    /// `owner/name`, or the address of a file.
+    /// `owner/name`, or the URL of a file.
     var subject: String
-    /// Whether it is a repository of a hub.
+    /// Whether `subject` is a repository.
     var isRepository: Bool
-    /// Where the token comes from that was sent; nil where none was.
+    /// The source of the token that was sent, or nil if none was sent.
     var tokenSource: String?
-    /// Whether there is a token for another hub.
+    /// Whether a token is configured, but for a different server.
     var hasOtherToken: Bool
-    /// The variables that name proxies, with their values.
+    /// The proxy environment variables and their values.
     var proxies: [(name: String, value: String)]
 
     func error(_ answer: ServerAnswer) -> DownloadError {
-        if let code = answer.fileError { return Disk.error("The file can't be written", code) }
+        if let code = answer.fileError { return Disk.error("Can't write the file", code) }
         if answer.status == 407 || answer.proxyStatus == 407 {
             return DownloadError(
-                "The proxy wants a name and a password: write them into "
+                "The proxy requires a user name and password. Put them in "
                     + "\(proxies.first?.name ?? "https_proxy") as http://NAME:PASSWORD@HOST:PORT.")
         }
         if answer.proxyStatus != 0 {
             return DownloadError(
-                "The proxy makes no way to \(site) (status \(answer.proxyStatus)): ask whoever "
-                    + "runs it, or name the host in no_proxy.")
+                "The proxy refused to connect to \(site) (status \(answer.proxyStatus)). Ask its "
+                    + "administrator, or add the host to no_proxy.")
         }
         let isEndless = answer.code == 47
         return answer.status < 300 || isEndless ? unreached(answer) : refused(answer)
     }
 
-    /// What to tell whoever waits with us; nil where it is over before it is read.
+    /// A message about a rate limit delay, or nil if the delay is too short to mention.
     func sentence(aboutPause pause: Interval) -> String? {
         guard pause >= .seconds(2) else { return nil }
-        return "\(site) wants a pause of \(Int(pause.seconds.rounded(.up))) s: waiting."
-            + (tokenSource == nil ? " With HF_TOKEN it allows more." : "")
+        return "\(site) is limiting requests. Retrying in \(Int(pause.seconds.rounded(.up))) s."
+            + (tokenSource == nil ? " Set HF_TOKEN for a higher limit." : "")
     }
 
-    /// Where no whole answer came.
+    /// Explains a request that got no complete response.
     private func unreached(_ answer: ServerAnswer) -> DownloadError {
         let proxy = proxies.first { proxy in
             let host = Self.host(of: proxy.value)
@@ -118,86 +119,90 @@ struct Explanation {
         }
         if let proxy, [5, 7, 28, 97].contains(answer.code) {
             return DownloadError(
-                "The proxy \(Self.host(of: proxy.value)) can't be reached: put the variable "
-                    + "\(proxy.name) right, or take it out.")
+                "Can't reach the proxy \(Self.host(of: proxy.value)). Correct or unset "
+                    + "\(proxy.name).")
         }
         switch answer.code {
         case 6:
             return DownloadError(
-                "The name of \(site) can't be found: is this machine online, and the name right?",
+                "Can't resolve \(site). Check the host name and your internet connection.",
                 isOutOfReach: true)
         case 7:
             return DownloadError(
-                "\(site) can't be reached: is this machine online?", isOutOfReach: true)
+                "Can't reach \(site). Check your internet connection.", isOutOfReach: true)
         case 28:
             return DownloadError(
-                "\(site) doesn't answer: try again later.", isOutOfReach: true)
+                "The request to \(site) timed out. Try again later.", isOutOfReach: true)
         case 47:
-            return DownloadError("\(site) sends from one address to the next without an end.")
+            return DownloadError("\(site) sent too many redirects.")
         case 60, 77:
             return DownloadError(
-                "The certificate of \(site) can't be trusted (\(answer.reason)): if a company "
-                    + "looks into connections, SSL_CERT_FILE has to name its certificates.")
+                "The certificate of \(site) is not trusted (\(answer.reason)). If your "
+                    + "organization inspects TLS connections, set SSL_CERT_FILE to its CA "
+                    + "certificates.")
         default:
             return DownloadError(
-                "The connection to \(site) broke (\(answer.reason)): try again, which goes on "
-                    + "from here.", isOutOfReach: true)
+                "The connection to \(site) failed (\(answer.reason)). Run the same command again "
+                    + "to resume.", isOutOfReach: true)
         }
     }
 
-    /// Where the server said no.
+    /// Explains an error response from the server.
     private func refused(_ answer: ServerAnswer) -> DownloadError {
         let hint =
-            hasOtherToken ? " (the token is sent to HF_ENDPOINT only, which is another hub)" : ""
+            hasOtherToken
+            ? " (the token is sent only to HF_ENDPOINT, which is a different server)" : ""
         switch (answer.errorCode, answer.status) {
         case ("GatedRepo", _):
             guard let tokenSource else {
                 return DownloadError(
-                    "\(subject) is for people who have accepted its terms: do that at "
-                        + "\(site)/\(subject), and set HF_TOKEN to a token of yours\(hint).")
+                    "\(subject) is gated. Accept its terms at \(site)/\(subject), then set "
+                        + "HF_TOKEN to your access token\(hint).")
             }
             return DownloadError(
-                "The token in \(tokenSource) may not read \(subject): accept the terms at "
-                    + "\(site)/\(subject) with the account that it belongs to.")
+                "The token in \(tokenSource) has no access to \(subject). Accept the terms at "
+                    + "\(site)/\(subject) with the token's account.")
         case ("RevisionNotFound", _):
-            return DownloadError("\(subject) has no such revision: see its page for those it has.")
+            return DownloadError(
+                "\(subject) has no such revision. See its page for the available ones.")
         case ("EntryNotFound", _):
             return DownloadError(
-                "\(subject) has lost a file since it was looked at: give the same command again.")
+                "A file was removed from \(subject) after it was listed. Run the same command "
+                    + "again.")
         case (_, 429):
             let time = answer.pause.map { " for \(Int($0.seconds)) s" } ?? ""
             return DownloadError(
-                "\(site) wants a pause\(time), because too much was asked from here: try again "
-                    + "later" + (tokenSource == nil ? ", or set HF_TOKEN, which allows more." : ".")
+                "\(site) is limiting requests from this machine\(time). Try again later"
+                    + (tokenSource == nil ? ", or set HF_TOKEN for a higher limit." : ".")
             )
         case (_, 500...):
             return DownloadError(
-                "\(site) has a fault of its own (status \(answer.status)): try again later.",
+                "\(site) returned a server error (status \(answer.status)). Try again later.",
                 isOutOfReach: true)
         case (_, 401) where tokenSource != nil && answer.errorCode != "RepoNotFound":
             return DownloadError(
-                "\(site) doesn't know the token in \(tokenSource ?? ""): make a new one there.")
+                "\(site) rejected the token in \(tokenSource ?? ""). Create a new one there.")
         case (_, 401), (_, 403), (_, 404):
             guard isRepository else {
                 return DownloadError(
-                    "\(subject) can't be had (status \(answer.status)): check the address.")
+                    "Can't download \(subject) (status \(answer.status)). Check the URL.")
             }
             if answer.errorMessage.contains("disabled") {
-                return DownloadError("\(site) has closed \(subject).")
+                return DownloadError("\(site) has disabled \(subject).")
             }
             return DownloadError(
-                "\(site) has no \(subject), or it is private: check the name, or "
-                    + (tokenSource.map { "the rights of the token in \($0)." }
+                "\(subject) doesn't exist on \(site), or is private. Check the name, or "
+                    + (tokenSource.map { "the permissions of the token in \($0)." }
                         ?? "set HF_TOKEN\(hint)."))
         default:
             return DownloadError(
-                "\(site) refuses \(subject) (status \(answer.status)"
+                "\(site) refused the request for \(subject) (status \(answer.status)"
                     + (answer.errorMessage.isEmpty ? "" : ": \(answer.errorMessage.prefix(200))")
                     + ").")
         }
     }
 
-    /// `name.example` of `http://user:word@name.example:8080/`.
+    /// Extracts the host, such as `name.example` from `http://user:word@name.example:8080/`.
     static func host(of address: String) -> String {
         var text = address[...]
         if let scheme = text.firstRange(of: "://") { text = text[scheme.upperBound...] }

@@ -1,57 +1,58 @@
 internal import CCurl
 import Primitives
 
-/// One request: a file's part, or a text that is kept in memory.
+/// An HTTP request whose response body goes to a file or to memory.
 struct TransferRequest {
     var url: String
-    /// Sent to the host of the URL only.
+    /// The access token, which is sent only to the URL's host.
     var token: String?
-    /// Bytes of the file; nil for all of it.
+    /// The byte range to fetch, or nil for the whole file.
     var range: Range<Int>?
-    /// The version of the file that the part has to be of: its ETag.
+    /// The ETag that the file must have for the range to be valid.
     var version: String?
-    /// Where the body goes, and how long it may be at most.
+    /// The destination and maximum size of the response body.
     var body: Body
 
+    /// The destination of a response body: a file descriptor or memory.
     enum Body {
         case file(Int32, byteCount: Int)
         case memory(byteCount: Int)
     }
 }
 
-/// How a request stands, or how it ended.
+/// The progress or result of a transfer.
 struct TransferState {
-    /// Bytes of the body so far.
+    /// Bytes of the body received so far.
     var received: Int
-    /// The size of the whole file, where the server said it.
+    /// The size of the whole file, if the server reported it.
     var total: Int?
-    /// HTTP's, or 0 where no answer came.
+    /// The HTTP status, or 0 if there was no response.
     var status: Int
     var proxyStatus: Int
-    /// libcurl's code, or nil while it runs.
+    /// libcurl's result code, or nil while the transfer is running.
     var code: Int?
-    /// The errno of a write that failed.
+    /// The errno of a failed write.
     var fileError: Int32?
 }
 
-/// Requests under way, in numbered slots.
+/// Runs concurrent libcurl transfers in numbered slots.
 @safe
 final class Transfers {
     static let slotCount = 16
-    // Made in `init`, freed in `deinit`, and used by the functions of this class alone.
+    // Created in `init`, freed in `deinit`, and used only by this class.
     private nonisolated(unsafe) let handle: OpaquePointer
 
     init() throws(DownloadError) {
         guard let handle = unsafe bored_transfers_open() else {
             throw DownloadError(
-                "Downloads need libcurl, which is missing: install it (libcurl4 in Debian).")
+                "Downloads need libcurl, which is missing. Install it (libcurl4 on Debian).")
         }
         unsafe self.handle = handle
     }
 
     deinit { unsafe bored_transfers_close(handle) }
 
-    /// Starts a request; false where the address can't even be asked.
+    /// Starts a request. Returns false if it can't be started with this URL.
     func start(_ request: TransferRequest, in slot: Int) -> Bool {
         var numbers = bored_request()
         numbers.first = Int64(request.range?.lowerBound ?? 0)
@@ -65,14 +66,14 @@ final class Transfers {
             numbers.count = Int64(request.range?.count ?? byteCount)
             numbers.seconds = Int32(Limits.listingTime.seconds)
         }
-        // The texts are needed during the call only.
+        // The strings are needed only during the call.
         return unsafe bored_transfer_start(
             handle, Int32(slot), request.url, request.token, request.version, numbers) == 0
     }
 
     func end(_ slot: Int) { unsafe bored_transfer_end(handle, Int32(slot)) }
 
-    /// Works on all requests until something happens.
+    /// Drives all transfers until there is activity or the timeout expires.
     func wait(atMost time: Interval) {
         unsafe bored_transfers_wait(handle, Int32(min(time.milliseconds, 1_000)))
     }
@@ -86,27 +87,27 @@ final class Transfers {
             fileError: state.file_error == 0 ? nil : state.file_error)
     }
 
-    /// The last value of a header; nil where there is none.
+    /// The last value of a response header, or nil if it is absent.
     func header(_ name: String, of slot: Int) -> String? {
         var text = [CChar](repeating: 0, count: 4_096)
-        // The buffer's own size is passed.
+        // The buffer is passed with its length.
         let count = unsafe bored_transfer_header(
             handle, Int32(slot), name, &text, Int32(text.count))
         return count < 0 ? nil : Self.string(text)
     }
 
-    /// libcurl's own words for what went wrong.
+    /// libcurl's error message for a slot.
     func reason(of slot: Int) -> String {
         var text = [CChar](repeating: 0, count: 512)
-        // The buffer's own size is passed.
+        // The buffer is passed with its length.
         unsafe bored_transfer_reason(handle, Int32(slot), &text, Int32(text.count))
         return Self.string(text)
     }
 
-    /// What came into memory.
+    /// The response body of a transfer to memory.
     func body(of slot: Int) -> [UInt8] {
         var bytes = [UInt8](repeating: 0, count: state(of: slot).received)
-        // The buffer's own size is passed.
+        // The buffer is passed with its length.
         let count = unsafe bored_transfer_body(handle, Int32(slot), &bytes, Int64(bytes.count))
         bytes.removeLast(bytes.count - Int(count))
         return bytes
@@ -117,19 +118,19 @@ final class Transfers {
     }
 }
 
-/// A hash that is made of bytes as they come.
+/// An incremental SHA-256 or Git blob hash.
 @safe
 struct RunningHash: ~Copyable {
-    // Made in `init`, and freed once: in `finish` or in `deinit`.
+    // Created in `init`, and freed exactly once, in `finish` or `deinit`.
     private let handle: OpaquePointer
     private let byteCount: Int
 
-    /// For the digest of a file of this size.
+    /// Starts the kind of hash that `digest` uses, for a file of `byteCount` bytes.
     init(for digest: FileDigest, byteCount: Int) throws(DownloadError) {
         let isShort = if case .gitBlob = digest { true } else { false }
         guard let handle = unsafe bored_hash_open(isShort ? 1 : 0) else {
             throw DownloadError(
-                "Downloads need libcrypto, which is missing: install it (libssl3 in Debian).")
+                "Downloads need libcrypto, which is missing. Install it (libssl3 on Debian).")
         }
         unsafe self.handle = handle
         self.byteCount = isShort ? 20 : 32
@@ -140,15 +141,15 @@ struct RunningHash: ~Copyable {
 
     func add(_ bytes: ArraySlice<UInt8>) {
         unsafe bytes.withUnsafeBufferPointer { buffer in
-            // The buffer's own size is passed.
+            // The buffer is passed with its length.
             unsafe bored_hash_add(handle, buffer.baseAddress, Int64(buffer.count))
         }
     }
 
-    /// The digest's hexadecimal digits.
+    /// Returns the digest in hexadecimal.
     consuming func finish() -> String {
         var digest = [UInt8](repeating: 0, count: byteCount)
-        // Twenty or thirty-two bytes, as the kind of the hash has them.
+        // The buffer has the digest's size: 20 bytes for SHA-1, 32 for SHA-256.
         unsafe bored_hash_close(handle, &digest)
         discard self
         return digest.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
