@@ -1,4 +1,4 @@
-// These stand before the C library's own, which do the work.
+// Interposes the glibc allocator: each function counts the call and forwards it.
 #include "CAllocations.h"
 
 #include <errno.h>

@@ -4,7 +4,7 @@
 #include <stddef.h>
 #include <string.h>
 
-// OpenSSL's functions (EVP_DigestInit(3)), which use a processor's own instructions for hashes.
+// OpenSSL's digest functions (EVP_DigestInit(3)), which use the CPU's SHA extensions.
 static struct {
     void *(*context_new)(void);
     void (*context_free)(void *);

@@ -16,11 +16,11 @@
 
 enum {
     slot_count = 16,
-    // Header lines of all answers of one request; more are ignored.
+    // Header bytes kept per request, including those of redirects. Any excess is ignored.
     header_capacity = 65536,
     redirect_count = 8,
     connect_seconds = 20,
-    // A transfer that brings nothing for so long is given up.
+    // A transfer that stalls for this long is aborted.
     silent_seconds = 30,
     buffer_size = 262144,
 };
@@ -42,7 +42,7 @@ struct bored_transfers {
     transfer slots[slot_count];
 };
 
-// MARK: the library
+// MARK: loading libcurl
 
 static struct {
     CURL *(*easy_init)(void);
@@ -90,20 +90,20 @@ static void load_once(void) {
         if (!symbol) return;
         memcpy(symbols[i].place, &symbol, sizeof symbol);
     }
-    // libcurl reads this variable in lower case only; most programs read both.
+    // libcurl reads only the lowercase variable, while most programs accept both spellings.
     const char *proxy = getenv("HTTP_PROXY");
     if (proxy && !getenv("http_proxy") && !getenv("REQUEST_METHOD")) setenv("http_proxy", proxy, 0);
     is_loaded = 1;
 }
 
-// Whether libcurl is there, with all that is needed.
+// Returns whether libcurl and all required symbols could be loaded.
 static int load(void) {
     static pthread_once_t once = PTHREAD_ONCE_INIT;
     pthread_once(&once, load_once);
     return is_loaded;
 }
 
-// MARK: what comes in
+// MARK: responses
 
 static size_t take_header(char *bytes, size_t size, size_t count, void *context) {
     transfer *t = context;
@@ -142,7 +142,7 @@ static int find_header(const transfer *t, const char *name, char *value, int cap
     return found;
 }
 
-// Reads the answer's status and the file's size, before the first byte of the body.
+// Records the response status and the file size. Called before the first body byte is stored.
 static void read_answer(transfer *t) {
     long status = 0;
     curl.easy_getinfo(t->easy, CURLINFO_RESPONSE_CODE, &status);
@@ -160,7 +160,7 @@ static void read_answer(transfer *t) {
     }
 }
 
-// Whether the body is the part of the file that was asked for.
+// Returns whether the body is the requested file or byte range.
 static int is_wanted(const transfer *t) {
     if (!t->request.is_part) return t->state.status == 200;
     char text[128];
@@ -169,7 +169,7 @@ static int is_wanted(const transfer *t) {
 }
 
 static size_t write_file(transfer *t, const char *bytes, size_t length) {
-    // An answer longer than asked for is none that can be trusted.
+    // Reject a response that is longer than requested.
     if (t->request.count >= 0 && t->state.received + (int64_t)length > t->request.count) return 0;
     for (size_t written = 0; written < length;) {
         ssize_t put = pwrite(
@@ -205,7 +205,7 @@ static size_t take_body(char *bytes, size_t size, size_t count, void *context) {
     transfer *t = context;
     if (t->state.received == 0) read_answer(t);
     if (t->request.file < 0) return keep(t, bytes, size * count);
-    // The body of a refusal is nobody's file: the transfer ends here, and the status says why.
+    // Never write an error body to the file. Abort the transfer; the status gives the reason.
     return is_wanted(t) ? write_file(t, bytes, size * count) : 0;
 }
 
@@ -235,7 +235,8 @@ static void add_line(transfer *t, const char *name, const char *value) {
     free(line);
 }
 
-// Certificates that are trusted in place of the system's, as other programs take them.
+// Returns the CA bundle that the conventional environment variables select, or NULL for the
+// system's.
 static const char *certificates(void) {
     const char *names[] = {"CURL_CA_BUNDLE", "REQUESTS_CA_BUNDLE", "SSL_CERT_FILE"};
     for (int i = 0; i < 3; i++) {
@@ -252,13 +253,13 @@ static void set_options(transfer *t, const char *url) {
     curl.easy_setopt(easy, CURLOPT_USERAGENT, "bored");
     curl.easy_setopt(easy, CURLOPT_NOSIGNAL, 1L);
     curl.easy_setopt(easy, CURLOPT_PROTOCOLS, (long)(CURLPROTO_HTTP | CURLPROTO_HTTPS));
-    // What began encrypted stays so.
+    // Never follow a redirect from HTTPS to HTTP.
     curl.easy_setopt(
         easy, CURLOPT_REDIR_PROTOCOLS,
         (long)(is_secure ? CURLPROTO_HTTPS : CURLPROTO_HTTP | CURLPROTO_HTTPS));
     curl.easy_setopt(easy, CURLOPT_FOLLOWLOCATION, 1L);
     curl.easy_setopt(easy, CURLOPT_MAXREDIRS, (long)redirect_count);
-    // Parts that share a connection, as HTTP/2 would have it, are no faster than one.
+    // HTTP/2 would multiplex the ranges over one connection, which is no faster than one request.
     curl.easy_setopt(easy, CURLOPT_HTTP_VERSION, (long)CURL_HTTP_VERSION_1_1);
     curl.easy_setopt(easy, CURLOPT_BUFFERSIZE, (long)buffer_size);
     curl.easy_setopt(easy, CURLOPT_CONNECTTIMEOUT, (long)connect_seconds);
@@ -271,7 +272,7 @@ static void set_options(transfer *t, const char *url) {
     curl.easy_setopt(easy, CURLOPT_HEADERDATA, t);
     curl.easy_setopt(easy, CURLOPT_WRITEFUNCTION, take_body);
     curl.easy_setopt(easy, CURLOPT_WRITEDATA, t);
-    // The answer of a proxy to CONNECT is not the server's.
+    // Keep a proxy's CONNECT response out of the server's headers.
     curl.easy_setopt(easy, CURLOPT_SUPPRESS_CONNECT_HEADERS, 1L);
 }
 
@@ -284,7 +285,7 @@ static void add_lines(transfer *t, const char *token, const char *version) {
         curl.easy_setopt(t->easy, CURLOPT_RANGE, range);
         if (version) add_line(t, "If-Range: ", version);
     }
-    // libcurl leaves this line out where a redirect leads to another host, port or protocol.
+    // libcurl drops this header on a redirect to another host, port or protocol.
     if (token) add_line(t, "Authorization: Bearer ", token);
     curl.easy_setopt(t->easy, CURLOPT_HTTPHEADER, t->lines);
 }

@@ -1,19 +1,19 @@
-// NVIDIA's cards tell of their load, warmth and memory by the driver's library (NVML) alone.
+// NVIDIA GPUs report utilization, temperature and memory only through the driver's library, NVML.
 #include "process.h"
 
 #include <dlfcn.h>
 
-// Each function returns 0 where it has written its results.
+// NVML entry points. Each returns 0 on success.
 static struct {
     int (*count)(unsigned *);
     int (*card)(unsigned, void **);
-    // Percent of the last second at most: of the cores, then of the memory.
+    // Core and memory utilization in percent, sampled over at most one second.
     int (*load)(void *, unsigned *);
-    // Percent, and the microseconds that were looked at.
+    // Video decoder utilization in percent, and the sampling period in microseconds.
     int (*video)(void *, unsigned *, unsigned *);
-    // Sensor 0 is the chip's.
+    // Sensor 0 is the GPU die.
     int (*celsius)(void *, int, unsigned *);
-    // Bytes: all, free and used.
+    // Total, free and used bytes.
     int (*memory)(void *, unsigned long long *);
 } nvml;
 

@@ -1,4 +1,4 @@
-// The device's process, as the one that started it sees it.
+// The parent's side of the OpenCL worker process.
 #include "process.h"
 
 #include <errno.h>
@@ -16,14 +16,14 @@ static int spawn(const char *program, int number, int socket, int memory, pid_t 
     char text[16];
     snprintf(text, sizeof text, "%d", number);
     char *arguments[] = {"bored", "devices", "--serve", text, NULL};
-    // Out of the way first: it may have the number that the socket is to get.
+    // Move the memfd first, because it may occupy the descriptor number meant for the socket.
     int moved = fcntl(memory, F_DUPFD_CLOEXEC, memory_descriptor + 1);
     if (moved < 0) return errno;
     posix_spawn_file_actions_t actions;
     posix_spawn_file_actions_init(&actions);
     posix_spawn_file_actions_adddup2(&actions, socket, socket_descriptor);
     posix_spawn_file_actions_adddup2(&actions, moved, memory_descriptor);
-    // What a driver prints must not get into an answer.
+    // Keep anything that a driver prints out of the parent's output.
     for (int descriptor = 0; descriptor < 3; descriptor++)
         posix_spawn_file_actions_addopen(&actions, descriptor, "/dev/null", O_RDWR, 0);
     int status = posix_spawn(process, program, &actions, NULL, arguments, environ);
@@ -56,7 +56,7 @@ void bored_device_end(bored_device *device) {
     close(device->socket);
     munmap(device->area, shared_size);
     kill(device->process, SIGKILL);
-    // One that hangs inside of the kernel is not waited for.
+    // Wait only briefly, because a worker stuck in the kernel may never exit.
     for (int turn = 0; turn < 100 && waitpid(device->process, NULL, WNOHANG) == 0; turn++)
         usleep(1000);
 }

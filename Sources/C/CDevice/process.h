@@ -1,7 +1,7 @@
 #pragma once
 #include "CDevice.h"
 
-// What the device's process finds open at its start.
+// The file descriptors that the worker inherits, and the size of the shared memory.
 enum {
     socket_descriptor = 3,
     memory_descriptor = 4,
@@ -9,5 +9,5 @@ enum {
         bored_device_area_size + bored_device_command_count * sizeof(bored_device_command),
 };
 
-// 0 where this machine has no card of NVIDIA.
+// Fills in the sensor readings. Returns 0 if this machine has no NVIDIA GPU.
 int bored_device_sense_nvidia(bored_device_reply *reply);

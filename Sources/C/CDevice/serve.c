@@ -1,4 +1,4 @@
-// The device's process: the only one that loads libOpenCL, and with it a driver.
+// The OpenCL worker. It is the only process that loads libOpenCL, and therefore a GPU driver.
 #include "process.h"
 
 #define CL_TARGET_OPENCL_VERSION 120
@@ -48,7 +48,7 @@ static cl_kernel kernels[verb_count];
 static cl_mem slots[bored_device_slot_count];
 static uint8_t *area;
 
-// Devices are counted through all platforms.
+// Returns device `number`. Devices are numbered consecutively across all platforms.
 static cl_device_id find(cl_uint number) {
     void *library = dlopen("libOpenCL.so.1", RTLD_NOW);
     if (!library) return NULL;
@@ -130,7 +130,7 @@ static cl_int run(uint64_t count) {
     const bored_device_command *commands = (const void *)(area + bored_device_area_size);
     cl_int status = CL_SUCCESS;
     for (uint64_t index = 0; index < count && !status; index++) status = enqueue(commands + index);
-    // Also after an error: what was begun still uses the area.
+    // Wait even after an error, because commands already enqueued still use the staging area.
     cl_int last = cl.Finish(queue);
     return status ? status : last;
 }
@@ -151,7 +151,8 @@ static cl_int obey(const bored_device_order *order, cl_uint number, bored_device
 int bored_device_serve(int number) {
     area = mmap(NULL, shared_size, PROT_READ | PROT_WRITE, MAP_SHARED, memory_descriptor, 0);
     if (area == MAP_FAILED) return 1;
-    // A node does not take what runs at a lower priority for its owner's work.
+    // Idle detection ignores niced processes, so the worker is not mistaken for the user's own
+    // load.
     setpriority(PRIO_PROCESS, 0, 1);
     bored_device_order order;
     while (recv(socket_descriptor, &order, sizeof order, 0) == sizeof order) {

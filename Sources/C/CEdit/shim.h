@@ -1,7 +1,7 @@
-// Edits lines on a terminal by libedit: keys, history, wide characters.
+// Terminal line editing with libedit: key bindings, history and wide characters.
 //
-// The library is loaded when it is first needed: linked in, it would make every command of the
-// program start a millisecond later. All of this is a header, so that nothing is linked.
+// The library is loaded with dlopen on first use, because linking it would add a millisecond to the
+// startup of every command. This module is header-only, so nothing is linked.
 #ifndef BORED_CEDIT_H
 #define BORED_CEDIT_H
 
@@ -16,12 +16,12 @@
 #include <unistd.h>
 #include <wchar.h>
 
-// How the reading of a line ended.
+// The outcome of reading a line.
 enum {
     bored_line_whole = 0,
-    // Ctrl-D on an empty line, or the terminal is gone.
+    // Ctrl-D on an empty line, or the terminal was closed.
     bored_line_end = 1,
-    // SIGINT: what was typed is dropped.
+    // SIGINT. The typed text is discarded.
     bored_line_interrupted = 2,
     // SIGTERM or SIGHUP.
     bored_line_terminated = 3,
@@ -30,13 +30,13 @@ enum {
 typedef struct {
     EditLine *editor;
     HistoryW *history;
-    // Signals arrive here as bytes, each a signal's number; other bytes mean nothing.
+    // Descriptor that delivers signals, one signal number per byte. Other bytes are ignored.
     int signals;
     int outcome;
-    // Characters of a line at most; more are dropped.
+    // Maximum characters per line. Any excess is dropped.
     int capacity;
     wchar_t *prompt;
-    // Bytes that were read and not used yet.
+    // Input that has been read but not yet consumed.
     char bytes[256];
     ssize_t first;
     ssize_t end;
@@ -54,9 +54,9 @@ typedef struct {
     int (*history_do)(HistoryW *, HistEventW *, int, ...);
 } bored_editor;
 
-// The editor that libedit calls a function for.
+// Returns the editor that a libedit callback belongs to.
 static inline bored_editor *bored_editor_of(EditLine *line) {
-    // Found anew each time: a variable in a header would be one for each file that includes it.
+    // Looked up on every call, because a static in a header would exist once per translation unit.
     int (*get)(EditLine *, int, ...) = (int (*)(EditLine *, int, ...))dlsym(NULL, "el_wget");
     void *data = NULL;
     if (get) get(line, EL_CLIENTDATA, &data);
@@ -72,7 +72,7 @@ static inline void bored_editor_take_signal(bored_editor *e) {
     if (number == SIGTERM || number == SIGHUP) e->outcome = bored_line_terminated;
     if (number == SIGWINCH) e->resize(e->editor);
     if (number == SIGCONT) {
-        // The shell had the terminal meanwhile, and libedit does not know.
+        // The shell had the terminal while this process was stopped, so restore libedit's modes.
         e->set(e->editor, EL_PREP_TERM, 0);
         e->set(e->editor, EL_PREP_TERM, 1);
         fputs("\033[?2004h", stdout);
@@ -80,7 +80,7 @@ static inline void bored_editor_take_signal(bored_editor *e) {
     }
 }
 
-// The next byte; -1 at the end of the input or of the line.
+// Returns the next input byte, or -1 at end of input or when a signal ends the line.
 static inline int bored_editor_byte(bored_editor *e) {
     while (e->first == e->end) {
         struct pollfd wanted[2] = {{STDIN_FILENO, POLLIN, 0}, {e->signals, POLLIN, 0}};
@@ -100,7 +100,7 @@ static inline int bored_editor_byte(bored_editor *e) {
     return (unsigned char)e->bytes[e->first++];
 }
 
-// Gives libedit the next character. Bytes that are not UTF-8 become the character for that.
+// libedit's EL_GETCFN callback: reads the next character. Invalid UTF-8 becomes U+FFFD.
 static inline int bored_editor_read(EditLine *line, wchar_t *character) {
     bored_editor *e = bored_editor_of(line);
     mbstate_t state = {0};
@@ -108,7 +108,8 @@ static inline int bored_editor_read(EditLine *line, wchar_t *character) {
     while (e) {
         int byte = bored_editor_byte(e);
         if (byte < 0) {
-            // The key that ends a line also leaves a search, and moves the cursor below the text.
+            // A newline ends the line, leaves any history search, and moves the cursor below the
+            // text.
             *character = L'\n';
             return 1;
         }
@@ -120,7 +121,7 @@ static inline int bored_editor_read(EditLine *line, wchar_t *character) {
         }
         if (length == (size_t)-1) {
             *character = 0xFFFD;
-            // It may begin the next character.
+            // Push the byte back, because it may start the next character.
             if (!is_first) e->first--;
         }
         return 1;
@@ -128,7 +129,7 @@ static inline int bored_editor_read(EditLine *line, wchar_t *character) {
     return 0;
 }
 
-// MARK: keys
+// MARK: key bindings
 
 static inline unsigned char bored_editor_add_line(EditLine *line, int key) {
     (void)key;
@@ -136,7 +137,8 @@ static inline unsigned char bored_editor_add_line(EditLine *line, int key) {
     return e && e->insert(line, L"\n") == 0 ? CC_REFRESH : CC_ERROR;
 }
 
-// What a terminal sends between `ESC [200~` and `ESC [201~` was pasted: its line ends are text.
+// Handles bracketed paste: inserts everything between `ESC [200~` and `ESC [201~` as text,
+// including newlines.
 static inline unsigned char bored_editor_paste(EditLine *line, int key) {
     (void)key;
     bored_editor *e = bored_editor_of(line);
@@ -156,7 +158,7 @@ static inline unsigned char bored_editor_paste(EditLine *line, int key) {
         matched = next == mark[matched] ? matched + 1 : next == mark[0];
         wchar_t last = before;
         before = next;
-        // Line ends come as CR, LF or both.
+        // Normalize CR, LF and CRLF to LF.
         if (next == L'\n' && last == L'\r') continue;
         if (next == L'\r') next = L'\n';
         int is_text = next >= 32 ? next != 127 : next == L'\n' || next == L'\t' || next == mark[0];
@@ -181,7 +183,7 @@ static inline wchar_t *bored_editor_prompt(EditLine *line) {
     return e && e->prompt ? e->prompt : none;
 }
 
-// MARK: the library
+// MARK: loading libedit
 
 static inline int bored_editor_load(bored_editor *e) {
     void *library = dlopen("libedit.so.2", RTLD_NOW | RTLD_GLOBAL);
@@ -216,7 +218,8 @@ static inline void bored_editor_close(bored_editor *e) {
     free(e);
 }
 
-// An editor of the standard input and output; NULL where libedit isn't installed. One at a time.
+// Opens an editor on stdin and stdout, or returns NULL if libedit is not installed. Only one editor
+// may be open at a time.
 static inline bored_editor *bored_editor_open(int signals, int capacity, int history_count) {
     bored_editor *e = calloc(1, sizeof *e);
     if (!e) return NULL;
@@ -226,7 +229,7 @@ static inline bored_editor *bored_editor_open(int signals, int capacity, int his
     }
     e->signals = signals;
     e->capacity = capacity;
-    // libedit asks the C library how characters are written and how wide they are.
+    // libedit gets the encoding and character widths from the C locale functions.
     if (!setlocale(LC_CTYPE, "C.UTF-8")) setlocale(LC_CTYPE, "");
     e->editor = e->init("bored", stdin, stdout, stderr);
     e->history = e->history_init();
@@ -242,30 +245,30 @@ static inline bored_editor *bored_editor_open(int signals, int capacity, int his
     e->set(e->editor, EL_PROMPT, bored_editor_prompt);
     e->set(e->editor, EL_HIST, e->history_do, e->history);
     e->set(e->editor, EL_EDITOR, L"emacs");
-    // The person's own keys.
+    // Load the user's key bindings from .editrc.
     e->source(e->editor, NULL);
     e->set(e->editor, EL_ADDFN, L"bored-paste", L"takes pasted text", bored_editor_paste);
     e->set(e->editor, EL_ADDFN, L"bored-line", L"begins another line", bored_editor_add_line);
     e->set(e->editor, EL_BIND, L"\\e[200~", L"bored-paste", NULL);
     e->set(e->editor, EL_BIND, L"\\e\\r", L"bored-line", NULL);
     e->set(e->editor, EL_BIND, L"\\e\\n", L"bored-line", NULL);
-    // A pasted CR LF is one line end, not two.
+    // Disable CR/LF translation, so that a pasted CRLF counts as one newline.
     e->set(e->editor, EL_SETTY, L"-d", L"-icrnl", L"-inlcr", NULL);
-    // While no line is edited, typed characters wait for the next one instead of being shown.
+    // Between lines, disable echo so that type-ahead is held for the next line.
     e->set(e->editor, EL_SETTY, L"-x", L"-echo", L"-icrnl", NULL);
     return e;
 }
 
-// Reads a line, which may have line ends within it, and ends with one. It lasts until the next
-// call; `outcome` says how the reading ended.
+// Reads a newline-terminated line, which may contain further newlines. The result is valid until
+// the next call. `outcome` receives one of the `bored_line_` values.
 static inline const wchar_t *bored_editor_line(
     bored_editor *e, wchar_t *prompt, int *count, int *outcome) {
     e->prompt = prompt;
     e->outcome = bored_line_whole;
     *count = 0;
-    // Before the prompt: whoever sees it may type at once.
+    // Enter raw mode before showing the prompt, because the user may start typing immediately.
     e->set(e->editor, EL_PREP_TERM, 1);
-    // Bracketed paste: the terminal says what is pasted and what is typed.
+    // Enable bracketed paste, so that pasted text can be told from typed text.
     fputs("\033[?2004h", stdout);
     const wchar_t *text = e->gets(e->editor, count);
     fputs("\033[?2004l", stdout);
@@ -275,7 +278,7 @@ static inline const wchar_t *bored_editor_line(
     return text;
 }
 
-// Keeps a line for the arrow keys.
+// Adds a line to the history.
 static inline void bored_editor_remember(bored_editor *e, const wchar_t *line) {
     HistEventW event;
     e->history_do(e->history, &event, H_ENTER, line);

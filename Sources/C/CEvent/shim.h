@@ -1,5 +1,5 @@
-// libevent's headers ask for extensions of the system's ones. Read before, those are the same here
-// as in Swift's module of the C library.
+// libevent's headers enable extensions in the system headers. Including this one first keeps its
+// declarations identical to those in Swift's Glibc module.
 #include <sys/types.h>
 
 #include <event2/buffer.h>

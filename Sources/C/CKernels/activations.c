@@ -4,7 +4,7 @@
 
 #include "kernels.h"
 
-/// 2^127: from here on, 127 times a block's scale could overflow.
+/// 2^127. At or above this magnitude, 127 times a block's scale could overflow.
 #define LARGEST_BITS 0x7F000000u
 
 static uint32_t bits_of_number(float x) {
@@ -19,7 +19,7 @@ static float number_of_bits(uint32_t bits) {
     return x;
 }
 
-/// To the nearest bfloat16, ties to even.
+/// Rounds to the nearest bfloat16, ties to even.
 static float nearest_bf16(float x) {
     uint32_t bits = bits_of_number(x);
     uint32_t rounded = (bits + 0x7FFFu + (bits >> 16 & 1)) & 0xFFFF0000u;
@@ -41,10 +41,10 @@ static void round_block(size_t count, float *x) {
         for (size_t i = 0; i < count; i++) x[i] = all;
         return;
     }
-    // The scale is within 2^-8 of top / 127, so the largest number becomes exactly 127.
+    // The scale is within 2^-8 of top / 127, so the largest magnitude maps to exactly 127.
     float scale = nearest_bf16(number_of_bits(top) / 127.0f);
     for (size_t i = 0; i < count; i++) {
-        // Adding 1.5 * 2^23 rounds to a whole number, ties to even, and turns -0 into +0.
+        // Adding 1.5 * 2^23 rounds to an integer, ties to even, and turns -0 into +0.
         float whole = (x[i] / scale + 12582912.0f) - 12582912.0f;
         x[i] = whole * scale;
     }

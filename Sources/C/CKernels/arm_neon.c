@@ -1,4 +1,4 @@
-// Thirty-two registers of four floats: two rows of 32 outputs, or six of 16.
+// NEON target. Its 32 registers of 4 floats fit a tile of 2 rows by 32 outputs, or 6 by 16.
 #if defined(__aarch64__)
 #include <arm_neon.h>
 
@@ -25,8 +25,8 @@
 #define BYTES_AHEAD 0
 #define SHORT_SUMS 0
 
-// Bytes below 64, or of either sign: the same instructions serve both. Every CPU of the
-// architecture has them.
+// The same instructions handle signed bytes and unsigned bytes below 64, and every AArch64 CPU has
+// them.
 #define DOT(sum, weights, x)                                                            \
     ((sum)                                                                                   \
      + (lanes_i)vpaddq_s32(                                                                  \

@@ -1,4 +1,4 @@
-// One operation of IEEE 754 after the other, with nothing to order: the same C at every level.
+// Elementwise IEEE 754 operations. They have no reduction order, so all SIMD targets share them.
 #include "kernels.h"
 
 void bored_add(const float *x, size_t count, float *y) {

@@ -1,4 +1,4 @@
-// Which level runs, and what is the same at all of them.
+// Runtime dispatch to a SIMD target, and target-independent code.
 #include "kernels.h"
 
 static const struct bored_kernels *kernels_of(int level) {
@@ -48,7 +48,7 @@ void bored_multiply(int level, const struct bored_product *product) {
         (is_float16 ? kernels->multiply : kernels->multiply_quantized)(product);
         return;
     }
-    // One stream after the other.
+    // The scalar kernels handle one stream at a time.
     struct bored_product part = *product;
     size_t streams = product->stream_count > 1 ? product->stream_count : 1;
     for (part.stream_count = 1; streams > 0; streams--) {
@@ -58,10 +58,10 @@ void bored_multiply(int level, const struct bored_product *product) {
     }
 }
 
-// An odd count of cache lines: neighbouring rows then lie in different sets of a cache.
+// The stride is an odd number of cache lines, so that adjacent rows map to different cache sets.
 size_t bored_group_stride(size_t input_count) {
     size_t lines = (input_count / BORED_GROUP * sizeof(struct bored_input_group) + 63) / 64;
-    // Four groups take three lines.
+    // Four groups fill three cache lines.
     while (lines % 2 == 0 || lines % 3) lines++;
     return lines / 3 * 4;
 }
@@ -77,7 +77,7 @@ void bored_attend(int level, const struct bored_attention *attention) {
 
 size_t bored_attention_scratch(
     size_t row_count, size_t group_count, size_t key_size, size_t value_size, size_t capacity) {
-    // Scores, queries, outputs, each row of them padded, then sums.
+    // Padded rows of scores, queries and outputs, followed by the softmax denominators.
     return row_count * group_count
         * (bored_round_up(capacity, BORED_WIDTH) + bored_round_up(key_size, BORED_WIDTH)
            + bored_round_up(value_size, BORED_WIDTH) + 1);

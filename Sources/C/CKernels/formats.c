@@ -1,4 +1,4 @@
-// How weights of each format lie in panels (Protocol.md, exact-1, "Panels").
+// Packing and unpacking of weight panels for each format (Protocol.md, exact-1, "Panels").
 #include "formats.h"
 
 size_t bored_block_inputs(int format) { return bored_shapes[format].block_inputs; }
@@ -22,20 +22,20 @@ static float float_at(const uint8_t *bytes) {
     return value;
 }
 
-// MARK: from GGML's blocks
+// MARK: packing ggml blocks
 
-/// Where a group's byte for input i = 4 * quad + j lies among bytes of [quad][32][4].
+/// Byte offset of input i = 4 * quad + j within a group laid out as [quad][32][4].
 static size_t place(size_t i, size_t lane) { return i / 4 * WORDS + lane * 4 + i % 4; }
 
 static void set_nibble(uint8_t *group, size_t i, size_t lane, unsigned value) {
-    // Two quads share a byte: the even one takes the low half.
+    // Two quads share each byte. The even quad takes the low nibble.
     size_t quad = i / 4;
     group[place(quad / 2 * 4 + i % 4, lane)] |= (uint8_t)(value << (quad % 2 * 4));
 }
 
 static void pack_nibbles(
     const uint8_t *quants, size_t group_index, size_t lane, uint8_t *group) {
-    // GGML's 64 inputs take 32 bytes, the first 32 of them in the low halves.
+    // ggml packs 64 weights into 32 bytes, with the first 32 in the low nibbles.
     const uint8_t *bytes = quants + group_index / 2 * 32;
     for (size_t i = 0; i < GROUP; i++)
         set_nibble(group, i, lane, bytes[i] >> (group_index % 2 * 4) & 15u);
@@ -95,7 +95,7 @@ static void pack_q6_k(const uint8_t *block, size_t lane, uint8_t *target) {
     }
 }
 
-/// Halves, some inputs of all rows at a time: their lines stay in the first-level cache.
+/// Packs Float16 weights in column tiles, so that the working set stays in L1.
 static void pack_halves(
     const uint8_t *rows, size_t first_output, size_t row_count, size_t input_count,
     uint8_t *panels) {
@@ -139,9 +139,9 @@ void bored_pack(
     }
 }
 
-// MARK: out of panels
+// MARK: unpacking panels
 
-/// The scale of 32 inputs and their minimum, whole numbers of 6 bits (GGML's packing of Q4_K).
+/// Decodes the 6-bit scale and minimum of group `g` from ggml's Q4_K scale packing.
 static void read_six_bits(const uint8_t *words, size_t g, unsigned *scale, unsigned *minimum) {
     uint32_t a = word_at(words), b = word_at(words + WORDS), c = word_at(words + 2 * WORDS);
     size_t shift = g % 4 * 8;
@@ -154,13 +154,13 @@ static void read_six_bits(const uint8_t *words, size_t g, unsigned *scale, unsig
     }
 }
 
-/// 2^(exponent - 128), below 2^-126 a subnormal number.
+/// Returns 2^(exponent - 128), which is subnormal below 2^-126.
 static float half_of_power(uint8_t exponent) {
     uint32_t bits = exponent < 2 ? (exponent + 1u) << 21 : (exponent - 1u) << 23;
     return bored_float_of_bits(bits);
 }
 
-/// The whole numbers of a group, as the panel has them.
+/// Reads one output's quants of a group, without subtracting the zero point.
 static void read_quants(int format, const uint8_t *group, size_t lane, int8_t *quants) {
     for (size_t i = 0; i < GROUP; i++) {
         if (format == BORED_Q8_0) {

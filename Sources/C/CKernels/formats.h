@@ -1,11 +1,11 @@
 #pragma once
-// Sizes of the quantised formats in panels (Protocol.md, exact-1, "Panels").
+// Panel layout of each quantized format (Protocol.md, exact-1, "Panels").
 #include "kernels.h"
 
 struct bored_shape {
-    /// Inputs and bytes of one output's block, as GGML has them.
+    /// Weights and bytes per block of one output, as in ggml.
     size_t block_inputs, block_bytes;
-    /// In a panel: bytes before the groups of a block, and bytes of each group.
+    /// Sizes in a panel, in bytes: a block's header (its scales), and each of its groups.
     size_t head_bytes, group_bytes;
 };
 
@@ -13,10 +13,11 @@ enum {
     GROUP = BORED_GROUP,
     SUPER_GROUPS = 8,
     SUPER = SUPER_GROUPS * GROUP,
-    /// Inputs in a quad, and quads in a group.
+    /// Inputs per quad, and quads per group.
     QUAD = 4,
     QUADS = GROUP / QUAD,
-    /// Bytes of a panel's 32 halves, of its 32 words, and of a group's lower four bits.
+    /// Sizes in bytes across a panel's 32 outputs: one Float16 each, one 32-bit word each, and the
+    /// low nibbles of one group.
     HALVES = 2 * BORED_WIDTH,
     WORDS = 4 * BORED_WIDTH,
     NIBBLES = 4 * WORDS,
@@ -32,6 +33,7 @@ static const struct bored_shape bored_shapes[BORED_FORMAT_COUNT] = {
     [BORED_MXFP4] = {2 * GROUP, 34, HALVES, NIBBLES},
 };
 
-/// Twice the numbers that MXFP4's four bits stand for, plus the largest of them, 16 bytes.
+/// 16-byte lookup table from an MXFP4 code to twice its value, plus an offset that makes every
+/// entry non-negative.
 enum { BORED_MXFP4_OFFSET = 12 };
 static const uint32_t bored_mxfp4_table[4] = {0x0F0E0D0C, 0x18141210, 0x090A0B0C, 0x00040608};

@@ -1,5 +1,5 @@
 #pragma once
-// Shared by the levels, invisible to Swift.
+// Internal declarations shared by all SIMD targets. Not visible to Swift.
 #include "CKernels.h"
 
 #include <string.h>
@@ -7,10 +7,10 @@
 #pragma STDC FP_CONTRACT OFF
 
 #define BORED_WIDTH BORED_PANEL_WIDTH
-/// Partial sums in every reduction: lane j takes the elements whose index is j modulo 16.
+/// Number of partial sums in every reduction. Element i is added to lane i % 16.
 #define BORED_LANES 16
 
-/// What a level implements; the rest is the same C for all.
+/// Function table of one SIMD target. All other kernels are target-independent.
 struct bored_kernels {
     void (*multiply)(const struct bored_product *product);
     void (*multiply_quantized)(const struct bored_product *product);
@@ -22,7 +22,7 @@ struct bored_kernels {
         const float *x, const float *weight, const float *bias, float epsilon, size_t width,
         float *y);
     void (*exponential)(const float *x, size_t count, float *y);
-    /// y = function(x) * factors, or function(x) where these are null.
+    /// y = function(x) * factors, or y = function(x) if `factors` is null.
     void (*activate)(
         int function, const float *x, const float *factors, size_t count, float *y);
     void (*soft_cap)(const float *x, float cap, size_t count, float *y);
@@ -34,13 +34,14 @@ struct bored_kernels {
     void (*convolve)(const struct bored_convolution *convolution);
 };
 
-/// One output's weights of 32 inputs: (quant - offset) * scale of its half - minimum.
+/// A group of 32 weights of one output. Weight i is (quants[i] - offset) * scales[i / 16] -
+/// minimum.
 struct bored_group {
     int8_t quants[BORED_GROUP];
     int offset;
     float scales[2], minimum;
 };
-/// Reads group `index` of an output out of a quantised panel.
+/// Reads group `index` of output `lane` from a quantized panel.
 void bored_read_group(
     int format, const uint8_t *panel, size_t index, size_t lane, struct bored_group *group);
 
@@ -50,12 +51,12 @@ extern const struct bored_kernels bored_avx512_kernels;
 extern const struct bored_kernels bored_avx512bw_kernels;
 extern const struct bored_kernels bored_neon_kernels;
 
-// Rounding rows to 8 bits: groups whose largest magnitude is below 2^-100 are zero.
+// Activation quantization flushes a group to zero if its largest magnitude is below 2^-100.
 #define BORED_SMALLEST_BITS 0x0D800000u
 #define BORED_INFINITY_BITS 0x7F800000u
 #define BORED_NAN_BITS 0x7FC00000u
 
-// exp: constants of Protocol.md.
+// Constants of exp, as specified in Protocol.md.
 #define BORED_EXP_HIGHEST 0x1.64p6f
 #define BORED_EXP_LOWEST -0x1.ap6f
 #define BORED_LOG2_E 0x1.715476p0f
@@ -68,14 +69,15 @@ extern const struct bored_kernels bored_neon_kernels;
 #define BORED_EXP_5 0x1.12397cp-7f
 #define BORED_EXP_6 0x1.6a4f48p-10f
 
-// gpt-oss's gate.
+// Constants of gpt-oss's clamped SwiGLU.
 #define BORED_CLAMP 7.0f
 #define BORED_STEEPNESS 0x1.b3b646p0f
 
-// GELU by tanh: twice sqrt(2 / pi), and that times 0.044715, both negative.
+// GELU, tanh approximation: -2 sqrt(2 / pi), and the same times 0.044715.
 #define BORED_GELU_1 -0x1.988454p0f
 #define BORED_GELU_3 -0x1.2444f2p-4f
-// GELU by erf: 1 / sqrt(2), then exp(z^2) erfc(z) = t (ERF_0 + ERF_1 t + ...), t = 1 / (1 + 0.3 z).
+// GELU with erf: z = |x| / sqrt(2), t = 1 / (1 + 0.3 z), and exp(z^2) erfc(z) is approximated by t
+// (ERF_0 + ERF_1 t + ...).
 #define BORED_ROOT_HALF 0x1.6a09e6p-1f
 #define BORED_ERF_STEP 0x1.333334p-2f
 #define BORED_ERF_0 0x1.5a7f3ep-3f
@@ -100,7 +102,7 @@ static inline uint32_t bored_bits_of_float(float value) {
     return bits;
 }
 
-/// The reduction tree over the sixteen partial sums: distance 8, 4, 2, 1.
+/// Reduces the 16 partial sums in a fixed tree, with strides 8, 4, 2 and 1.
 static inline float bored_sum_lanes(const float *lanes) {
     float sums[BORED_LANES];
     memcpy(sums, lanes, sizeof sums);
@@ -110,13 +112,14 @@ static inline float bored_sum_lanes(const float *lanes) {
     return sums[0];
 }
 
-/// The panel of keys of 32 positions, the first of which is `position`.
+/// Returns the key panel for the 32 positions starting at `position`.
 static inline const uint16_t *bored_keys(const struct bored_attention *a, size_t position) {
     const struct bored_page *page = a->pages + position / a->page_size;
     return page->run + a->head + (page->position + position % a->page_size) * a->key_size;
 }
 
-/// The values from `position` to the end of its page, of the 32 outputs that begin with `first`.
+/// Returns the value panel for the 32 dimensions starting at `first`. It is valid from `position`
+/// to the end of that page.
 static inline const uint16_t *bored_values(
     const struct bored_attention *a, size_t first, size_t position) {
     const struct bored_page *page = a->pages + position / a->page_size;
@@ -124,14 +127,15 @@ static inline const uint16_t *bored_values(
         + (page->position + position % a->page_size) * BORED_WIDTH;
 }
 
-/// The positions that row `row` sees: from the one returned to `*end`, exclusive.
+/// Computes the positions that `row` attends to. Returns the first and stores the exclusive end in
+/// `*end`.
 static inline size_t bored_visible(const struct bored_attention *a, size_t row, size_t *end) {
     *end = a->length + (a->sees_all ? 0 : row);
     return a->window && *end > a->window ? *end - a->window : 0;
 }
 
-/// How many of the positions `from ..< to` have their values behind each other: those of the first
-/// one's page, and of pages that follow in the same run.
+/// Returns how many leading positions of `from ..< to` have contiguous values: the rest of the
+/// first page, plus any pages that directly follow it in the same run.
 static inline size_t bored_count_together(
     const struct bored_attention *a, size_t from, size_t to) {
     const struct bored_page *page = a->pages + from / a->page_size;
@@ -146,8 +150,8 @@ static inline size_t bored_round_up(size_t count, size_t multiple) {
     return (count + multiple - 1) / multiple * multiple;
 }
 
-/// The row that a convolution's tap reads for `row`: one of these rows, or one of those before
-/// them.
+/// Returns the input row that convolution tap `tap` reads for `row`, from either the current batch
+/// or the saved history.
 static inline const float *bored_convolved(
     const struct bored_convolution *c, size_t row, size_t tap) {
     size_t place = row + tap, earlier = c->tap_count - 1;

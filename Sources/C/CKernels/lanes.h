@@ -1,22 +1,23 @@
-// exact-1 on vectors of LANES numbers. A level's file defines
-//   LANES            numbers in a register: 4, 8 or 16
-//   TARGET           the attribute that lets the compiler use the level's instructions
-//   ALIGNED_STACK    the attribute that has a function's stack aligned to whole registers, where a
-//                    compiler would keep values across two lines of a cache
-//   ROWS             rows of x that one pass over a panel serves at most
-//   FULL_ROWS        the most rows whose 32 outputs each fit the registers together; beyond,
-//                    a panel is done in two halves
-//   PAIR_ROWS        the most rows whose outputs of two panels fit the registers together; 0: none
-//   TURN_ROWS        the most rows that read several panels in turn, a few inputs of each; 0: none
-//   STREAMS          panels that few rows read side by side: hardware prefetchers are faster with
-//                    several streams than with one
-//   SIDE_ROWS        the most rows whose outputs of STREAMS panels fit the registers together
+// The SIMD implementation of exact-1, generic over the vector width. Each target's source file
+// defines these macros and then includes this header once:
+//   LANES            floats per register: 4, 8 or 16
+//   TARGET           function attribute that enables the target's instruction set
+//   ALIGNED_STACK    function attribute that aligns the stack to the register size, on targets
+//                    where spills could otherwise straddle cache lines
+//   ROWS             maximum rows of x per pass over a panel
+//   FULL_ROWS        maximum rows for which the accumulators of all 32 outputs fit in registers;
+//                    with more rows, a panel is processed in two halves
+//   PAIR_ROWS        maximum rows for which two panels' accumulators fit in registers; 0 disables
+//   TURN_ROWS        maximum rows for which several panels are read round-robin; 0 disables
+//   STREAMS          panels read concurrently for small batches, because hardware prefetchers are
+//                    faster with several streams than with one
+//   SIDE_ROWS        maximum rows for which the accumulators of STREAMS panels fit in registers
 //   PREFETCH_INPUTS, PAIR_PREFETCH_INPUTS
-//                    how many inputs ahead a single pass of several rows prefetches weights
-//   PAST_CACHES      1 where vectors can be stored straight to memory, in order after _mm_sfence
-//   DOT, KEEP ...    what lanes_quantized.h needs
-//   LEVEL_KERNELS    the name of the level's table
-// and includes this once. The chains are those of scalar.c, one per lane.
+//                    weight prefetch distance, in inputs, for a single pass of several rows
+//   PAST_CACHES      1 if the target has non-temporal stores, ordered by _mm_sfence
+//   DOT, KEEP ...    see lanes_quantized.h
+//   LEVEL_KERNELS    name of the target's function table
+// Each lane accumulates in the same order as scalar.c.
 #include "kernels.h"
 
 #define FUNCTION static TARGET ALIGNED_STACK
@@ -26,7 +27,7 @@ typedef float lanes_f __attribute__((ext_vector_type(LANES)));
 typedef int32_t lanes_i __attribute__((ext_vector_type(LANES)));
 typedef _Float16 lanes_h __attribute__((ext_vector_type(LANES)));
 typedef uint16_t lanes_u16 __attribute__((ext_vector_type(LANES)));
-// The same, where memory promises no alignment.
+// Unaligned versions of the vector types.
 typedef float loose_f __attribute__((ext_vector_type(LANES), aligned(4)));
 typedef int32_t loose_i __attribute__((ext_vector_type(LANES), aligned(4)));
 typedef _Float16 loose_h __attribute__((ext_vector_type(LANES), aligned(2)));
@@ -64,8 +65,9 @@ INLINE lanes_f exponential(lanes_f x) {
 
 enum { VECTORS = BORED_WIDTH / LANES };
 
-// Where rows take several passes, all of them are done for this many inputs of a panel before the
-// next ones (loop tiling): 8 KiB of weights stay in the first-level cache. Sums continue from y.
+// Cache blocking along the input (K) dimension. When the rows need several passes, all passes
+// finish one stretch of this many inputs before the next begins, so 8 KiB of weights stay in L1.
+// Accumulators are reloaded from y between stretches.
 enum { STRETCH = 128, PAIR_STRETCH = 512, LONG_STRETCH = 1024, TURN = 32 };
 
 #include "lanes_product.h"
@@ -74,9 +76,9 @@ enum { STRETCH = 128, PAIR_STRETCH = 512, LONG_STRETCH = 1024, TURN = 32 };
 #include "lanes_quantized.h"
 #include "lanes_recurrence.h"
 
-// Reads four streams at the same time, for the reason given at STREAMS.
+// Reads four interleaved streams, which suits the hardware prefetcher (see STREAMS).
 FUNCTION uint64_t read_probe(const void *bytes, size_t byte_count) {
-    // Vectors of 32 bytes read faster than wider ones.
+    // 32-byte loads reach a higher bandwidth than wider ones.
     typedef int32_t probe_i
         __attribute__((ext_vector_type(LANES < 8 ? LANES : 8), aligned(4), may_alias));
     enum { PROBE_STREAMS = 4, STEP = 64, PER_STEP = STEP / sizeof(probe_i) };
@@ -98,7 +100,7 @@ FUNCTION uint64_t read_probe(const void *bytes, size_t byte_count) {
     return result;
 }
 
-// Enough sums to hide how long an instruction takes, few enough to leave registers for the rest.
+// Enough accumulators to hide instruction latency without running out of registers.
 enum { PROBE_SUMS = 12, PROBE_STEPS = 256 };
 
 FUNCTION int32_t float_probe(size_t rounds, const int32_t *x) {
@@ -114,7 +116,8 @@ FUNCTION int32_t float_probe(size_t rounds, const int32_t *x) {
     return result;
 }
 
-// No two sums share a product: one would serve both where products and sums are two instructions.
+// Every accumulator gets a distinct product. Otherwise, on targets with separate multiply and add
+// instructions, the compiler would reuse one multiplication.
 enum { PROBE_WEIGHTS = 2, PROBE_ROWS = 4, PROBE_DOTS = PROBE_WEIGHTS * PROBE_ROWS };
 
 FUNCTION int32_t byte_probe(size_t rounds, const int32_t *x) {
@@ -134,7 +137,7 @@ FUNCTION int32_t byte_probe(size_t rounds, const int32_t *x) {
 
 FUNCTION size_t multiply_probe(int is_quantized, size_t rounds, int32_t *result) {
     int32_t x[PROBE_STEPS];
-    // As floats they lie between 0.5 and 1: subnormal ones are very slow on Intel's processors.
+    // These bits are floats between 0.5 and 1. Subnormals are very slow on Intel CPUs.
     for (int i = 0; i < PROBE_STEPS; i++)
         x[i] = ((i * 0x030507 + *result) & 0x3F3F3F) | 0x3F000000;
     *result ^= is_quantized ? byte_probe(rounds, x) : float_probe(rounds, x);

@@ -1,8 +1,8 @@
-// Attention, on vectors of LANES numbers; part of lanes.h.
+// SIMD attention. Included by lanes.h.
 
-/// Scales the scores `begin ..< end`, caps them, and makes them exponentials of their distance to
-/// the largest; returns their sum, with that of the sink, if there is one. `begin` is a multiple of
-/// 16; those before `visible` become 0.
+/// Unnormalized softmax: scales and soft-caps the scores `begin ..< end`, then replaces each with
+/// exp(score - max). Returns the denominator, including the attention sink if there is one. `begin`
+/// is a multiple of 16. Scores before `visible` are masked to 0.
 INLINE float soften_by(
     const int has_cap, const struct bored_attention *a, const float *sink, float *scores,
     size_t begin, size_t visible, size_t end) {
@@ -11,7 +11,7 @@ INLINE float soften_by(
         lanes_f scaled = LOAD(scores + i) * SPLAT(a->scale);
         STORE(scores + i, has_cap ? soft_cap(scaled, a->cap) : scaled);
     }
-    // exp makes zeros of what is infinitely far below: they change no sum.
+    // Mask with -infinity, which exp turns into 0.
     for (size_t i = begin; i < visible; i++) scores[i] = -__builtin_inff();
     for (size_t i = end; i % BORED_LANES; i++) scores[i] = -__builtin_inff();
     lanes_f top = SPLAT(-__builtin_inff());
@@ -42,8 +42,8 @@ INLINE float soften(
                   : soften_by(0, a, sink, scores, begin, visible, end);
 }
 
-/// Rows of weights times the values of the positions `from ..< to`, stretch after stretch: the
-/// chains begin there, or go on where `resume`.
+/// Multiplies attention weights by the values of positions `from ..< to`, one contiguous range at a
+/// time. Accumulates into `y` if `resume` is set, and starts from zero otherwise.
 FUNCTION void rows_by_values(
     const struct bored_attention *a, size_t rows, size_t first, size_t from, size_t to,
     const float *weights, size_t stride, float *y, size_t y_stride, int resume) {
@@ -55,7 +55,7 @@ FUNCTION void rows_by_values(
     }
 }
 
-/// Scores of all rows, then their exponentials, then their sums over the values.
+/// Computes the scores of all rows, their softmax, and the weighted sum of the values.
 FUNCTION void attend(const struct bored_attention *a) {
     size_t rows = a->row_count * a->group_count, shortest, longest;
     size_t key_stride = bored_round_up(a->key_size, BORED_WIDTH);
@@ -69,7 +69,7 @@ FUNCTION void attend(const struct bored_attention *a) {
                 query + (row * a->group_count + g) * key_stride,
                 a->query + row * a->query_stride + g * a->key_size,
                 a->key_size * sizeof(float));
-    // Keys are read from the whole block on in which the first row's view begins.
+    // Keys are read in whole blocks, starting with the block of the first row's first position.
     size_t visible = bored_visible(a, 0, &shortest);
     size_t begin = visible / BORED_WIDTH * BORED_WIDTH;
     bored_visible(a, a->row_count - 1, &longest);
@@ -83,7 +83,7 @@ FUNCTION void attend(const struct bored_attention *a) {
         sums[i] = soften(a, sink, scores + i * stride, begin, own, end);
     }
     for (size_t first = 0; first < a->value_size; first += BORED_WIDTH) {
-        // What all rows see, then for each later row what only it sees: its chains go on.
+        // Accumulate the positions shared by all rows, then each later row's additional positions.
         rows_by_values(
             a, rows, first, visible, shortest, scores, stride, output + first, value_stride, 0);
         for (size_t row = 1; row < a->row_count && longest > shortest; row++) {

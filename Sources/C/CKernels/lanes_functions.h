@@ -1,4 +1,4 @@
-// Functions of single numbers and norms of rows, on vectors of LANES numbers; part of lanes.h.
+// SIMD elementwise functions and normalization. Included by lanes.h.
 
 INLINE lanes_f silu(lanes_f x) { return x / (SPLAT(1.0f) + exponential(-x)); }
 
@@ -46,7 +46,7 @@ INLINE lanes_f soft_cap(lanes_f x, float cap) {
     return (lanes_f)(size | sign) * SPLAT(cap);
 }
 
-/// Writes the sixteen partial sums where the reduction tree reads them.
+/// Stores the 16 partial sums in the order that `bored_sum_lanes` expects.
 INLINE void store_parts(const lanes_f *parts, float *sums) {
     for (int part = 0; part < PARTS; part++) STORE(sums + part * LANES, parts[part]);
 }
@@ -96,7 +96,7 @@ FUNCTION void layer_norm(
         y[i] = __builtin_fmaf((x[i] - mean) * scale, weight[i], bias[i]);
 }
 
-/// One function of every number: `call` of a vector `v`, the last few numbers padded with zeros.
+/// Maps `call`, an expression of the vector `v`, over an array. The tail is padded with zeros.
 #define APPLY(x, count, y, call)                          \
     do {                                                  \
         size_t at = 0;                                    \

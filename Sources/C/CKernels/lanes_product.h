@@ -1,22 +1,21 @@
-// Products with Float16 weights, on vectors of LANES numbers; part of lanes.h.
+// SIMD matmul with Float16 weights. Included by lanes.h.
 
-/// Which cache lines of weights a tile prefetches for each input, from `next` on, so that memory is
-/// read while earlier weights are multiplied.
+/// How much a tile prefetches per input, starting at `next`, to overlap memory reads with compute.
 enum prefetch {
     PREFETCH_NONE,
-    /// One line for two inputs.
+    /// One cache line per two inputs.
     PREFETCH_HALF_LINE,
     PREFETCH_LINE,
-    /// One line of this panel and one of the next.
+    /// One cache line from each of two panels.
     PREFETCH_TWO_PANELS,
-    /// A line that is needed much later: into the second-level cache.
+    /// One cache line into L2, for use much later.
     PREFETCH_FAR_LINE,
 };
 
-/// Chains of `rows` rows and `vectors` vectors of outputs over `count` weights, in registers;
-/// outputs beyond 32 come from other panels, each `panel_stride` halves behind the one before, and
-/// go `output_stride` numbers behind its outputs.
-/// `rows`, `vectors` and `prefetch` are constants at every call, so that loops over them disappear.
+/// The microkernel: accumulates a register tile of `rows` rows by `vectors` output vectors over
+/// `count` inputs. A tile wider than 32 outputs spans several panels, whose weights are
+/// `panel_stride` Float16 elements apart and whose outputs are `output_stride` floats apart.
+/// `rows`, `vectors` and `prefetch` are compile-time constants, so their loops are fully unrolled.
 INLINE void tile(
     const int rows, const int vectors, const uint16_t *weights, size_t panel_stride, size_t count,
     const float *x, size_t x_stride, float *y, size_t y_stride, size_t output_stride, int resume,
@@ -58,7 +57,7 @@ INLINE void tile(
             STORE(y + r * y_stride + v / VECTORS * output_stride + v % VECTORS * LANES, sums[r][v]);
 }
 
-// Where a stretch takes two passes, each prefetches one half of the next stretch.
+// When a panel is split into two halves, each half prefetches half of the next stretch.
 #define TILE_CASE(R)                                                                             \
     case R:                                                                                      \
         if (R <= FULL_ROWS) {                                                                    \
@@ -73,7 +72,7 @@ INLINE void tile(
         }                                                                                        \
         break
 
-/// Up to ROWS rows times one panel; all 32 outputs of each row are written.
+/// Multiplies up to ROWS rows by one panel, and writes all 32 outputs of each row.
 FUNCTION void rows_by_panel(
     size_t rows, const uint16_t *weights, size_t count, const float *x, size_t x_stride, float *y,
     size_t y_stride, int resume) {
@@ -95,7 +94,7 @@ FUNCTION void rows_by_panel(
     }
 }
 
-/// Any number of rows times one panel, in passes of nearly equal size.
+/// Multiplies any number of rows by one panel, in passes of nearly equal size.
 FUNCTION void all_rows_by_panel(
     size_t rows, const uint16_t *weights, size_t count, const float *x, size_t x_stride, float *y,
     size_t y_stride, int resume) {
@@ -109,7 +108,7 @@ FUNCTION void all_rows_by_panel(
     }
 }
 
-/// As above for the last panel of a matrix, of whose 32 outputs `width` exist.
+/// Edge case for a matrix's last panel, which has only `width` of its 32 outputs.
 FUNCTION void narrow_panel(
     size_t rows, const uint16_t *weights, size_t count, const float *x, size_t x_stride, float *y,
     size_t y_stride, size_t width) {
@@ -136,17 +135,17 @@ FUNCTION void narrow_panel(
             PAIR_TILE(R, pass < 2 ? next + pass * distance : NULL, PREFETCH_FAR_LINE);       \
         break
 
-/// Any number of rows times a panel and another, `distance` halves behind it, a stretch of their
-/// inputs after the other. Where there are several passes, the two are neighbours, and the first
-/// two passes prefetch the next stretch, a panel each.
+/// Multiplies any number of rows by two panels that are `distance` Float16 elements apart, one
+/// stretch of inputs at a time. With several passes the panels are adjacent, and the first two
+/// passes each prefetch the next stretch of one panel.
 FUNCTION void rows_by_pair(
     const struct bored_product *p, const uint16_t *weights, size_t distance, float *first,
     size_t output_stride) {
     const size_t x_stride = p->x_stride, y_stride = p->y_stride;
     const uint16_t *next_pair = weights + 2 * distance;
     size_t passes = (p->row_count + PAIR_ROWS - 1) / PAIR_ROWS;
-    // Few passes may read a long stretch from the second-level cache; for more, a short one that
-    // stays in the first-level cache is faster.
+    // With few passes, a long stretch can be reread from L2. With more, a short stretch that stays
+    // in L1 is faster.
     size_t stretch = passes > 3 ? PAIR_STRETCH : LONG_STRETCH;
     for (size_t start = 0; start < p->input_count; start += stretch) {
         size_t left = p->input_count - start, count = left < stretch ? left : stretch;
@@ -174,7 +173,7 @@ FUNCTION void rows_by_pair(
 
 #endif
 
-/// All rows times one panel.
+/// Multiplies all rows by one panel.
 FUNCTION void rows_by_one(const struct bored_product *p, size_t panel) {
     const uint16_t *weights = (const uint16_t *)(p->panels + panel * p->panel_stride);
     float *y = p->y + panel * BORED_WIDTH;
@@ -195,8 +194,8 @@ FUNCTION void rows_by_one(const struct bored_product *p, size_t panel) {
     } while (start < p->input_count);
 }
 
-/// All rows times panels `distance` panels behind each other, from `panel` on: some inputs of each
-/// in turn, so that the hardware prefetches all of them at the same time.
+/// Multiplies all rows by `streams` panels, starting at `panel` and `distance` panels apart. Visits
+/// them round-robin, TURN inputs at a time, so that the hardware prefetches them concurrently.
 FUNCTION void rows_by_turns(
     const struct bored_product *p, size_t panel, size_t streams, size_t distance) {
     for (size_t start = 0; start < p->input_count; start += TURN) {
@@ -219,7 +218,7 @@ FUNCTION void rows_by_turns(
             PREFETCH_NONE);                                                                       \
         break
 
-/// All rows times STREAMS panels `distance` panels behind each other, side by side.
+/// Multiplies all rows by STREAMS panels, `distance` panels apart, in a single register tile.
 FUNCTION void rows_side_by_side(const struct bored_product *p, size_t panel, size_t distance) {
     switch (p->row_count) {
         SIDE_CASE(1);
@@ -230,8 +229,8 @@ FUNCTION void rows_side_by_side(const struct bored_product *p, size_t panel, siz
     }
 }
 
-/// All rows times the panels `begin ..< end` and as many in each of `streams`: as many side by
-/// side as the registers have room for.
+/// Multiplies all rows by the panels `begin ..< end` of each of `streams` streams, interleaving as
+/// many streams as the registers allow.
 FUNCTION void rows_by_streams(
     const struct bored_product *p, size_t begin, size_t end, size_t streams, size_t distance) {
     if (p->row_count <= SIDE_ROWS && streams == STREAMS) {
@@ -257,7 +256,7 @@ FUNCTION void rows_by_streams(
             rows_by_one(p, panel);
 }
 
-// Rows that one pass over two panels serves.
+// Maximum number of rows in one pass over two panels.
 enum { STREAM_ROWS = PAIR_ROWS > 1 ? PAIR_ROWS : 1 };
 
 FUNCTION void multiply(const struct bored_product *p) {
@@ -266,8 +265,8 @@ FUNCTION void multiply(const struct bored_product *p) {
         rows_by_streams(p, begin, end, p->stream_count, p->stream_distance);
         return;
     }
-    // Streams within this part, as far as its panels are whole. Where rows take several passes,
-    // memory keeps up by itself, and two neighbouring panels will do.
+    // Split this range's full panels into streams. When the rows need several passes, the matmul is
+    // compute-bound and pairs of adjacent panels are enough.
     size_t streams = p->row_count <= SIDE_ROWS ? STREAMS : 2, whole = p->output_count / BORED_WIDTH;
     size_t last = end < whole ? end : whole;
     size_t distance = last > begin ? (last - begin) / streams : 0;

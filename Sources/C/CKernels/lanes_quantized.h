@@ -1,20 +1,20 @@
-// Products with quantised weights, on vectors of LANES numbers. A level's file defines
-//   DOT(sum, weights, x)  sum plus the products of a quad, in each lane
-//   BYTES_OFFSET     what DOT wants added to weights that have a sign: 0 or 128
-//   SHORT_SUMS       1 where PRODUCTS(weights, x) of quads of weights below 64 are sums of two in
-//                    16 bits (lanes_s), and WIDEN(sum, products) adds them up in each lane
+// SIMD matmul with quantized weights. A quad is four consecutive inputs. Each target defines:
+//   DOT(sum, weights, x)  adds the dot product of a quad to `sum`, in each lane
+//   BYTES_OFFSET     bias that DOT needs added to signed weights: 0 or 128
+//   SHORT_SUMS       1 if, for weights below 64, PRODUCTS(weights, x) gives pairwise 16-bit sums
+//                    (lanes_s) and WIDEN(sum, products) adds them to each 32-bit lane
 //   LOOK_UP(table, codes)
-//                    bytes below 16 replaced by those of a table, which is repeated every 16 bytes
-//   DOT_SUMS         sums of rows times vectors of outputs that fit the registers together
-//   KEEP(sum)        makes the compiler keep the sum in a register at this point; it would
-//                    otherwise group the products by row and spill what all rows need
+//                    byte shuffle: looks up codes below 16 in a table that repeats every 16 bytes
+//   DOT_SUMS         accumulators (rows times output vectors) that fit in registers
+//   KEEP(sum)        optimization barrier that pins `sum` in a register; without it, the compiler
+//                    reorders the products by row and spills the operands shared by all rows
 //   ROW_STREAMS, PASS_STREAMS
-//                    panels that one row reads side by side, and 2 to DOT_ROWS rows
-//   DOT_PREFETCH     1 where passes prefetch the weights of the next stretch
-//   BYTES_AHEAD      how many bytes ahead a pass of several rows prefetches weights; 0: not at all
+//                    panels read concurrently for one row, and for 2 to DOT_ROWS rows
+//   DOT_PREFETCH     1 if passes prefetch the weights of the next stretch
+//   BYTES_AHEAD      weight prefetch distance, in bytes, for a pass of several rows; 0 disables
 #include "formats.h"
 
-// MARK: reading a panel
+// MARK: decoding a panel
 
 typedef uint32_t lanes_u __attribute__((ext_vector_type(LANES)));
 typedef uint32_t loose_u __attribute__((ext_vector_type(LANES), aligned(1), may_alias));
@@ -23,7 +23,7 @@ typedef uint8_t loose_ub __attribute__((ext_vector_type(LANES), aligned(1)));
 
 #define BYTES(value) ((lanes_u)(uint32_t)(0x01010101u * (value)))
 #define IS_K(format) ((format) == BORED_Q4_K || (format) == BORED_Q5_K)
-/// Scales of a group: Q6_K has one for each half.
+/// Scales per group. Q6_K has one for each half of a group.
 #define HALF_COUNT(format) ((format) == BORED_Q6_K ? 2 : 1)
 
 INLINE lanes_u load_words(const uint8_t *bytes) { return *(const loose_u *)bytes; }
@@ -36,15 +36,15 @@ INLINE lanes_f load_floats(lanes_u whole) {
     return __builtin_convertvector((lanes_i)whole, lanes_f);
 }
 
-/// 2^(exponent - 128), below 2^-126 a subnormal number.
+/// Returns 2^(exponent - 128), which is subnormal below 2^-126.
 INLINE lanes_f load_half_powers(const uint8_t *exponents) {
     lanes_i e = __builtin_convertvector(*(const loose_ub *)exponents, lanes_i);
-    // The bits of the normal number; below 2, of the subnormal one, which are more there.
+    // max() selects the subnormal encoding for e < 2, and the normal encoding otherwise.
     return (lanes_f)__builtin_elementwise_max((e - 1) << 23, (e + 1) << 21);
 }
 
-/// What a block's groups are scaled by: scales [groups * halves][32] and minima [groups][32], each
-/// row `stride` floats from the one before.
+/// Decodes a block header into scales [groups * halves][32] and minima [groups][32], with a row
+/// stride of `stride` floats.
 INLINE void read_head(
     const int format, const uint8_t *block, const int vectors, float *scales, float *minima,
     size_t stride) {
@@ -84,13 +84,13 @@ INLINE void read_head(
     }
 }
 
-/// The upper bits of a quad's weights, moved to where the lower four end. `bits` for each.
+/// Extracts the `bits` high bits of each weight in a quad, and shifts them above the low nibble.
 INLINE lanes_u upper_bits(lanes_u word, int position, int bits) {
     lanes_u moved = position < 4 ? word << (4 - position) : word >> (position - 4);
     return moved & BYTES(bits == 1 ? 0x10 : 0x30);
 }
 
-/// The whole numbers of MXFP4's four bits, with their offset.
+/// Maps 4-bit MXFP4 codes to integers, including BORED_MXFP4_OFFSET.
 INLINE lanes_u look_up(lanes_u codes) {
     lanes_u table;
 #pragma clang loop unroll(full)
@@ -98,7 +98,7 @@ INLINE lanes_u look_up(lanes_u codes) {
     return LOOK_UP(table, codes);
 }
 
-/// The weights of quads 2 * pair and 2 * pair + 1 of a group, for vector v of the panel.
+/// Decodes the weights of quads 2 * pair and 2 * pair + 1 of a group, for output vector v.
 INLINE void read_quads(
     const int format, const uint8_t *group, const int pair, const int v, lanes_u *even,
     lanes_u *odd) {
@@ -125,19 +125,19 @@ INLINE void read_quads(
     }
 }
 
-// MARK: rows times one group of a panel
+// MARK: microkernel for one group
 
-/// Rows of one pass: the more, the less is spent on reading the weights.
+/// Rows per pass. More rows amortize the cost of decoding the weights.
 enum { DOT_ROWS = 6, PAIRS = QUADS / 2 };
 
-/// A row's quad, the second of a pair or the first, in every lane.
+/// Broadcasts the first or second activation quad of a pair to every lane.
 INLINE lanes_i splat_quad(const struct bored_input_group *x, int pair, int second) {
     int32_t quad;
     memcpy(&quad, x->quants + (2 * pair + second) * QUAD, sizeof quad);
     return (lanes_i)quad;
 }
 
-/// A pair of quads of weights, for the `vectors` vectors of outputs from `first_vector` on.
+/// Decodes a pair of weight quads for `vectors` output vectors, starting at `first_vector`.
 INLINE void read_pair(
     const int format, const int vectors, const int first_vector, const uint8_t *group,
     const int pair, lanes_u (*words)[VECTORS]) {
@@ -146,7 +146,7 @@ INLINE void read_pair(
         read_quads(format, group, pair, first_vector + v, &words[0][v], &words[1][v]);
 }
 
-/// What the dots of half a group begin with, so that the weights' offset is taken away.
+/// Returns the initial value of an integer dot product, which cancels the weights' zero point.
 INLINE lanes_i first_dot(const int format, const struct bored_input_group *x, const int half) {
     if (format == BORED_Q4_0) return (lanes_i)(x->minus_all * 8);
     if (format == BORED_MXFP4) return (lanes_i)(x->minus_all * BORED_MXFP4_OFFSET);
@@ -156,8 +156,8 @@ INLINE lanes_i first_dot(const int format, const struct bored_input_group *x, co
     return (lanes_i)0;
 }
 
-/// Adds to the dots of `rows` rows and `vectors` vectors of outputs the products of half a group,
-/// or of a whole one where it has one scale.
+/// Accumulates the integer dot products of `rows` rows by `vectors` output vectors over the inputs
+/// that share a scale: half a group for Q6_K, otherwise a whole group.
 INLINE void add_dots(
     const int format, const int rows, const int vectors, const int first_vector, const int half,
     const uint8_t *group, const struct bored_input_group *x, size_t x_stride,
@@ -182,14 +182,14 @@ INLINE void add_dots(
 }
 
 #if SHORT_SUMS
-/// The same for weights below 64: products are summed in 16 bits first, for as many quads as fit.
+/// Like `add_dots`, for weights below 64: sums as many quads as fit in 16 bits before widening.
 INLINE void add_short_dots(
     const int format, const int rows, const int vectors, const int first_vector, const int half,
     const uint8_t *group, const struct bored_input_group *x, size_t x_stride,
     lanes_i (*dots)[VECTORS]) {
     const int count = PAIRS / HALF_COUNT(format);
-    // Two products of each quad land in one sum: 2 * 127 * 15 * 8, 31 * 4 (MXFP4: 24 * 4) and
-    // 63 * 2 are below 2^15.
+    // Each quad adds two products to a 16-bit sum. 2 * 127 times the largest weight times the
+    // number of quads (15 * 8, 31 * 4, 63 * 2, or 24 * 4 for MXFP4) stays below 2^15.
     const int together = format == BORED_Q6_K ? 1
         : format == BORED_Q5_K || format == BORED_MXFP4 ? 2
                                                         : 4;
@@ -222,8 +222,8 @@ INLINE void add_short_dots(
 }
 #endif
 
-/// Goes on with the chains of `rows` rows and `vectors` vectors of outputs by one group of inputs.
-/// The vectors are those of the panel's group from `first_vector` on.
+/// Adds one group of inputs to the accumulators of `rows` rows by `vectors` output vectors,
+/// starting at output vector `first_vector` of the panel.
 INLINE void group_tile(
     const int format, const int rows, const int vectors, const int first_vector,
     const uint8_t *group, const float *scales, const float *minima,
@@ -260,25 +260,26 @@ INLINE void group_tile(
     }
 }
 
-// MARK: rows times panels
+// MARK: matmul over panels
 
-// Inputs of a stretch: weights of 8 bits have to stay in the first-level cache; those with fewer
-// bits are read slowly enough for the second.
+// Inputs per stretch (cache block). 8-bit weights must stay in L1. Narrower weights are consumed
+// slowly enough to be read from L2.
 enum { BYTES_STRETCH = 512, BITS_STRETCH = 2048 };
 enum { MOST_STREAMS = ROW_STREAMS > PASS_STREAMS ? ROW_STREAMS : PASS_STREAMS };
 
-/// How many bytes ahead weights are prefetched for `rows` rows; -1: not at all.
+/// Returns the weight prefetch distance in bytes for `rows` rows, or -1 for no prefetching.
 INLINE int bytes_ahead(const int format, const int rows) {
     if (BYTES_AHEAD && rows > 1) return BYTES_AHEAD;
-    // Several rows of four bits compute so long that memory would be idle.
+    // With several rows, 4-bit weights take so long to compute that memory would sit idle.
     if (DOT_PREFETCH && (format == BORED_Q4_0 || format == BORED_MXFP4) && rows > 2) return 4096;
-    // The hardware prefetches lines that are read in order; these formats read out of order.
+    // The hardware prefetcher needs sequential reads, and these two formats read out of order.
     return format == BORED_Q5_K || format == BORED_Q6_K ? 0 : -1;
 }
 
-/// Goes on with `rows` rows' chains by `blocks` blocks of a panel, and of as many others as there
-/// are `streams`; they begin where `resume` is 0. Meanwhile prefetches half as many blocks of what
-/// comes after, from `next` on, unless it is null. The first of several passes prefetches its own.
+/// Multiplies `rows` rows by `blocks` blocks of one panel in each of `streams` streams. Accumulates
+/// into `y` if `resume` is set, and starts from zero otherwise. Unless `next` is null, also
+/// prefetches half as many blocks from there. The first of several passes prefetches its own
+/// weights.
 INLINE void rows_by_blocks(
     const int format, const int rows, const int streams, const struct bored_product *p,
     const uint8_t *panel, size_t blocks, const struct bored_input_group *x, float *y,
@@ -308,7 +309,7 @@ INLINE void rows_by_blocks(
         const uint8_t *group = panel + shape->head_bytes;
         for (size_t g = 0; g < per_block; g++, x++, group += shape->group_bytes) {
             if (DOT_PREFETCH && next) {
-                // Into the second-level cache: it is needed much later.
+                // Prefetch into L2, because these weights are needed much later.
 #pragma clang loop unroll(full)
                 for (size_t line = 0; line < shape->group_bytes / 2; line += 64)
                     __builtin_prefetch(next + line, 0, 2);
@@ -350,8 +351,9 @@ INLINE void rows_by_blocks(
             format, R, 1, p, from, count, x, y, width, start > 0, pass == 0, next); \
         break
 
-/// All rows times one panel, in passes of nearly equal size. Where there are several, a stretch of
-/// the panel stays in a cache until all rows are done, and the first two prefetch the next.
+/// Multiplies all rows by one panel, in passes of nearly equal size. With several passes, each
+/// stretch of the panel stays in cache until all rows are done, and the first two passes prefetch
+/// the next stretch.
 INLINE void rows_by_quantized_panel(
     const int format, const struct bored_product *p, const uint8_t *panel, float *first,
     size_t width) {
@@ -391,7 +393,7 @@ INLINE void rows_by_quantized_panel(
             BORED_WIDTH, 0, 1, NULL);                                                      \
         break
 
-/// Few rows times whole panels, one in each of the product's streams.
+/// Multiplies a few rows by one full panel from each of the matmul's streams.
 INLINE void rows_by_quantized_streams(
     const int format, const struct bored_product *p, const uint8_t *from, float *y) {
     size_t blocks = p->input_count / bored_shapes[format].block_inputs;
@@ -447,7 +449,7 @@ static void multiply_quantized(const struct bored_product *p) {
     }
 }
 
-// MARK: rounding rows to 8 bits
+// MARK: activation quantization
 
 FUNCTION void quantize(const float *x, size_t count, struct bored_input_group *groups) {
     enum { PARTS_OF_GROUP = GROUP / LANES };
@@ -468,7 +470,7 @@ FUNCTION void quantize(const float *x, size_t count, struct bored_input_group *g
         lanes_i sums[2] = {0};
 #pragma clang loop unroll(full)
         for (int part = 0; part < PARTS_OF_GROUP; part++) {
-            // The low bits of the shifted number are the nearest whole number.
+            // Adding 1.5 * 2^23 leaves the nearest integer in the low mantissa bits.
             lanes_f shifted = LOAD(x + part * LANES) * factor + SPLAT(BORED_ROUNDING);
             lanes_i whole = (lanes_i)shifted - (lanes_i)0x4B400000;
             *(loose_b *)(groups->quants + part * LANES) =

@@ -1,7 +1,8 @@
-// Layers that keep a state, on vectors of LANES numbers; part of lanes.h.
+// SIMD kernels for recurrent layers. Included by lanes.h.
 
-/// `vectors` neighbouring columns of a head's matrix read one row and are corrected by it. With
-/// `past_caches` they are written straight to memory, which spares reading their lines first.
+/// Applies one position's delta rule update to `vectors` * LANES adjacent columns of a head's
+/// state. `past_caches` selects non-temporal stores, which avoid reading the destination cache
+/// lines.
 INLINE void delta_columns(
     const int vectors, const int past_caches, const struct bored_delta *d, size_t row,
     size_t column, const float *before) {
@@ -38,13 +39,14 @@ INLINE void delta_row(
     size_t column = 0;
     for (; column + BORED_WIDTH <= d->size; column += BORED_WIDTH)
         delta_columns(VECTORS, past_caches, d, row, column, before);
-    // Sizes are multiples of 16.
+    // The size is a multiple of 16, so the remainder is 0 or 16 columns.
     if (column < d->size) delta_columns(PARTS, past_caches, d, row, column, before);
 }
 
 FUNCTION void delta(const struct bored_delta *d) {
 #if PAST_CACHES
-    // What a single row leaves is read by the next step, after the weights of all layers.
+    // Bypass the cache when decoding one token: the state is not read again until the next step,
+    // after the weights of all layers have passed through the cache.
     if (d->row_count == 1 && (uintptr_t)d->after % sizeof(lanes_f) == 0) {
         delta_row(1, d, 0, d->before);
         _mm_sfence();

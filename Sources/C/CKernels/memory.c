@@ -7,7 +7,7 @@
 
 enum { HUGE_PAGE = 2 << 20 };
 
-// Below this, huge pages would waste more memory than they save time.
+// Below this size, huge pages are not worth the memory they waste.
 enum { LARGE = 2 * HUGE_PAGE };
 
 void *bored_allocate(size_t byte_count) {
@@ -27,7 +27,7 @@ void *bored_allocate(size_t byte_count) {
     char *aligned = mapping + skipped;
     munmap(aligned + length, HUGE_PAGE - skipped);
 #ifdef MADV_HUGEPAGE
-    // What the last one would hold in vain is not taken.
+    // Leave a partial tail in small pages, so that it does not waste most of a huge page.
     madvise(aligned, byte_count / HUGE_PAGE * HUGE_PAGE, MADV_HUGEPAGE);
 #endif
     return aligned;

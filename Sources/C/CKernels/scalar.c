@@ -1,7 +1,7 @@
-// The reference: exact-1 as plainly as C can say it. Every other level is tested against this one.
+// The scalar reference implementation of exact-1. Every SIMD target is tested against it.
 #include "formats.h"
 
-/// Exact. The multiplication makes subnormal halves normal; infinity and NaN keep their meaning.
+/// Exact conversion. The multiplication normalizes subnormals; infinities and NaN are preserved.
 static float float_from_half(uint16_t half) {
     uint32_t magnitude = half & 0x7FFFu;
     uint32_t sign = (uint32_t)(half & 0x8000u) << 16;
@@ -19,7 +19,7 @@ static uint16_t half_from_float(float value) {
     if (magnitude > 0x7F800000u) return 0x7E00u;
     if (magnitude >= 0x477FF000u) return sign | 0x7C00u;
     if (magnitude < 0x38800000u) {
-        // Adding one half leaves the subnormal's bits, rounded to even, at the low end.
+        // Adding 0.5 leaves the Float16 subnormal, rounded to even, in the low mantissa bits.
         float shifted = bored_float_of_bits(magnitude) + 0.5f;
         return sign | (uint16_t)(bored_bits_of_float(shifted) - 0x3F000000u);
     }
@@ -41,7 +41,7 @@ static float exponential(float x) {
     p = __builtin_fmaf(p, r, BORED_EXP_2);
     p = __builtin_fmaf(p, r, 1.0f);
     p = __builtin_fmaf(p, r, 1.0f);
-    // Two steps, so that results below the normal range are rounded once, by the second.
+    // Scale in two steps, so that a subnormal result is rounded only once, in the second step.
     int32_t exponent = (int32_t)(bored_bits_of_float(shifted) - 0x4B400000u);
     int32_t first = exponent >> 1, second = exponent - first;
     p = p * bored_float_of_bits((uint32_t)(first + 127) << 23);
@@ -84,7 +84,7 @@ static float soft_cap(float x, float cap) {
     return __builtin_copysignf((1.0f - e) / (1.0f + e), share) * cap;
 }
 
-/// Goes on with the chains of 32 outputs: sums[lane] = x[i] * weights[i][lane] + sums[lane].
+/// Accumulates 32 outputs in input order: sums[lane] = x[i] * weights[i][lane] + sums[lane].
 static void chain(const uint16_t *weights, const float *x, size_t count, float *sums) {
     for (size_t i = 0; i < count; i++)
         for (size_t lane = 0; lane < BORED_WIDTH; lane++)
@@ -123,7 +123,7 @@ static void quantize(const float *x, size_t count, struct bored_input_group *gro
         }
         float highest = bored_float_of_bits(largest), factor = 127.0f / highest;
         for (size_t i = 0; i < GROUP; i++) {
-            // Adding 1.5 * 2^23 rounds to a whole number, ties to even.
+            // Adding 1.5 * 2^23 rounds to an integer, ties to even.
             float rounded = (from[i] * factor + BORED_ROUNDING) - BORED_ROUNDING;
             to->quants[i] = (int8_t)rounded;
             to->minus_all -= (int8_t)rounded;
@@ -134,7 +134,7 @@ static void quantize(const float *x, size_t count, struct bored_input_group *gro
     }
 }
 
-/// Goes on with the chain of one output by one group of inputs.
+/// Adds one group of inputs to the accumulator of one output.
 static float chain_group(
     int format, const struct bored_group *weights, const struct bored_input_group *x, float sum) {
     int32_t dots[2] = {0};
@@ -167,8 +167,8 @@ static void multiply_quantized(const struct bored_product *p) {
     }
 }
 
-/// Turns the scores `begin ..< end` into exponentials of their distance to the largest; returns
-/// their sum, with that of the sink, if there is one.
+/// Unnormalized softmax: replaces the scores `begin ..< end` with exp(score - max). Returns the
+/// denominator, including the attention sink if there is one.
 static float soften(
     const struct bored_attention *a, const float *sink, float *scores, size_t begin, size_t end) {
     float highest = -__builtin_inff();
@@ -319,7 +319,7 @@ static void delta(const struct bored_delta *d) {
 }
 
 static void convolve(const struct bored_convolution *c) {
-    // From the last row on: earlier ones are still read.
+    // Iterate backward, because each row needs the original values of earlier rows.
     for (size_t row = c->row_count; row-- > 0;)
         for (size_t i = c->begin; i < c->end; i++) {
             float sum = 0;

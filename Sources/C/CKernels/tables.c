@@ -1,6 +1,6 @@
-// Sine, cosine and powers in double, for rotary tables, which are made once and rounded to Float32.
-// The order of operations, fused ones among them, is exact-1's (Protocol.md): Swift's
-// `ExactMath` has other functions, whose operations are not fused.
+// Double-precision sine, cosine and power for RoPE tables, which are computed once and rounded to
+// Float32. exact-1 (Protocol.md) fixes the order of operations and which of them are fused. The
+// functions in Swift's `ExactMath` are different and do not use fused operations.
 #include "kernels.h"
 
 // pi/2 in three parts; the first two have 33 and 31 bits, so n times each is exact for n < 2^20.

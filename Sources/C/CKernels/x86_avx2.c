@@ -1,4 +1,4 @@
-// Sixteen registers of eight floats: two rows of 32 outputs, or six of 16.
+// AVX2 target. Its 16 registers of 8 floats fit a tile of 2 rows by 32 outputs, or 6 by 16.
 #if defined(__x86_64__)
 #include <immintrin.h>
 
@@ -29,14 +29,14 @@ typedef int16_t lanes_s __attribute__((ext_vector_type(16)));
 #define PRODUCTS(weights, x) ((lanes_s)_mm256_maddubs_epi16((__m256i)(weights), (__m256i)(x)))
 #define WIDEN(sum, products) \
     ((sum) + (lanes_i)_mm256_madd_epi16((__m256i)(products), _mm256_set1_epi16(1)))
-// Bytes with a sign are multiplied as magnitudes of the weights times x with the weights' signs:
-// two products of 128 * 127 fit 16 bits.
+// maddubs needs one unsigned operand, so multiply |weights| by x with the weights' signs applied.
+// Two products of 128 * 127 fit in 16 bits.
 #define DOT(sum, weights, x)                                 \
     WIDEN(                                                   \
         sum, PRODUCTS(                                       \
                  _mm256_abs_epi8((__m256i)(weights)),        \
                  _mm256_sign_epi8((__m256i)(x), (__m256i)(weights))))
-// The most of them in a second: without widening, which one sum of several products needs once.
+// The peak throughput benchmark skips widening, which a matmul does only once per several products.
 #define PROBE_DOT(sum, weights, x) ((lanes_i)((lanes_s)(sum) + PRODUCTS(weights, x)))
 #include "lanes.h"
 #endif

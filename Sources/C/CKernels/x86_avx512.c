@@ -1,4 +1,4 @@
-// AVX-512 with VNNI's instruction for bytes, whose weights have no sign.
+// AVX-512 target with VNNI. Its byte dot product (vpdpbusd) takes the weights as unsigned.
 #if defined(__x86_64__)
 #include "x86_avx512.h"
 

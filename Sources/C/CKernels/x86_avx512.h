@@ -1,5 +1,5 @@
-// What both levels of AVX-512 share. Thirty-two registers of sixteen floats: twelve rows of 32
-// outputs, or seven of 64, whose inputs products take from memory.
+// Parameters shared by both AVX-512 targets. Their 32 registers of 16 floats fit a tile of 12 rows
+// by 32 outputs, or 7 by 64 with the activations as memory operands.
 #include <immintrin.h>
 
 #define LANES 16

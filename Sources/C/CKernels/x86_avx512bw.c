@@ -1,4 +1,4 @@
-// AVX-512 without VNNI (Skylake's servers): bytes are multiplied as with AVX2, twice as wide.
+// AVX-512 target without VNNI (Skylake servers). Uses the AVX2 byte dot product at twice the width.
 #if defined(__x86_64__)
 #include "x86_avx512.h"
 
@@ -14,7 +14,7 @@ typedef int16_t lanes_s __attribute__((ext_vector_type(32)));
 #define PRODUCTS(weights, x) ((lanes_s)_mm512_maddubs_epi16((__m512i)(weights), (__m512i)(x)))
 #define WIDEN(sum, products) \
     ((sum) + (lanes_i)_mm512_madd_epi16((__m512i)(products), _mm512_set1_epi16(1)))
-// There is no instruction that passes signs on: x is negated where the weights are below zero.
+// AVX-512 has no vpsignb, so a masked subtraction negates x wherever the weight is negative.
 #define DOT(sum, weights, x)                                                \
     WIDEN(                                                                  \
         sum, PRODUCTS(                                                      \

@@ -14,10 +14,10 @@
 #include <unistd.h>
 
 enum { batch_count = 64 };
-// What the kernel takes as one group at most: datagrams (UDP_MAX_SEGMENTS was 64 at first), bytes.
+// Maximum datagrams and bytes per GSO batch. UDP_MAX_SEGMENTS is 64 on older kernels.
 enum { group_count = 48, group_bytes = 65000 };
 
-// Linux's numbers, which older headers lack (udp(7)).
+// UDP_SEGMENT and UDP_GRO (udp(7)), which older headers do not define.
 enum { udp_segment = 103, udp_group = 104 };
 
 static uint64_t load_big_endian(const uint8_t *bytes) {
@@ -84,7 +84,7 @@ int bored_udp_open(const bored_address *address, int buffer_bytes) {
     int ipv4 = is_ipv4(address), off = 0, on = 1;
     int fd = socket(ipv4 ? AF_INET : AF_INET6, SOCK_DGRAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd < 0) return -errno;
-    // Smaller buffers than asked for are no error: the kernel caps them.
+    // The kernel may cap the buffer sizes, which is not an error.
     setsockopt(fd, SOL_SOCKET, SO_RCVBUF, &buffer_bytes, sizeof buffer_bytes);
     setsockopt(fd, SOL_SOCKET, SO_SNDBUF, &buffer_bytes, sizeof buffer_bytes);
     if (!ipv4 && setsockopt(fd, IPPROTO_IPV6, IPV6_V6ONLY, &off, sizeof off) < 0)
@@ -93,9 +93,10 @@ int bored_udp_open(const bored_address *address, int buffer_bytes) {
     // DF bit a narrower IPv4 tunnel fragments them, even where ICMP is filtered.
     int fragmentable = IP_PMTUDISC_DONT;
     setsockopt(fd, IPPROTO_IP, IP_MTU_DISCOVER, &fragmentable, sizeof fragmentable);
-    // Kernels before 5.0 don't know it, and then give each datagram alone.
+    // Kernels before 5.0 lack UDP_GRO, and deliver each datagram separately.
     setsockopt(fd, IPPROTO_UDP, udp_group, &on, sizeof on);
-    // Behind a wildcard the kernel would choose the source of an answer: not always what was asked.
+    // On a wildcard socket, record each destination address so that replies can be sent from it.
+    // The kernel might otherwise choose a different source address.
     if (is_unspecified(address))
         setsockopt(fd, ipv4 ? IPPROTO_IP : IPPROTO_IPV6, ipv4 ? IP_PKTINFO : IPV6_RECVPKTINFO, &on,
                    sizeof on);
@@ -116,8 +117,8 @@ typedef union {
     struct cmsghdr aligned;
 } control;
 
-// Reads what comes beside the data: the size of each datagram of a group (0 where there is only
-// one), and the address of this machine that they were sent to (zeros where the kernel is silent).
+// Parses the ancillary data. Returns the GRO segment size, or 0 for a single datagram. Stores the
+// local destination address in `own`, or zeros if the kernel did not report it.
 static int read_control(struct msghdr *header, bored_address *own) {
     int size = 0;
     memset(own, 0, sizeof *own);
@@ -168,7 +169,8 @@ int bored_udp_receive(int fd, uint8_t *slab, int stride, int32_t *sizes, int32_t
     return count;
 }
 
-// How many datagrams from `first` on go as one group: to one target, of one size but for the last.
+// Returns how many datagrams, starting at `first`, fit one GSO batch. They must have the same
+// destination and the same size, except that the last may be shorter.
 static int group_length(const int32_t *sizes, const bored_address *targets, int first, int count) {
     int length = 1, bytes = sizes[first];
     while (first + length < count && length < group_count) {
@@ -195,7 +197,7 @@ static void add_control(struct msghdr *header, control *buffer, int level, int t
     memcpy(CMSG_DATA(c), data, size);
 }
 
-// Says which of this machine's addresses a message leaves from.
+// Sets the source address of a message.
 static void add_source(struct msghdr *header, control *buffer, int ipv4, const bored_address *own) {
     if (ipv4) {
         struct in_pktinfo info = {.ipi_spec_dst.s_addr = htonl((uint32_t)own->low)};
@@ -220,7 +222,7 @@ int bored_udp_send(int fd, int ipv4, int in_groups, const uint8_t *slab, int str
     memset(messages, 0, sizeof messages[0] * (size_t)count);
     memset(controls, 0, sizeof controls[0] * (size_t)count);
     int filled = 0, next = 0;
-    // An IPv4 socket can't reach an IPv6 target: send what stands before it.
+    // An IPv4 socket cannot reach an IPv6 destination, so stop at the first one.
     while (next < count && (!ipv4 || is_ipv4(&targets[next]))) {
         struct msghdr *header = &messages[filled].msg_hdr;
         int length = in_groups ? group_length(sizes, targets, next, count) : 1;
@@ -277,7 +279,8 @@ int bored_resolve(const char *host, uint16_t port, bored_address *addresses, int
     return count;
 }
 
-// Whether a default route leads over this interface (proc_net(5), and the kernel's ipv6_route).
+// Returns whether a default route uses this interface (see proc_net(5) and the kernel's
+// ipv6_route).
 static int has_default_route(const char *interface) {
     char line[512], name[64];
     unsigned target, mask;
@@ -296,7 +299,7 @@ static int has_default_route(const char *interface) {
     return found;
 }
 
-// Docker, libvirt and others make bridges that lead nowhere but to this machine's own guests.
+// Docker, libvirt and others create bridges that reach only local containers and VMs.
 static int is_bridge(const char *interface) {
     char path[64 + IF_NAMESIZE];
     snprintf(path, sizeof path, "/sys/class/net/%s/bridge", interface);
@@ -337,10 +340,10 @@ int bored_interfaces(uint16_t port, bored_address *addresses, uint8_t *kinds, in
     int count = 0;
     for (struct ifaddrs *entry = list; entry && count < capacity; entry = entry->ifa_next) {
         if (!entry->ifa_addr || !(entry->ifa_flags & IFF_UP)) continue;
-        // Its cable is out, or its Wi-Fi away.
+        // Skip interfaces without carrier: an unplugged cable or disconnected Wi-Fi.
         if (!(entry->ifa_flags & IFF_RUNNING)) continue;
         if (!from_socket(entry->ifa_addr, &addresses[count])) continue;
-        // A link-local address means nothing without its interface.
+        // Skip link-local addresses, which are unusable without a scope ID.
         if (addresses[count].high >> 54 == 0xFE80 >> 6) continue;
         const bored_address *source = &sources[is_ipv4(&addresses[count])];
         int is_preferred = !(entry->ifa_flags & IFF_LOOPBACK)
@@ -364,8 +367,9 @@ int bored_interfaces_watch(void) {
     return fd;
 }
 
-// Routers and container hosts change such routes all the time. VPNs override the default route
-// with prefixes of one to three bits.
+// Returns whether a message is about a route to a specific network. Routers and container hosts
+// change those constantly. Prefixes of one to three bits do not count, because VPNs use them to
+// override the default route.
 static int is_specific_route(const struct nlmsghdr *message) {
     return (message->nlmsg_type == RTM_NEWROUTE || message->nlmsg_type == RTM_DELROUTE)
         && message->nlmsg_len >= NLMSG_LENGTH(sizeof(struct rtmsg))

@@ -26,7 +26,8 @@ uint32_t bored_event_count_value(const bored_event_count *count) {
 
 void bored_event_count_advance(bored_event_count *count) {
     __atomic_add_fetch(&count->value, 1, __ATOMIC_SEQ_CST);
-    // Sequential order on both words: either this sees the waiter, or the waiter sees the value.
+    // Both words use seq_cst, so either this thread sees the waiter or the waiter sees the new
+    // value.
     if (__atomic_load_n(&count->waiting, __ATOMIC_SEQ_CST) > 0)
         syscall(SYS_futex, &count->value, FUTEX_WAKE_PRIVATE, INT_MAX, NULL, NULL, 0);
 }

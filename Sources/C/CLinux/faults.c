@@ -1,4 +1,4 @@
-// A page of a mapped file that can't be read comes as SIGBUS, in whichever thread wants it.
+// Handles SIGBUS, which a thread receives when it touches an unreadable page of a mapped file.
 #include "CLinux.h"
 
 #include <signal.h>
@@ -6,7 +6,8 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-// A signal's handler may take no lock. A place is free while its size is 0.
+// The table of guarded mappings is lock-free, because a signal handler reads it. An entry is free
+// while its size is 0.
 enum { guarded_count = 4096 };
 static struct {
     _Atomic uintptr_t start;
@@ -20,7 +21,7 @@ static void handle(int number, siginfo_t *fault, void *context) {
         uintptr_t start = guarded[place].start;
         size_t size = guarded[place].size;
         if (!start || (uintptr_t)fault->si_addr - start >= size) continue;
-        // Before the zeros: whoever reads one has to find the mark.
+        // Set the flag before mapping zero pages, so that any thread that reads zeros also sees it.
         guarded[place].is_lost = 1;
         int flags = MAP_PRIVATE | MAP_ANONYMOUS | MAP_FIXED;
         if (mmap((void *)start, size, PROT_READ, flags, -1, 0) != MAP_FAILED) return;

@@ -18,7 +18,7 @@ static int failed(int fd) {
     return -error;
 }
 
-// A path may be longer than sun_path: the folder is named by its open descriptor instead.
+// The path may be too long for sun_path, so refer to the directory through /proc/self/fd.
 static int local_name(const char *folder, const char *name, struct sockaddr_un *address) {
     int directory = open(folder, O_PATH | O_DIRECTORY | O_CLOEXEC);
     if (directory < 0) return -errno;
@@ -39,11 +39,11 @@ int bored_local_listen(const char *folder, const char *name) {
     if (directory < 0) return directory;
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
     if (fd < 0) return failed(directory);
-    // One left by a process that was killed; whoever listens holds the folder's lock.
+    // Remove any stale socket. This is safe because a listener holds the directory's lock.
     unlink(address.sun_path);
     int status = bind(fd, (struct sockaddr *)&address, sizeof address);
-    // Nobody can connect before it listens. The mask of modes would do it in one step, but it is
-    // the whole process's: files that other threads make meanwhile would get it, too.
+    // chmod is race-free here, because nobody can connect before listen. umask is process-wide, and
+    // would also affect files that other threads create.
     if (status == 0) status = chmod(address.sun_path, 0600);
     if (status == 0) status = listen(fd, 8);
     if (status < 0) {
@@ -61,7 +61,7 @@ int bored_local_connect(const char *folder, const char *name) {
     if (directory < 0) return directory;
     int fd = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (fd < 0) return failed(directory);
-    // A peer that hangs must not hang whoever asks it.
+    // Set timeouts, so that a hung server cannot hang the client.
     struct timeval patience = {.tv_sec = 2};
     setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof patience);
     setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &patience, sizeof patience);
@@ -84,8 +84,9 @@ int bored_file_bypass_cache(int fd, int bypasses) {
 }
 
 void bored_thread_background(void) {
-    // Both are per thread on Linux, and neither can fail downwards. Under SCHED_IDLE whoever wakes
-    // up takes the core at once; the nice value is what /proc/stat counts apart.
+    // On Linux both settings are per thread, and lowering them cannot fail. SCHED_IDLE lets any
+    // waking thread preempt this one at once; the nice value makes /proc/stat count its time
+    // separately.
     struct sched_param none = {0};
     sched_setscheduler(0, SCHED_IDLE, &none);
     setpriority(PRIO_PROCESS, 0, 19);

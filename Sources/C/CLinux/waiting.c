@@ -37,7 +37,7 @@ int bored_event_open(void) {
 
 void bored_event_ring(int fd) {
     uint64_t one = 1;
-    // Fails only when the counter is full, and then the event is rung already.
+    // The write fails only if the counter is full, in which case the event is already signaled.
     ssize_t ignored = write(fd, &one, sizeof one);
     (void)ignored;
 }
@@ -66,7 +66,8 @@ static int poll_once(int poll, struct epoll_event *events, int capacity, uint64_
         .tv_nsec = (long)(nanoseconds % UINT64_C(1000000000)),
     };
     int count = epoll_pwait2(poll, events, capacity, &time, NULL);
-    // Older kernels and some sandboxes know only milliseconds; rounding up never fires early.
+    // Older kernels and some sandboxes lack epoll_pwait2. Fall back to milliseconds, rounded up so
+    // that the timeout never fires early.
     if (count >= 0 || (errno != ENOSYS && errno != EPERM)) return count;
     uint64_t milliseconds = nanoseconds / 1000000 + 1;
     return epoll_wait(poll, events, capacity,
@@ -99,13 +100,13 @@ int bored_signals_open(void) {
     sigemptyset(&action.sa_mask);
     sigaction(SIGTERM, &action, NULL);
     sigaction(SIGINT, &action, NULL);
-    // The terminal was closed; nohup(1) has it ignored, and it stays so.
+    // Handle SIGHUP (terminal closed) too, unless it is already ignored, as under nohup(1).
     struct sigaction before;
     sigaction(SIGHUP, NULL, &before);
     if (before.sa_handler != SIG_IGN) sigaction(SIGHUP, &action, NULL);
     action.sa_handler = SIG_IGN;
     sigaction(SIGPIPE, &action, NULL);
-    // Whoever started this process may have blocked them, and a mask is inherited.
+    // The signal mask is inherited, and the parent may have blocked these signals.
     sigset_t wanted;
     sigemptyset(&wanted);
     sigaddset(&wanted, SIGTERM);

@@ -2,7 +2,7 @@
 
 #pragma clang diagnostic ignored "-Wc23-extensions"
 
-// The compiler reads the file itself, so a change of the model builds again on its own.
+// #embed makes the model a build dependency, so changing the file triggers a rebuild.
 _Alignas(64) static const unsigned char model[] = {
 #embed "model/boredling.gguf"
 };

@@ -17,7 +17,7 @@ static uint64_t big_endian(const uint8_t *bytes) {
     return value;
 }
 
-// Whether it is an address that others in the network can use.
+// Converts a socket address, and returns whether other hosts on the network can use it.
 static int read_address(const struct sockaddr *name, bored_address *address) {
     memset(address, 0, sizeof *address);
     if (name->sa_family == AF_INET) {
@@ -34,7 +34,7 @@ static int read_address(const struct sockaddr *name, bored_address *address) {
 
 int bored_links(bored_link *links, int capacity) {
     const unsigned wanted = IFF_UP | IFF_RUNNING | IFF_MULTICAST;
-    // A tunnel has no neighbours.
+    // Tunnels have no on-link neighbors.
     const unsigned others = IFF_LOOPBACK | IFF_POINTOPOINT;
     struct ifaddrs *list;
     if (getifaddrs(&list) < 0) return -errno;
@@ -76,13 +76,13 @@ static int open_ipv4(int index, int is_member) {
         inet_pton(AF_INET, "224.0.0.251", &group.imr_multiaddr);
         name.sin_addr = group.imr_multiaddr;
         name.sin_port = htons(multicast_dns_port);
-        // What is said on other links belongs to their sockets.
+        // Turn off IP_MULTICAST_ALL, so that this socket receives only its own interface's traffic.
         if (set(fd, SOL_SOCKET, SO_REUSEADDR, 1) < 0 || set(fd, SOL_SOCKET, SO_REUSEPORT, 1) < 0
             || set(fd, IPPROTO_IP, IP_MULTICAST_ALL, 0) < 0
             || setsockopt(fd, IPPROTO_IP, IP_ADD_MEMBERSHIP, &group, sizeof group) < 0)
             return close_with_error(fd);
     }
-    // Bound to the group, it takes nothing that is meant for another program of this port.
+    // Binding to the group address avoids taking unicast packets from other programs on this port.
     if (bind(fd, (struct sockaddr *)&name, sizeof name) < 0) return close_with_error(fd);
     return fd;
 }
@@ -101,7 +101,7 @@ static int open_ipv6(int index, int is_member) {
         name.sin6_addr = group.ipv6mr_multiaddr;
         name.sin6_port = htons(multicast_dns_port);
         name.sin6_scope_id = (uint32_t)index;
-        // Older kernels do without: the group belongs to one link anyway.
+        // Older kernels lack this option, which is harmless because the group is link-scoped.
         set(fd, IPPROTO_IPV6, IPV6_MULTICAST_ALL, 0);
         if (set(fd, SOL_SOCKET, SO_REUSEADDR, 1) < 0 || set(fd, SOL_SOCKET, SO_REUSEPORT, 1) < 0
             || setsockopt(fd, IPPROTO_IPV6, IPV6_ADD_MEMBERSHIP, &group, sizeof group) < 0)
@@ -113,7 +113,7 @@ static int open_ipv6(int index, int is_member) {
 
 int bored_link_open(int index, int is_ipv4, int is_member) {
     int fd = is_ipv4 ? open_ipv4(index, is_member) : open_ipv6(index, is_member);
-    // Answers go to neighbours alone, whatever a question says of where it comes from.
+    // Send responses only to on-link hosts, even if a query has a forged source address.
     if (fd >= 0 && set(fd, SOL_SOCKET, SO_DONTROUTE, 1) < 0) return close_with_error(fd);
     return fd;
 }

@@ -1,7 +1,7 @@
-// Texts as QR codes by libqrencode.
+// QR code generation with libqrencode.
 //
-// The library is loaded when it is first needed: linked in, it would make every command of the
-// program start later. All of this is a header, so that nothing is linked.
+// The library is loaded with dlopen on first use, because linking it would slow the startup of
+// every command. This module is header-only, so nothing is linked.
 #ifndef BORED_CQRCODE_H
 #define BORED_CQRCODE_H
 
@@ -12,9 +12,9 @@
 
 enum { bored_qr_code_width_limit = 177 };
 
-// Writes a byte for each module of a square, line by line: 1 for a dark one. Returns its width, or
-// 0 where the text is too long or libqrencode isn't installed. Letters become capital ones, of
-// which more have room. `modules` has room for the widest.
+// Encodes `text` as a QR code, with one byte per module in row-major order (1 is dark). Returns the
+// width, or 0 if the text is too long or libqrencode is not installed. Letters are uppercased,
+// which encodes more compactly. `modules` must have room for the largest QR code.
 static inline int bored_qr_code(const char *text, uint8_t *modules) {
     void *library = dlopen("libqrencode.so.4", RTLD_NOW | RTLD_LOCAL);
     if (!library) return 0;

@@ -1,5 +1,5 @@
-// A router multicasts these when it has restarted or has a new public address: RFC 6886 section
-// 3.2.1 for NAT-PMP, RFC 6887 section 14.1.3 for PCP.
+// Listens for the announcements that a router multicasts after a restart or a change of public
+// address: RFC 6886 section 3.2.1 for NAT-PMP, RFC 6887 section 14.1.3 for PCP.
 #include "CRouter.h"
 
 #include <arpa/inet.h>
@@ -10,11 +10,12 @@
 
 enum {
     client_port = 5350,
-    // Both protocols start with their version and the response to opcode 0.
+    // In both protocols, an announcement starts with the version and the response code for opcode
+    // 0.
     natpmp_version = 0,
     pcp_version = 2,
     announcement = 128,
-    // Anything beyond this waits for the next call.
+    // Maximum datagrams read per call.
     read_limit = 64,
 };
 

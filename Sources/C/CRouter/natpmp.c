@@ -8,12 +8,12 @@
 #include <sys/socket.h>
 
 enum {
-    // A router is a millisecond away. The library would go on asking for two minutes.
+    // The router is about a millisecond away, but libnatpmp would keep retrying for two minutes.
     patience_milliseconds = 1800,
 };
 
-// The first default route, which is the one that the kernel prefers (proc_net(5)); 0 where there is
-// none. The library would look at the network of the process's first thread instead of this one's.
+// Returns the gateway of the first default route, which the kernel prefers (proc_net(5)), or 0 if
+// there is none. libnatpmp would use the main thread's network namespace instead of this thread's.
 static in_addr_t gateway(void) {
     char line[256];
     unsigned target, hop, mask;
@@ -34,14 +34,14 @@ int bored_route_find(bored_route *route) {
     int status = initnatpmp(&session, 1, htonl(route->router));
     struct sockaddr_in own = {0};
     socklen_t size = sizeof own;
-    // The socket is connected to the router, so that the kernel has chosen this machine's address.
+    // The socket is connected to the router, so the kernel has already chosen the source address.
     if (status == 0) status = getsockname(session.s, (struct sockaddr *)&own, &size);
     if (session.s >= 0) closenatpmp(&session);
     route->own = ntohl(own.sin_addr.s_addr);
     return status == 0 ? 0 : -1;
 }
 
-// Waits for the answer to the request that was sent last.
+// Waits for the response to the most recent request.
 static int answer(natpmp_t *session, int *patience, natpmpresp_t *response) {
     for (;;) {
         int status = readnatpmpresponseorretry(session, response);

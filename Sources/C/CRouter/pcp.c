@@ -1,5 +1,5 @@
-// The one request of PCP that a node needs: MAP, of RFC 6887 sections 7 and 11.1. libnatpmp speaks
-// only its predecessor, and Debian has no library for it.
+// A minimal PCP client that implements only MAP (RFC 6887 sections 7 and 11.1). libnatpmp supports
+// only PCP's predecessor, and Debian has no PCP library.
 #include "CRouter.h"
 
 #include <arpa/inet.h>
@@ -14,12 +14,12 @@ enum {
     version = 2,
     map = 1,
     is_response = 128,
-    // A router is a millisecond away.
+    // Timeouts are short, because the router is about a millisecond away.
     try_count = 3,
     patience_milliseconds = 250,
 };
 
-// A request, and its response. Numbers have their high byte first, addresses are IPv4-mapped.
+// A MAP request or response. Integers are big-endian, and addresses are IPv4-mapped.
 typedef struct {
     uint8_t version, opcode, reserved, result;
     uint32_t seconds;
@@ -36,7 +36,7 @@ static int exchange(int connected, const packet *request, packet *response) {
         struct pollfd wanted = {connected, POLLIN, 0};
         if (send(connected, request, sizeof *request, 0) < 0) break;
         if (poll(&wanted, 1, patience_milliseconds) <= 0) continue;
-        // A router that knows only NAT-PMP answers with a few bytes of that.
+        // A router that supports only NAT-PMP sends a short NAT-PMP response.
         if (recv(connected, response, sizeof *response, MSG_DONTWAIT) != sizeof *response) break;
         int is_meant = response->version == version && response->opcode == (is_response | map)
             && memcmp(response->nonce, request->nonce, sizeof request->nonce) == 0

@@ -24,7 +24,7 @@ static void write_address(uint32_t address, char *text) {
     inet_ntop(AF_INET, &bytes, text, INET_ADDRSTRLEN);
 }
 
-// Whether a description lies at this address.
+// Returns whether `url` is an HTTP URL on `host`.
 static int is_at(const char *url, const char *host) {
     const char *scheme = "http://";
     size_t length = strlen(host);
@@ -33,7 +33,7 @@ static int is_at(const char *url, const char *host) {
     return strncmp(rest, host, length) == 0 && (rest[length] == ':' || rest[length] == '/');
 }
 
-// Reads a description; whether it is that of a router with a connection.
+// Fetches a device description, and returns whether the device is a connected gateway (IGD).
 static int examine(char *url, service *found) {
     char none[] = "", lan[64];
     struct UPNPDev device = {.descURL = url, .st = none, .usn = none};
@@ -48,15 +48,15 @@ static int examine(char *url, service *found) {
     return kind == 1;
 }
 
-// Finds what the router itself offers. Any other machine in the network may claim to be a router,
-// and name a description anywhere.
+// Finds the default gateway's UPnP service. Other hosts are ignored, because any device on the
+// network can claim to be a router and advertise an arbitrary description URL.
 static int find(bored_upnp_place *place, bored_route route, service *found) {
     if (place->url[0] && examine(place->url, found)) return 1;
     place->url[0] = 0;
     char router[INET_ADDRSTRLEN], own[INET_ADDRSTRLEN];
     write_address(route.router, router);
     write_address(route.own, own);
-    // The empty name: not by a daemon of this machine that may know devices of other networks.
+    // The empty socket path bypasses minissdpd, which may know devices on other networks.
     struct UPNPDev *devices =
         upnpDiscover(discovery_milliseconds, own, "", UPNP_LOCAL_PORT_ANY, 0, 2, NULL);
     int is_found = 0;

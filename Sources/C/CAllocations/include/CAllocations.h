@@ -1,8 +1,8 @@
 #pragma once
-/// Counts what a thread allocates: linked into a program, these take the place of the C library's
-/// malloc, calloc, realloc and aligned allocations, and do the same.
+/// Counts heap allocations per thread. Linking this module interposes malloc, calloc, realloc and
+/// the aligned allocation functions without changing their behavior.
 #include <stdint.h>
 
-/// Allocations of this thread since it began; a realloc counts as one. Always 0 where another
-/// allocator is in place (sanitizers).
+/// Returns the number of allocations this thread has made, counting each realloc as one. Always 0
+/// under another allocator, such as a sanitizer's.
 uint64_t bored_allocation_count(void);

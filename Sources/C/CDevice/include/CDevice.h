@@ -1,29 +1,29 @@
-// Work on an OpenCL device, in a process of its own: drivers crash and hang.
+// The OpenCL backend. It runs in a worker process, because drivers crash and hang.
 //
-// The two processes share some memory, and take turns over a socket: an order, then a reply.
+// The parent and the worker share memory, and alternate requests (orders) and replies on a socket.
 #ifndef BORED_CDEVICE_H
 #define BORED_CDEVICE_H
 
 #include <stdint.h>
 
 enum {
-    // The shared memory is an area for what goes to the device and comes back, then the commands.
+    // Shared memory holds a staging area for uploads and downloads, followed by the command list.
     bored_device_area_size = 16 << 20,
     bored_device_command_count = 2048,
-    // Buffers on one device. Slot 0 has the rows that kernels work on.
+    // Maximum number of buffers per device. Slot 0 is the kernels' work buffer for activations.
     bored_device_slot_count = 1 << 16,
 };
 
 enum {
-    // Replies with the device's name and memory; refused where there is no such device.
+    // Returns the device's name and memory size. Fails if the device does not exist.
     bored_device_describe,
     // Compiles the kernels.
     bored_device_prepare,
-    // Gives `slot` `size` bytes in place of what it had; none frees it.
+    // Replaces the buffer in `slot` with a new one of `size` bytes. A size of 0 frees it.
     bored_device_allocate,
-    // Runs `size` commands one after the other.
+    // Runs the first `size` commands in order.
     bored_device_run,
-    // Replies with what NVIDIA's library says of this machine's cards; refused without it.
+    // Returns NVML's readings for this machine's NVIDIA GPUs. Fails if NVML is unavailable.
     bored_device_sense,
 };
 
@@ -32,8 +32,8 @@ typedef struct {
     uint64_t size;
 } bored_device_order;
 
-// What a command does: a copy between the area and a slot, or one of the kernels. Products come
-// last, two for each format of weights: of one row, and of several.
+// Command opcodes: copies between the staging area and a buffer, then the kernels. The matmuls come
+// last, two per weight format: one for a single row and one for a batch.
 enum {
     bored_device_write,
     bored_device_read,
@@ -52,17 +52,18 @@ enum {
 
 typedef struct {
     uint32_t verb, slots[2];
-    // Of a copy: `size` bytes at `place` in the area, and at `offset` in the first slot.
+    // Copies: `size` bytes, at `place` in the staging area and at `offset` in the first buffer.
     uint64_t place, offset, size;
-    // Of a kernel: its numbers, and its items: `width` by `height`, in groups of `together`.
+    // Kernels: scalar arguments, global size (`width` by `height`) and work-group size.
     uint32_t numbers[16], width, height, together;
 } bored_device_command;
 
 typedef struct {
-    // 0, or OpenCL's error. A description, or the compiler's complaint, is in the area.
+    // 0 or an OpenCL error code. The device name or the build log is in the staging area.
     int32_t status;
     uint32_t is_graphics_card;
-    // Of sensors: of the largest card; then the most of any card, or -1.
+    // Sensor readings: the memory of the largest GPU, then the maxima over all GPUs (-1 if
+    // unknown).
     uint64_t memory_size, free_size;
     int32_t busy_percent, video_percent, celsius;
 } bored_device_reply;
@@ -73,15 +74,15 @@ typedef struct {
     bored_device_command *commands;
 } bored_device;
 
-// Starts `program devices --serve number`; 0, or -1 with errno set.
+// Spawns the worker as `program devices --serve number`. Returns 0, or -1 with errno set.
 int bored_device_start(const char *program, int number, bored_device *device);
 void bored_device_end(bored_device *device);
-// 0, or -1 where the process is gone.
+// Sends a request. Returns 0, or -1 if the worker has exited.
 int bored_device_send(const bored_device *device, bored_device_order order);
-// 1 with a reply, 0 where none came in time, -1 where the process is gone.
+// Waits for a reply. Returns 1 on success, 0 on timeout, or -1 if the worker has exited.
 int bored_device_wait(const bored_device *device, int milliseconds, bored_device_reply *reply);
 
-// What the started process does, until the other one ends; its exit code.
+// The worker's main loop. Serves requests until the parent disconnects, and returns the exit code.
 int bored_device_serve(int number);
 
 #endif

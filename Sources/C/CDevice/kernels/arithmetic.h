@@ -1,25 +1,27 @@
-// OpenCL C 1.2: what all kernels share, and the elementary functions of exact-1 (Protocol.md).
+// OpenCL C 1.2: definitions shared by all kernels, and exact-1's elementary functions
+// (Protocol.md).
 //
-// Cards may be a few units off in division and square root, so both are done in whole numbers.
+// GPU division and square root may be off by a few ULPs, so both use integer arithmetic.
 #pragma OPENCL FP_CONTRACT OFF
 
 typedef __global const uchar *bytes;
 #define INLINE static inline __attribute__((always_inline))
-// Every kernel gets two buffers of weights or of a cache, the rows, and sixteen numbers; places in
-// `work` are counted in floats. Their order stands at each kernel, and in `CommandList`'s callers.
+// Every kernel takes two buffers (`a` and `b`: weights or a KV cache), the work buffer, and 16
+// scalar arguments `n`. Offsets into `work` are in floats. The comment on each kernel lists its
+// arguments in order, and `CommandList`'s callers must match it.
 #define KERNEL(name) __kernel void name(bytes a, __global uchar *b, __global float *work, uint16 n)
 
 enum { SIGN = 31, MAGNITUDE = 0x7FFFFFFF, INFINITE = 0x7F800000, NO_NUMBER = 0x7FC00000 };
 
-// A finite magnitude above zero as 24 bits, the first of them set, times 2^*exponent.
+// Splits a finite, nonzero magnitude into a normalized 24-bit significand times 2^*exponent.
 INLINE uint mantissa(uint bits, int *exponent) {
     uint m = bits < 0x800000 ? bits : (bits & 0x7FFFFF) | 0x800000, shift = clz(m) - 8;
     *exponent = (int)max(bits >> 23, 1u) - 150 - (int)shift;
     return m << shift;
 }
 
-// The bits of the Float32 nearest to m * 2^exponent. m has 26 to 29 bits, and the lowest one says
-// whether anything was cut off.
+// Returns the bits of the Float32 nearest to m * 2^exponent. m has 26 to 29 bits, the lowest of
+// which is a sticky bit.
 INLINE uint nearest(uint m, int exponent) {
     int count = 32 - (int)clz(m), biased = exponent + count + 126;
     int cut = count - 24 + max(0, 1 - biased);
@@ -95,7 +97,7 @@ INLINE float activation(uint function, float x) {
     return divide(function == SIGMOID ? 1.0f : x, 1.0f + exponential(power));
 }
 
-// Sums of many numbers: lane j has those whose index is j modulo 16, and a tree adds the lanes.
+// Reductions add element i to lane i % 16, then add the lanes in a fixed tree.
 enum { SUM_LANES = 16 };
 
 INLINE float sum_of_lanes(__local const float *lanes) {

@@ -1,6 +1,6 @@
-// Attention over one layer's cache of one request, in `b`. Each head has its keys as
-// [capacity / 32][size][32], then its values as [capacity][size]: neighbouring items read
-// neighbouring halves in both.
+// Attention over the KV cache of one layer and one request, in `b`. Each head stores its keys as
+// [capacity / 32][size][32], followed by its values as [capacity][size], so that reads of both are
+// coalesced.
 
 enum { KEY_BLOCK = 32, ATTENTION_ITEMS = 128 };
 
@@ -12,7 +12,8 @@ INLINE size_t key_place(uint position, uint size) {
     return (size_t)(position / KEY_BLOCK) * size * KEY_BLOCK + position % KEY_BLOCK;
 }
 
-// keys, with values behind them; stride; heads; numbers of a head; capacity; the first position.
+// Appends to the KV cache. Arguments: offset of the keys (the values follow them), row stride, head
+// count, head size, cache capacity, first position.
 KERNEL(remember) {
     uint size = n.s3, head = get_global_id(0) / size, i = get_global_id(0) % size;
     uint position = n.s5 + get_global_id(1);
@@ -23,9 +24,10 @@ KERNEL(remember) {
     vstore_half_rte(key[n.s2 * size], ((size_t)n.s4 + position) * size + i, keys);
 }
 
-// queries, their stride, results, their stride, query heads, those of a cached head, numbers of a
-// head, capacity, the first row's position, window or 0, scale, cap or 0, whether `a` has sinks,
-// scores, their stride, the first of all rows' heads. A group of items has one head of one row.
+// Computes attention, with one work-group per head and row. Arguments: query offset and stride,
+// output offset and stride, query head count, query heads per KV head, head size, cache capacity,
+// first row's position, sliding window or 0, scale, soft cap or 0, whether `a` holds attention
+// sinks, score offset and stride, index of the first (row, head) pair.
 KERNEL(attend) {
     __local float tops[ATTENTION_ITEMS], lanes[SUM_LANES];
     uint item = get_local_id(0), size = n.s6, number = n.sf + get_group_id(0);

@@ -1,6 +1,6 @@
-// The most that a device can do. Results are written, so that no compiler leaves the work out.
+// Peak performance benchmarks. They store their results to prevent dead code elimination.
 
-// Words of 16 bytes in `a`. All items together read each of them once.
+// Measures memory bandwidth by reading `a` once. Argument: the size of `a` in 16-byte words.
 KERNEL(probe_reading) {
     uint4 mixed = 0;
     for (uint i = get_global_id(0); i < n.s0; i += get_global_size(0))
@@ -8,7 +8,7 @@ KERNEL(probe_reading) {
     work[get_global_id(0)] = as_float(mixed.x ^ mixed.y ^ mixed.z ^ mixed.w);
 }
 
-// Rounds, of 64 multiply-adds for each item.
+// Measures FMA throughput. Argument: the number of rounds, each 64 multiply-adds per work-item.
 KERNEL(probe_multiplying) {
     float16 p = (float)get_global_id(0), q = p + 1.0f, r = p + 2.0f, s = p + 3.0f;
     float16 x = vload16(0, work) * 0.0f + 0.5f;

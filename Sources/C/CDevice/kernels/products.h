@@ -1,13 +1,13 @@
-// Matrix products, over weights as they lie in panels.
+// Matmuls over weights packed in panels.
 //
-// A work-item has the one chain of sums of an output, for one row or for eight. The 32 items of a
-// group are a panel's lanes, and so read neighbouring words.
+// Each work-item accumulates one output in input order, for either one row or eight. The 32
+// work-items of a work-group cover one panel, so their reads are coalesced.
 
 enum { FLOAT16, Q8_0, Q4_0, Q4_K, Q5_K, Q6_K, MXFP4 };
 enum { LANES = 32, MOST_ROWS = 8 };
 enum { HALVES = 2 * LANES, WORDS = 4 * LANES, NIBBLES = 4 * WORDS };
 
-// By format: the groups of a panel's block, the bytes before them, and those of each.
+// Panel layout by format: groups per block, bytes per block header, and bytes per group.
 __constant int group_counts[] = {0, 1, 1, 8, 8, 8, 2};
 __constant int head_sizes[] = {
     0, HALVES, HALVES, 2 * HALVES + 3 * WORDS, 2 * HALVES + 3 * WORDS, HALVES + 4 * WORDS, HALVES};
@@ -23,7 +23,7 @@ INLINE float half_at(bytes place, int index, int lane) {
     return vload_half(index * LANES + lane, (__global const half *)place);
 }
 
-// The whole numbers of four inputs, with the format's offset taken away.
+// Returns the quants of four inputs, with the format's zero point subtracted.
 INLINE int4 quad(int format, bytes group, int t, int lane) {
     if (format == Q8_0) return convert_int4(as_char4(word(group, t, lane)));
     uint q = word(group, t / 2, lane) >> 4 * (t % 2) & 0x0F0F0F0Fu;
@@ -34,7 +34,7 @@ INLINE int4 quad(int format, bytes group, int t, int lane) {
     return (int4)(mxfp4_values[n.x], mxfp4_values[n.y], mxfp4_values[n.z], mxfp4_values[n.w]);
 }
 
-// Of a block's group: its scale, and its minimum or, in Q6_K, the scale of its second half.
+// Returns a group's scale and minimum, or for Q6_K the scales of its two halves.
 INLINE float2 factors(int format, bytes head, int g, int lane) {
     if (format == MXFP4) {
         uint e = head[g * LANES + lane];
@@ -69,7 +69,7 @@ INLINE float chain_group(
     return format == Q4_K || format == Q5_K ? fma(-factor.y, x->weighted, sum) : sum;
 }
 
-// `format` and `together` are constants in each kernel, so that sums stay in registers.
+// `format` and `together` are compile-time constants, so the accumulators stay in registers.
 INLINE void multiply(
     int format, int together, bytes panel, int input_count, bytes rows, int row_count,
     int row_stride, __global float *results, uint output_count, uint result_stride) {
@@ -78,11 +78,11 @@ INLINE void multiply(
     bytes x[MOST_ROWS];
     for (int r = 0; r < together; r++) {
         sums[r] = 0;
-        // Behind the last row it is computed again, and not written.
+        // Rows past the end recompute the last row, and their results are discarded.
         x[r] = rows + min(first + r, row_count - 1) * row_stride;
     }
     if (format == FLOAT16) {
-        // Loads don't wait for the chain: a single row needs many of them under way.
+        // Unroll to keep many loads in flight, which a single row needs to hide memory latency.
 #pragma unroll 8
         for (int i = 0; i < input_count; i++) {
             float weight = half_at(panel, i, lane);
@@ -108,8 +108,9 @@ INLINE void multiply(
             results[(first + r) * result_stride + get_global_id(0)] = sums[r];
 }
 
-// the first panel in `a`, bytes of a panel, inputs, rows, their number, their stride, results,
-// outputs from the first panel on, the results' stride.
+// Matmul kernels. Arguments: index of the first panel in `a`, panel size in bytes, input count,
+// activation offset, row count, activation stride, output offset, output count from the first
+// panel, output stride.
 #define PRODUCT(format, together)                                                                 \
     KERNEL(multiply_##format##_##together) {                                                      \
         multiply(                                                                                 \

@@ -1,6 +1,6 @@
-// What happens to rows between their products. The second dimension of each kernel is the row.
+// Row-wise operations on activations between matmuls. Every kernel's second dimension is the row.
 
-// As `bored_input_group`, as far as products read it.
+// Same layout as `bored_input_group`. The GPU matmuls do not read its last two fields.
 enum { GROUP = 32, QUADS = 8 };
 typedef struct {
     char4 quants[QUADS];
@@ -8,7 +8,8 @@ typedef struct {
     int unused[2];
 } input_group;
 
-// from, its stride, groups of a row, to. An item rounds one group to 8 bits.
+// Quantizes activations to 8 bits, one group per work-item. Arguments: source offset and stride,
+// groups per row, destination offset.
 KERNEL(quantize) {
     uint g = get_global_id(0), row = get_global_id(1);
     if (g >= n.s2) return;
@@ -32,8 +33,9 @@ KERNEL(quantize) {
     to->weighted = (float)sum * scale;
 }
 
-// from, its stride, to, its stride, numbers of a head, epsilon, whether `b` is a bias; `a` has the
-// weights. A group of items norms one head, in place too.
+// RMSNorm or LayerNorm with the weights in `a`, one head per work-group. May run in place.
+// Arguments: source offset and stride, destination offset and stride, head size, epsilon, whether
+// this is a LayerNorm with its bias in `b`.
 KERNEL(norm) {
     __local float sums[SUM_LANES], squares[SUM_LANES];
     uint item = get_local_id(0), width = n.s4, head = get_group_id(0) * width;
@@ -60,19 +62,22 @@ KERNEL(norm) {
     }
 }
 
-// from, its stride, to, its stride, width. What is added lies in `a`, which may be the rows.
+// Adds rows from `a`, which may be the work buffer itself. Arguments: source offset and stride,
+// destination offset and stride, width.
 KERNEL(add) {
     uint i = get_global_id(0), row = get_global_id(1);
     if (i < n.s4) work[n.s2 + row * n.s3 + i] += ((__global const float *)a)[n.s0 + row * n.s1 + i];
 }
 
-// place, stride, width, factor.
+// Scales rows in place. Arguments: offset, stride, width, factor.
 KERNEL(scale) {
     uint i = get_global_id(0);
     if (i < n.s2) work[n.s0 + get_global_id(1) * n.s1 + i] *= as_float(n.s3);
 }
 
-// from, its stride, to, its stride, width, function, factors, their stride or 0 without any.
+// Applies an activation function, optionally gated. Arguments: source offset and stride,
+// destination offset and stride, width, function, offset and stride of the factors (stride 0 if
+// there are none).
 KERNEL(activate) {
     uint i = get_global_id(0), row = get_global_id(1);
     if (i >= n.s4) return;
@@ -88,8 +93,9 @@ KERNEL(activate) {
     work[n.s2 + row * n.s3 + i] = value;
 }
 
-// place, stride, heads, numbers of a head, pairs that turn, whether they are a head's halves, where
-// each row's cosines and sines are. An item turns one pair.
+// Applies RoPE in place, one pair per work-item. Arguments: offset, stride, head count, head size,
+// rotated pairs per head, whether pairs are split across halves (NeoX style), offset of the per-row
+// cosine and sine table.
 KERNEL(turn) {
     uint head = get_global_id(0) / n.s4, pair = get_global_id(0) % n.s4, row = get_global_id(1);
     if (head >= n.s2) return;

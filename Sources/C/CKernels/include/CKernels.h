@@ -1,6 +1,9 @@
 #pragma once
-/// The arithmetic of `exact-1` (Protocol.md): every function here gives the same bits
-/// at every level, on every CPU. Half-precision numbers travel as their 16 bits.
+/// CPU kernels for the `exact-1` arithmetic (Protocol.md). Every function gives bit-identical
+/// results on every CPU and every SIMD target (`level`). Float16 values are passed as uint16_t bit
+/// patterns.
+///
+/// Weights are packed into panels of 32 interleaved outputs. A row of activations is one token.
 #include <stddef.h>
 #include <stdint.h>
 
@@ -10,13 +13,13 @@ enum {
     BORED_AVX512 = 2,
     BORED_NEON = 3,
     BORED_AVX512BW = 4,
-    /// Outputs in one panel of weights, and positions in one block of cached keys.
+    /// Outputs per weight panel, and positions per block of cached keys.
     BORED_PANEL_WIDTH = 32,
-    /// Inputs that share a scale in rows rounded to 8 bits.
+    /// Number of 8-bit quantized activations that share a scale.
     BORED_GROUP = 32,
 };
 
-/// How weights are stored. All but the first are GGML's types of that name.
+/// Weight formats. The quantized formats are the ggml types of the same name.
 enum {
     BORED_FLOAT16 = 0,
     BORED_Q8_0 = 1,
@@ -27,52 +30,53 @@ enum {
     BORED_MXFP4 = 6,
     BORED_FORMAT_COUNT = 7,
 };
-/// Inputs that one block of a row holds, and its bytes. Two of GGML's blocks of MXFP4 count as one,
-/// so that panels are whole cache lines.
+/// Weights per block and bytes per block. Two ggml MXFP4 blocks count as one, so that a panel is a
+/// whole number of cache lines.
 size_t bored_block_inputs(int format);
 size_t bored_block_bytes(int format);
-/// Bytes of a panel of 32 outputs.
+/// Size in bytes of one panel of 32 outputs.
 size_t bored_panel_bytes(int format, size_t input_count);
 
-/// 1 where this machine can run `level`, else 0.
+/// Returns 1 if this CPU supports the SIMD target `level`, otherwise 0.
 int bored_level_supported(int level);
-/// The fastest supported level.
+/// Returns the fastest SIMD target that this CPU supports.
 int bored_level_detected(void);
 
-/// `byte_count` zeroed bytes, 64-byte aligned; large ones 2 MiB aligned, with huge pages asked for.
-/// Null when the system has no memory.
+/// Allocates zeroed, 64-byte aligned memory. Large allocations are 2 MiB aligned and request
+/// transparent huge pages. Returns null if out of memory.
 void *bored_allocate(size_t byte_count);
 void bored_free(void *memory, size_t byte_count);
-/// Zeroed bytes that take memory only where they are touched, in small pages. Null when the system
-/// has no room.
+/// Reserves zeroed address space, which is committed in small pages on first touch. Returns null on
+/// failure.
 void *bored_reserve(size_t byte_count);
 void bored_release(void *memory, size_t byte_count);
-/// Gives back the memory of whole pages within a stretch, which reads as zeros then.
+/// Returns the whole pages within a range to the kernel. They read as zeros afterward.
 void bored_discard(void *memory, size_t byte_count);
 
-/// 32 numbers of a row, rounded to 8 bits: about quants[i] * scale.
+/// A group of 32 activations quantized to 8 bits: x[i] is approximately quants[i] * scale.
 struct bored_input_group {
     int8_t quants[BORED_GROUP];
     float scale;
     /// The sum of all quants times the scale.
     float weighted;
-    /// Minus the sums of all quants and of the first 16: what an offset of the weights takes away.
+    /// Negated sums of all quants and of the first 16, used to cancel the weights' zero point.
     int32_t minus_all, minus_first;
 };
-/// Groups from one row to the next.
+/// Row stride of quantized activations, in groups.
 size_t bored_group_stride(size_t input_count);
-/// `count` numbers of one row, a multiple of 32.
+/// Quantizes `count` activations of one row to 8 bits. `count` must be a multiple of 32.
 void bored_quantize(int level, const float *x, size_t count, struct bored_input_group *groups);
-/// What rounding left: y = x - quants * scale, for `count` numbers of one row.
+/// Computes the quantization error y = x - quants * scale for `count` activations of one row.
 void bored_quantize_rest(
     const float *x, const struct bored_input_group *groups, size_t count, float *y);
 
-/// Rows times a panel matrix. `panel_stride` is in bytes; `output_count` is that of the whole
-/// matrix, so that the last panel's padding is not written. Panels `panel_begin..<panel_end` only,
-/// or, where `stream_count` is above 1, as many whole panels in each of so many streams, each
-/// `stream_distance` panels behind the one before: a row reads them side by side, each stream on
-/// from where the part of the product before this one left it.
-/// Weights of Float16 read `x`, others read `groups`.
+/// Arguments of a matmul of activation rows with a packed weight matrix. Float16 weights use `x`;
+/// quantized weights use `groups`. `panel_stride` is in bytes. `output_count` refers to the whole
+/// matrix, so that the last panel's padding is not written.
+///
+/// One call covers the panels `panel_begin..<panel_end`. If `stream_count` is above 1, it covers
+/// that many such ranges of full panels, `stream_distance` panels apart. The ranges are read as
+/// interleaved memory streams, each continuing where the previous part of the matmul stopped.
 struct bored_product {
     int format;
     const uint8_t *panels;
@@ -89,25 +93,25 @@ struct bored_product {
 };
 void bored_multiply(int level, const struct bored_product *product);
 
-/// Attention of `group_count` query heads over one cached head, for `row_count` neighbouring
-/// positions: row r sees the first `length + r` positions, or `length` of them where it sees all;
-/// of these only the last `window`, unless that is 0. Scores are capped softly unless `cap` is 0.
+/// Attention of `group_count` query heads over one KV head, for `row_count` consecutive positions.
+/// Row r attends to the first `length + r` positions, or to `length` positions if `sees_all` is
+/// set. A nonzero `window` selects sliding-window attention, and a nonzero `cap` soft-caps the
+/// scores. If `sinks` is not null, each head's attention sink is added to its softmax denominator.
 ///
-/// The total of a head's exponentials has that of its number in `sinks` too, unless this is null.
-///
-/// The cache lies in pages of `page_size` positions, a multiple of 32, which are cut from runs of
-/// `run_size`. `head` halves behind a run's beginning lie the head's keys, [run_size / 32]
-/// [key_size][32], then its values, [value_size / 32][run_size][32].
+/// The KV cache is paged. A page holds `page_size` positions (a multiple of 32) and is part of a
+/// run, a contiguous allocation of `run_size` positions. `head` is the KV head's offset within a
+/// run, in Float16 elements. The keys come first, as [run_size / 32][key_size][32], followed by the
+/// values, as [value_size / 32][run_size][32].
 struct bored_page {
     const uint16_t *run;
-    size_t position;  // of the page's first position in the run
+    size_t position;  // offset of the page within its run, in positions
 };
 struct bored_attention {
     const float *query;  // row r, head g at r * query_stride + g * key_size
     size_t query_stride, row_count, group_count, key_size, value_size;
     const struct bored_page *pages;
     size_t page_size, run_size, head;
-    size_t capacity, length;  // capacity: what the scratch was made for
+    size_t capacity, length;  // capacity: positions that `scratch` was sized for
     int sees_all;
     size_t window;
     float scale, cap;
@@ -117,11 +121,11 @@ struct bored_attention {
     size_t output_stride;
 };
 void bored_attend(int level, const struct bored_attention *attention);
-/// Floats of scratch that one call of `bored_attend` needs.
+/// Scratch space required by one call of `bored_attend`, in floats.
 size_t bored_attention_scratch(
     size_t row_count, size_t group_count, size_t key_size, size_t value_size, size_t capacity);
 
-/// Puts a key and a value at `position` of a run, in which their head begins at `head`.
+/// Stores a key and a value at `position` of a run. `head` points to their KV head in that run.
 void bored_cache_append(
     int level, const float *key, size_t key_size, const float *value, size_t value_size,
     size_t position, size_t run_size, uint16_t *head);
@@ -137,10 +141,10 @@ enum {
     BORED_GELU_TANH = 1,
     BORED_GELU_ERF = 2,
     BORED_SIGMOID = 3,
-    /// SiLU of up to 7, a little steeper; factors are cut to 7 either way, and count one more.
+    /// gpt-oss's SwiGLU: SiLU(min(x, 7)) with a steeper sigmoid, times (clamp(factor, -7, 7) + 1).
     BORED_CLAMPED_SILU = 4,
 };
-/// y = function(x) * factors, or function(x) where these are null.
+/// y = function(x) * factors, or y = function(x) if `factors` is null.
 void bored_activate(
     int level, int function, const float *x, const float *factors, size_t count, float *y);
 /// y = cap * tanh(x / cap)
@@ -157,46 +161,47 @@ void bored_scale(float factor, size_t count, float *x);
 void bored_round_bf16(size_t count, float *x);
 void bored_round_q8(size_t count, float *x);
 
-/// Turns pairs of one head in place; `table` holds cosine, sine for each pair.
+/// Apply RoPE to one head in place. `table` holds a cosine and a sine for each pair.
 void bored_rotate_neighbours(float *head, const float *table, size_t pair_count);
 void bored_rotate_halves(float *head, const float *table, size_t pair_count);
 
 void bored_half_from_float(int level, const float *x, size_t count, uint16_t *y);
 void bored_float_from_half(int level, const uint16_t *x, size_t count, float *y);
 
-/// Writes `row_count` rows of blocks, the first of which is output `first_output`, into zeroed
-/// panels.
+/// Repacks `row_count` weight rows from ggml's layout into zeroed panels, starting at output
+/// `first_output`.
 void bored_pack(
     int format, const uint8_t *rows, size_t first_output, size_t row_count, size_t input_count,
     uint8_t *panels);
-/// One row (an output's weights) back out of the panels, as Float32.
+/// Dequantizes one weight row (the weights of one output) from the panels to Float32.
 void bored_unpack_row(
     int format, const uint8_t *panels, size_t input_count, size_t output, float *y);
-/// The same row as it is stored. Of a quantised format, weight i is
-/// scales[i / 16] * quants[i] - minimums[i / 32].
+/// Extract one weight row without dequantizing it. In a quantized format, weight i is scales[i /
+/// 16] * quants[i] - minimums[i / 32].
 void bored_stored_halves(const uint8_t *panels, size_t input_count, size_t output, uint16_t *y);
 void bored_stored_quants(
     int format, const uint8_t *panels, size_t input_count, size_t output, int8_t *quants,
     float *scales, float *minimums);
 
-/// Double arithmetic for tables made once.
+/// Double-precision functions for precomputed tables.
 void bored_sine_cosine(double angle, double *sine, double *cosine);
 double bored_power(double base, double exponent);
 
-/// Reads every byte once and returns a value that depends on all of them.
+/// Memory bandwidth benchmark: reads every byte once and returns a value that depends on all of
+/// them.
 uint64_t bored_read_probe(int level, const void *bytes, size_t byte_count);
-/// Multiplies and adds out of registers, as products with such weights do: returns how often. Timed
-/// by the caller, it tells the most that a product can reach. `*result` keeps it from being left
-/// out.
+/// Peak throughput benchmark: runs the Float16 or quantized matmul's multiply-adds on registers and
+/// returns their count. The caller times it to get an upper bound for matmul speed. `*result`
+/// prevents dead code elimination.
 size_t bored_multiply_probe(int level, int is_quantized, size_t rounds, int32_t *result);
 
-/// One head of a gated delta net, for `row_count` neighbouring positions: each reads its state, a
-/// matrix of `size` x `size` numbers, and leaves another. `size` is a multiple of 16. The state
-/// before the first row stays as it is, unless it is the one behind the last.
+/// Arguments for one Gated DeltaNet head over `row_count` consecutive positions. Each position
+/// reads and updates the recurrent state, a `size` x `size` matrix; `size` is a multiple of 16. The
+/// initial state `before` is preserved unless it aliases the final state `after`.
 struct bored_delta {
-    const float *queries, *keys, *values;  // of row r at r * stride
+    const float *queries, *keys, *values;  // row r at r * stride
     size_t stride, row_count, size;
-    const float *decays, *rates;  // of row r at r * rate_stride
+    const float *decays, *rates;  // row r at r * rate_stride
     size_t rate_stride;
     const float *before;
     float *after;
@@ -205,13 +210,13 @@ struct bored_delta {
 };
 void bored_read_delta(int level, const struct bored_delta *delta);
 
-/// Each number of a row becomes a sum over the same number of the last `tap_count` rows, in place.
-/// Only the numbers `begin ..< end`, multiples of 16.
+/// Arguments of an in-place causal depthwise convolution over the last `tap_count` rows. It covers
+/// the channels `begin ..< end`; both bounds are multiples of 16.
 struct bored_convolution {
     float *x;
     size_t stride, row_count, width, begin, end;
-    const float *weights;  // [tap_count][width], for the oldest row first
+    const float *weights;  // [tap_count][width], oldest tap first
     size_t tap_count;
-    const float *before;  // [tap_count - 1][width]: the rows before the first
+    const float *before;  // [tap_count - 1][width]: the preceding rows
 };
 void bored_convolve(int level, const struct bored_convolution *convolution);

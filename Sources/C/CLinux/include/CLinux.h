@@ -1,5 +1,5 @@
-// The calls of Linux that Swift's Glibc module does not carry, in shapes that are easy to call.
-// Every function returns a count or a file descriptor, or the negated errno.
+// Wrappers for Linux system calls that Swift's Glibc module lacks. Unless noted otherwise, a
+// function returns a count or a file descriptor on success, and a negated errno on failure.
 #ifndef BORED_CLINUX_H
 #define BORED_CLINUX_H
 
@@ -13,113 +13,114 @@ typedef struct {
     uint16_t port;
 } bored_address;
 
-// MARK: time and chance
+// MARK: time and randomness
 
-// Nanoseconds of CLOCK_BOOTTIME: it goes on while the machine sleeps, and no setting moves it.
+// CLOCK_BOOTTIME in nanoseconds. It keeps running during suspend and cannot be set.
 uint64_t bored_monotonic_nanoseconds(void);
-// Seconds of CLOCK_REALTIME.
+// CLOCK_REALTIME in seconds.
 int64_t bored_wall_seconds(void);
 // Fills `count` bytes from getrandom(2).
 int bored_entropy(uint8_t *bytes, int count);
 
 // MARK: datagrams
 
-// A non-blocking UDP socket, bound; IPv6 ones also carry IPv4. Asks for `buffer_bytes` both ways.
+// Opens and binds a non-blocking UDP socket; IPv6 sockets are dual-stack. Requests send and receive
+// buffers of `buffer_bytes`.
 int bored_udp_open(const bored_address *address, int buffer_bytes);
-// Where a socket is bound.
+// Gets the address that a socket is bound to.
 int bored_udp_name(int fd, bored_address *address);
-// Receives up to `capacity` (at most 64) datagrams, or groups of datagrams of one sender, into
-// slots of `stride` bytes. In a slot lie `sizes` bytes: datagrams of `each` bytes, the last one
-// shorter perhaps. A size of -1 says that they were longer than their slot. `own`: which of this
-// machine's addresses they were sent to, or zeros; only a socket bound to all of them says it.
+// Receives up to `capacity` (at most 64) datagrams or GRO batches into slots of `stride` bytes.
+// Slot i holds `sizes[i]` bytes from one sender, as datagrams of `each[i]` bytes; the last may be
+// shorter. A size of -1 means that the data was truncated. On a wildcard socket, `own[i]` is the
+// local destination address; otherwise it is zeros.
 int bored_udp_receive(int fd, uint8_t *slab, int stride, int32_t *sizes, int32_t *each,
                       bored_address *sources, bored_address *own, int capacity);
-// Sends up to `count` (at most 64) datagrams; how many went out before the first that failed. Those
-// to one target that have one size go through the kernel as one, where `in_groups` is set. `own`:
-// which of this machine's addresses they leave from, the same for all to one target; zeros leave it
-// to the kernel.
+// Sends up to `count` (at most 64) datagrams, and returns how many were sent before the first
+// failure. If `in_groups` is set, datagrams with the same destination and size are batched with
+// GSO. `own` holds the source addresses, which must be equal for one destination; zeros let the
+// kernel choose.
 int bored_udp_send(int fd, int is_ipv4, int in_groups, const uint8_t *slab, int stride,
                    const int32_t *sizes, const bored_address *targets, const bored_address *own,
                    int count);
 
-// Sends one byte and waits for what the network says of it: -ECONNREFUSED where nobody has the
-// port, other errors where no way leads there, 0 where all is silent.
+// Probes a UDP port with one byte and waits for an ICMP error. Returns -ECONNREFUSED if the port is
+// closed, another error if the host is unreachable, or 0 if no error arrives.
 int bored_udp_knock(const bored_address *address, int milliseconds);
 
 // MARK: names and interfaces
 
-// Every address of a host, or an EAI_ code (negative).
+// Resolves a host name. Returns the number of addresses, or a negative EAI_ code.
 int bored_resolve(const char *host, uint16_t port, bored_address *addresses, int capacity);
 
-// What an interface is for.
+// The kinds of network interface.
 enum {
     // The address that the kernel chooses as the source of packets to the internet.
     bored_interface_preferred = 0,
-    // A default route leads over it.
+    // An interface with a default route.
     bored_interface_outward = 1,
     bored_interface_other = 2,
-    // To guests of this machine.
+    // A bridge to local containers or VMs.
     bored_interface_bridge = 3,
     bored_interface_loopback = 4,
 };
 
-// Addresses of the interfaces that are up, and what kind each one's interface is.
+// Lists the addresses of all interfaces that are up, each with the kind of its interface.
 int bored_interfaces(uint16_t port, bored_address *addresses, uint8_t *kinds, int capacity);
-// Whether there is a route to the internet, by IPv4 or by IPv6.
+// Returns whether there is a route to the internet over IPv4 (if `ipv4` is set) or IPv6.
 int bored_has_uplink(int ipv4);
-// A descriptor that is readable when interfaces, addresses or routing have changed.
+// Opens a netlink socket that becomes readable when interfaces, addresses or routes change.
 int bored_interfaces_watch(void);
-// Drains it. Returns 0 if only routes to specific networks changed, otherwise 1.
+// Drains the netlink socket. Returns 0 if only routes to specific networks changed, otherwise 1.
 int bored_interfaces_changed(int fd);
 
-// MARK: waiting
+// MARK: eventfd, epoll and signals
 
 int bored_event_open(void);
 void bored_event_ring(int fd);
 void bored_event_clear(int fd);
 int bored_poll_open(void);
 int bored_poll_add(int poll, int fd, uint32_t token);
-// Waits until a descriptor is readable; writes the tokens of those that are. A wait of UINT64_MAX
-// nanoseconds has no end.
+// Waits until a descriptor is readable, and stores the tokens of all readable descriptors. A
+// timeout of UINT64_MAX waits forever.
 int bored_poll_wait(int poll, uint64_t nanoseconds, uint32_t *tokens, int capacity);
-// SIGTERM and SIGINT from now on ring an event, whose descriptor this returns; SIGPIPE is ignored.
+// Returns an eventfd that is signaled on SIGTERM, SIGINT and SIGHUP. Also ignores SIGPIPE.
 int bored_signals_open(void);
-// The signal that arrived last, or 0.
+// Returns the most recent signal, or 0.
 int bored_signals_last(void);
 
-// MARK: local sockets
+// MARK: Unix domain sockets
 
-// A non-blocking Unix stream socket `name` in `folder`, mode 0600, in place of one left behind.
+// Listens on a non-blocking stream socket `name` in `folder`, mode 0600, replacing a stale socket.
 int bored_local_listen(const char *folder, const char *name);
-// Connects to it; reads and writes give up after two seconds.
+// Connects to the socket `name` in `folder`. Reads and writes time out after two seconds.
 int bored_local_connect(const char *folder, const char *name);
-// The next client, non-blocking; -EAGAIN where none waits.
+// Accepts a client as a non-blocking socket, or returns -EAGAIN if none is pending.
 int bored_local_accept(int fd);
 
 // MARK: files
 
-// Whether what is written to a file goes past the kernel's cache (open(2), O_DIRECT): 0, or the
-// negated errno where its file system can't do that.
+// Sets or clears O_DIRECT (open(2)), which bypasses the page cache. Returns 0, or a negated errno
+// if the file system does not support it.
 int bored_file_bypass_cache(int fd, int bypasses);
 
 // MARK: threads
 
-// From now on the calling thread runs only where nobody else wants its core (nice 19).
+// Moves the calling thread to SCHED_IDLE and nice 19, so that it runs only on otherwise idle cores.
 void bored_thread_background(void);
-// Gives freed memory back to the system that the allocator would keep.
+// Returns the allocator's free memory to the kernel (malloc_trim).
 void bored_memory_return(void);
-// From now on a mapped file that can't be read ends the process with a sentence, and exit code 1.
+// Installs a SIGBUS handler: an unreadable mapped file prints an error and exits with code 1.
 void bored_mapping_explain_faults(void);
-// But this one reads as zeros then, and is marked as lost. Returns its place for the next two
-// functions; -1 where too many are guarded.
+// Guards a mapping: on SIGBUS it is marked as lost and reads as zeros, and the process keeps
+// running. Returns a handle for the next two functions, or -1 if too many mappings are guarded.
 int bored_mapping_guard(uintptr_t start, size_t size);
 int bored_mapping_is_lost(int place);
 void bored_mapping_release(int place);
 
-// Names the calling thread; at most 15 bytes, longer names change nothing.
+// Names the calling thread. Names longer than 15 bytes are ignored.
 void bored_thread_name(const char *name);
 
-// A counter that threads wait on. Sixty-four bytes, so that two of them share no cache line.
+// A futex-based event count that threads can wait on, padded to 64 bytes to avoid false sharing.
 typedef struct {
     uint32_t value;
     uint32_t waiting;
@@ -129,10 +130,10 @@ typedef struct {
 bored_event_count *bored_event_count_make(void);
 void bored_event_count_free(bored_event_count *count);
 uint32_t bored_event_count_value(const bored_event_count *count);
-// Adds one and wakes whoever waits.
+// Increments the count and wakes all waiters.
 void bored_event_count_advance(bored_event_count *count);
-// Returns once the value is not `seen`: looks `spins` times, then sleeps, for so long at most where
-// `nanoseconds` is not 0.
+// Waits until the value differs from `seen`: spins `spins` times, then sleeps. A nonzero
+// `nanoseconds` limits the sleep.
 void bored_event_count_wait(
     bored_event_count *count, uint32_t seen, int spins, uint64_t nanoseconds);
 

@@ -1,7 +1,7 @@
 #pragma once
 
-/// The bytes of the built-in model, a whole GGUF file; they live as long as the process.
+/// Returns the built-in model, a complete GGUF file that is valid for the life of the process.
 extern const unsigned char *bored_model_bytes(void);
 
-/// How many bytes there are.
+/// Returns the size of the built-in model in bytes.
 extern unsigned long bored_model_byte_count(void);

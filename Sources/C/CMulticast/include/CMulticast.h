@@ -1,5 +1,5 @@
-// The networks that this machine is in, and sockets for multicast DNS (RFC 6762) in each. Every
-// function returns a count or a file descriptor, or the negated errno.
+// Enumerates this machine's local networks, and opens an mDNS (RFC 6762) socket on each. Every
+// function returns a count or a file descriptor on success, and a negated errno on failure.
 #ifndef BORED_CMULTICAST_H
 #define BORED_CMULTICAST_H
 
@@ -8,20 +8,19 @@
 
 enum { bored_link_address_count = 4 };
 
-// An interface that reaches several machines, with its addresses; those that mean nothing without
-// the interface are left out.
+// A multicast-capable interface and its addresses, excluding IPv6 link-local addresses.
 typedef struct {
     int32_t index;
     int32_t count;
     bored_address addresses[bored_link_address_count];
 } bored_link;
 
-// Links that are up and carry multicast, without loopback and tunnels.
+// Lists the interfaces that are up and support multicast, except loopback and tunnels.
 int bored_links(bored_link *links, int capacity);
 
-// A non-blocking socket that speaks to one link alone, by IPv4 or IPv6. A member hears what is said
-// to the group of multicast DNS, beside other programs that do so; else the socket has a port of
-// its own, for answers to itself.
+// Opens a non-blocking IPv4 or IPv6 socket for one interface. If `is_member` is set, it joins the
+// mDNS group and shares the port with other programs. Otherwise it binds an ephemeral port, for
+// unicast responses.
 int bored_link_open(int index, int is_ipv4, int is_member);
 
 #endif

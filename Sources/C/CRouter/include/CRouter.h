@@ -1,7 +1,7 @@
-// Asks this machine's router for a port: NAT-PMP by libnatpmp, PCP, UPnP IGD by libminiupnpc.
+// Port mapping on the local router: NAT-PMP with libnatpmp, PCP, and UPnP IGD with libminiupnpc.
 //
-// IPv4 alone. Addresses are numbers in the order in which people read them: 192.0.2.1 is
-// 0xC0000201. Every call may take some seconds.
+// IPv4 only. Addresses are in host byte order: 192.0.2.1 is 0xC0000201. Any call may block for
+// several seconds.
 #ifndef BORED_CROUTER_H
 #define BORED_CROUTER_H
 
@@ -9,44 +9,45 @@
 
 typedef struct {
     uint32_t router;
-    // This machine, as the router sees it.
+    // This machine's address on the router's network.
     uint32_t own;
 } bored_route;
 
-// What leads from outside to a UDP port of this machine.
+// A port mapping: the external address and port that forward to a local UDP port.
 typedef struct {
     uint32_t address;
     uint16_t port;
-    // How long, unless it is asked for again; 0 is for good.
+    // Lifetime unless renewed. 0 means permanent.
     uint32_t seconds;
 } bored_opening;
 
 enum {
     bored_router_agreed = 0,
-    // Nobody there speaks this protocol, or it answers nonsense.
+    // The router does not support this protocol, or its response is invalid.
     bored_router_silent = 1,
     bored_router_refused = 2,
-    // Another machine has the outer port.
+    // The external port is mapped to another machine.
     bored_router_port_taken = 3,
 };
 
-// Where the router describes what it offers by UPnP, as it was found last; empty at first.
+// The cached URL of the router's UPnP device description. Initially empty.
 typedef struct {
     char url[256];
 } bored_upnp_place;
 
-// The router of the default route; 0, or -1 where there is none.
+// Finds the default gateway. Returns 0, or -1 if there is none.
 int bored_route_find(bored_route *route);
 
-// Asks for `outer`, and gets that port or another one.
+// Requests the external port `outer` with NAT-PMP. The router may assign a different port.
 int bored_natpmp_open(
     bored_route route, uint16_t inner, uint16_t outer, uint32_t seconds, bored_opening *opening);
-// The same; 0 seconds give the port back. Only who knows the nonce can renew or end an opening.
+// Requests a mapping with PCP; a lifetime of 0 deletes it. Renewal and deletion need the same
+// nonce.
 enum { bored_pcp_nonce_size = 12 };
 int bored_pcp_map(
     const uint8_t *nonce, bored_route route, uint16_t inner, uint16_t outer, uint32_t seconds,
     bored_opening *opening);
-// Asks for `outer` alone.
+// Requests exactly the external port `outer` with UPnP.
 int bored_upnp_open(
     bored_upnp_place *place, bored_route route, uint16_t inner, uint16_t outer, uint32_t seconds,
     bored_opening *opening);
@@ -54,9 +55,9 @@ int bored_upnp_open(
 int bored_natpmp_close(bored_route route, uint16_t inner);
 int bored_upnp_close(bored_upnp_place *place, bored_route route, uint16_t outer);
 
-// A non-blocking socket that receives routers' restart announcements, or a negated errno.
+// Opens a non-blocking socket for routers' restart announcements, or returns a negated errno.
 int bored_announcements_open(void);
-// Reads what has arrived; 1 if it included an announcement from the route's router.
+// Reads pending datagrams. Returns 1 if any was an announcement from the route's router.
 int bored_announcements_read(int descriptor, bored_route route);
 
 #endif
