@@ -1,6 +1,6 @@
 public import Checkpoints
 
-/// A Hugging Face directory of one small llama.
+/// Builds an in-memory Hugging Face model directory for a tiny Llama model.
 public struct DirectoryBuilder {
     public var configuration = """
         {"model_type": "llama", "vocab_size": 4, "hidden_size": 8, "num_hidden_layers": 1,

@@ -36,7 +36,7 @@ public struct GGUFBuilder {
         add(key, type: 9, Self.integer(UInt32(8)) + Self.integer(UInt64(texts.count)) + all)
     }
 
-    /// Dimensions innermost first, as the file has them.
+    /// Adds a tensor. `dimensions` are in GGUF order, innermost first.
     public mutating func addTensor(
         _ name: String, _ dimensions: [UInt64], type: UInt32, _ bytes: [UInt8],
         offset: UInt64? = nil
@@ -67,7 +67,7 @@ public struct GGUFBuilder {
         try GGUF.open(NamedRegion(name: "made.gguf", region: Region(bytes)))
     }
 
-    /// A llama of one layer that has every part of one.
+    /// Returns a builder for a minimal one-layer Llama model.
     public static func llama(
         named architecture: String = "llama", contextLength: Int = 64
     ) -> GGUFBuilder {
@@ -89,7 +89,7 @@ public struct GGUFBuilder {
     }
 }
 
-/// What `body` throws, or nil.
+/// Returns the error that `body` throws, or nil if it succeeds.
 public func failure<Value>(_ body: () throws(CheckpointError) -> Value) -> CheckpointError? {
     do throws(CheckpointError) {
         _ = try body()

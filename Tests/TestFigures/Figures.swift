@@ -1,7 +1,6 @@
 import Glibc
 
-/// Shows what a test measured on its way where `BORED_FIGURES` is set. Tests that pass say nothing
-/// otherwise.
+/// Prints a test's measurements if `BORED_FIGURES` is set. Otherwise, passing tests print nothing.
 public func show(_ figures: Any...) {
     // The environment does not change while tests run.
     guard unsafe getenv("BORED_FIGURES") != nil else { return }

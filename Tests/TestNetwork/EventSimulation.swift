@@ -1,11 +1,10 @@
 public import Primitives
 
-/// A discrete-event simulation: actions run at their virtual times, one after the other, and no
-/// real time passes in between.
+/// A discrete-event simulation. Actions run sequentially in virtual time, without real delays.
 open class EventSimulation {
-    /// A test may move it forward by hand.
+    /// The current virtual time. Tests may advance it directly.
     public var now: Instant
-    /// What the simulation itself draws from.
+    /// The simulation's own random number generator.
     public var random: SeededRandom
     private var actions = EventQueue<() -> Void>()
 
@@ -25,8 +24,8 @@ open class EventSimulation {
     /// Called before each run.
     open func prepare() {}
 
-    /// Runs for `time`, or until `isDone` says so, which is asked after every action; whether it
-    /// did.
+    /// Runs for `time`, or until `isDone` returns true, checking after every action. Returns
+    /// whether `isDone` was satisfied.
     @discardableResult
     public func run(for time: Interval, until isDone: () -> Bool = { false }) -> Bool {
         let end = now + time
@@ -42,8 +41,8 @@ open class EventSimulation {
         return true
     }
 
-    /// How long it takes until `isDone`, which is asked every 50 ms; nil where `time` is not
-    /// enough.
+    /// Runs until `isDone` returns true, checking every 50 ms. Returns the elapsed virtual time, or
+    /// nil if `time` runs out first.
     public func run(atMost time: Interval, until isDone: () -> Bool) -> Interval? {
         let start = now
         while now.since(start) < time {

@@ -1,14 +1,14 @@
 public import Identity
 public import Primitives
 
-/// Keys and a record that follow from a number, for the nodes of a test.
+/// A test node's keys and node record, derived deterministically from a seed.
 public struct SeededIdentity {
     public let keys: NodeKeys
     public let record: NodeRecord
-    /// The only one in the record.
+    /// The record's only address.
     public let address: PeerAddress
 
-    /// Simulated keys are quick, and mean nothing outside of tests.
+    /// The default suite, `.simulated`, is fast but insecure, and suitable only for tests.
     public init(
         _ seed: UInt64, at address: PeerAddress, sequence: UInt64 = 1, flags: RecordFlags = [],
         suite: CryptoSuite = .simulated
@@ -22,7 +22,7 @@ public struct SeededIdentity {
 }
 
 extension PeerAddress {
-    /// 10.0.x.y: the address of node `number` of a test.
+    /// Returns the address 10.0.x.y of test node `number`.
     public static func numbered(_ number: Int) -> PeerAddress {
         PeerAddress(10, 0, UInt8(number >> 8 & 255), UInt8(number & 255), port: 4_000)
     }

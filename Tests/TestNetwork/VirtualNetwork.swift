@@ -1,38 +1,38 @@
 public import Primitives
 
-/// What a `VirtualNetwork` has to know of a node. A test's node inherits it, and adds its core and
-/// what the test wants to remember.
+/// The base class for nodes in a `VirtualNetwork`. A test subclasses it to add the protocol core
+/// and any state that the test records.
 open class NetworkNode<Address: Hashable> {
-    /// Where the others reach it: a `PeerAddress` for datagrams, a `NodeID` for whole messages.
+    /// The node's address: a `PeerAddress` for datagrams, or a `NodeID` for whole messages.
     public var address: Address
-    /// A node that is down receives nothing, and its timers rest.
+    /// A node that is down receives nothing, and its timers do not fire.
     public var isUp = true
     /// Nodes on different sides of a partition can't reach each other.
     public var side = 0
-    /// Its access link; without one, nothing limits its rate.
+    /// The two directions of the node's access link. Nil means unlimited bandwidth.
     public var uplink: SimulatedBottleneck?
     public var downlink: SimulatedBottleneck?
-    /// When its timer is scheduled.
+    /// The time at which the node's timer is scheduled to fire.
     fileprivate var timer = Instant.never
-    /// What waits for it while it is paused.
+    /// The actions queued while the node is paused.
     fileprivate var backlog: [() -> Void]?
     fileprivate var backlogLimit = 0
 
     public init(address: Address) { self.address = address }
 
-    /// When the node's core wants to be fired.
+    /// The next timer deadline of the node's core.
     open var nextDeadline: Instant { .never }
 
     public var isPaused: Bool { backlog != nil }
 }
 
-/// Nodes that exchange datagrams or messages in virtual time, over links that delay and lose them.
-/// One seed gives one run.
+/// A simulated network whose nodes exchange datagrams or messages in virtual time, over links with
+/// delay and loss. A run is deterministic for a given seed.
 ///
-/// A test's network inherits it, and says how a node receives and how its timers fire; both end
-/// with `send`, which takes what the core wants sent.
+/// A test subclasses it and overrides `receive` and `fire`. Both must end by calling `send`, which
+/// drains the core's output.
 open class VirtualNetwork<Address: Hashable, Node: NetworkNode<Address>>: EventSimulation {
-    /// A datagram or a message on its way.
+    /// A datagram or message in flight.
     public struct Packet {
         public var bytes: [UInt8]
         public var from: Address
@@ -41,21 +41,21 @@ open class VirtualNetwork<Address: Hashable, Node: NetworkNode<Address>>: EventS
     }
 
     public var nodes: [Node] = []
-    /// Every link is like this one.
+    /// The characteristics shared by all links.
     public var link = SimulatedLink(latency: .milliseconds(5))
-    /// Sees each packet as it is sent, and may change it; false drops it.
+    /// Inspects each packet as it is sent, and may modify it. Returning false drops the packet.
     public var filter: (inout Packet) -> Bool = { _ in true }
-    /// Of packets that the filter let pass.
+    /// The number of packets that passed the filter.
     public var sentCount = 0
     public var sentByteCount = 0
 
-    /// Hands a packet to the core of a node.
+    /// Delivers a packet to a node's core.
     open func receive(_ packet: Packet, at node: Node) {}
 
-    /// Lets the core of a node look at its timers.
+    /// Fires the due timers of a node's core.
     open func fire(_ node: Node) {}
 
-    /// The node at an address: the newest, where several had it.
+    /// Returns the node at `address`, or the most recently added one if several share it.
     public func node(at address: Address) -> Node? { nodes.last { $0.address == address } }
 
     /// Sends a packet. Its sender need not be a node.
@@ -74,7 +74,8 @@ open class VirtualNetwork<Address: Hashable, Node: NetworkNode<Address>>: EventS
         }
     }
 
-    /// When a packet has crossed one direction of a node's access link; nil if it is dropped.
+    /// Returns the time at which a packet clears one direction of a node's access link, or nil if
+    /// the packet is dropped.
     private func pass(
         _ packet: Packet, over path: ReferenceWritableKeyPath<Node, SimulatedBottleneck?>,
         of address: Address
@@ -92,7 +93,7 @@ open class VirtualNetwork<Address: Hashable, Node: NetworkNode<Address>>: EventS
         node.isUp && node.side == self.node(at: address)?.side ?? node.side
     }
 
-    /// Does something at a node now, or once it is no longer paused.
+    /// Runs `action` on a node immediately, or queues it while the node is paused.
     public func perform(at node: Node, _ action: @escaping () -> Void) {
         guard node.isUp else { return }
         guard node.isPaused else { return action() }
@@ -101,7 +102,7 @@ open class VirtualNetwork<Address: Hashable, Node: NetworkNode<Address>>: EventS
 
     // MARK: pauses
 
-    /// The node stands still, and its socket keeps what fits.
+    /// Suspends a node. As in a socket buffer, up to `backlogLimit` packets or actions are queued.
     public func pause(_ node: Node, backlogLimit: Int = .max) {
         node.backlog = node.backlog ?? []
         node.backlogLimit = backlogLimit
@@ -116,19 +117,20 @@ open class VirtualNetwork<Address: Hashable, Node: NetworkNode<Address>>: EventS
 
     // MARK: timers
 
-    /// Tests may have spoken to cores directly since the last run.
+    /// Reschedules all timers, because a test may have called the cores directly since the last
+    /// run.
     public override func prepare() { for node in nodes { scheduleTimer(of: node) } }
 
-    /// Schedules the next deadline of a node, after whatever may have changed it.
+    /// Schedules a node's next deadline. Call it after anything that may have changed the deadline.
     public func scheduleTimer(of node: Node) {
         let deadline = node.nextDeadline
         guard node.isUp, !node.isPaused, deadline != .never else { return }
         let instant = max(deadline, now)
-        // An earlier timer looks at the deadline again.
+        // If an earlier timer is pending, it rechecks the deadline when it fires.
         guard instant < node.timer else { return }
         node.timer = instant
         schedule(at: instant) { [unowned self] in
-            // An earlier timer has taken the place of this one.
+            // Skip this timer if an earlier one has superseded it.
             guard node.timer == instant else { return }
             node.timer = .never
             if node.isUp, !node.isPaused, node.nextDeadline <= now { fire(node) }
@@ -138,7 +140,7 @@ open class VirtualNetwork<Address: Hashable, Node: NetworkNode<Address>>: EventS
 }
 
 extension VirtualNetwork where Address == NodeID {
-    /// Sends the messages of a core.
+    /// Sends a core's queued messages.
     public func send(_ outgoing: inout MessageQueue, from node: Node) {
         while let message = outgoing.next() {
             send(message.bytes, from: node.address, to: message.recipient)
@@ -148,7 +150,7 @@ extension VirtualNetwork where Address == NodeID {
 }
 
 extension VirtualNetwork where Address == PeerAddress {
-    /// Sends the datagrams of a core.
+    /// Sends a core's queued datagrams.
     public func send(_ outbox: inout Outbox, from node: Node) {
         outbox.drain { bytes, target in
             send(bytes.indices.map { bytes[$0] }, from: node.address, to: target)

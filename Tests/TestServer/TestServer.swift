@@ -1,15 +1,17 @@
 import Glibc
 import Synchronization
 
-/// An HTTP server on loopback, in threads of the test's own process.
+/// A loopback HTTP server for tests, which runs on threads of the test process.
 public final class TestServer: Sendable {
+    /// An HTTP request that the server received.
     public struct Request: Hashable, Sendable {
-        /// With its query.
+        /// The request path, including the query string.
         public var path: String
-        /// By names in lower case.
+        /// The request headers, keyed by lowercase name.
         public var headers: [String: String]
 
-        /// The bytes that are asked for, of a file of this size; nil where all are.
+        /// Returns the requested byte range within a file of `byteCount` bytes, or nil for the
+        /// whole file.
         public func range(of byteCount: Int) -> Range<Int>? {
             let bounds = headers["range"]?.dropFirst("bytes=".count).split(separator: "-")
             guard let bounds, bounds.count == 2, let first = Int(bounds[0]),
@@ -19,13 +21,14 @@ public final class TestServer: Sendable {
         }
     }
 
+    /// An HTTP response, which can be truncated or slowed down to simulate a bad connection.
     public struct Reply: Sendable {
         public var status = 200
         public var headers: [String]
         public var body: [UInt8]
-        /// The connection is closed after so many bytes of the body.
+        /// The server closes the connection after this many body bytes.
         public var byteCountMaximum = Int.max
-        /// Between pieces of the body, of 64 KiB each.
+        /// The delay after each 64 KiB chunk of the body.
         public var pauseMicroseconds: UInt32 = 0
 
         public init(_ status: Int = 200, _ headers: [String] = [], _ body: [UInt8] = []) {
@@ -36,7 +39,7 @@ public final class TestServer: Sendable {
 
         public init(_ text: String) { self.init(200, [], Array(text.utf8)) }
 
-        /// A file, or the part of it that is asked for.
+        /// Returns a response with the whole file, or with the requested byte range.
         public static func file(
             _ bytes: [UInt8], for request: Request, _ headers: [String] = []
         ) -> Reply {
@@ -52,14 +55,14 @@ public final class TestServer: Sendable {
     private let socket: BoundSocket
     private let state: State
 
-    /// What its threads share; they may outlive the server by a moment.
+    /// State shared with the server's threads, which may briefly outlive the server.
     private final class State: Sendable {
         let answer: @Sendable (Request) -> Reply
         let requests = Mutex<[Request]>([])
         init(_ answer: @escaping @Sendable (Request) -> Reply) { self.answer = answer }
     }
 
-    /// `answer` is called on a thread of the request's connection.
+    /// Starts the server. `answer` is called on the thread of each request's connection.
     public init(_ answer: @escaping @Sendable (Request) -> Reply) throws {
         let bound = try BoundSocket()
         guard listen(bound.descriptor, 64) == 0 else { throw ServerError(code: errno) }
@@ -76,7 +79,7 @@ public final class TestServer: Sendable {
         }
     }
 
-    /// What was asked until now.
+    /// The requests received so far.
     public var requests: [Request] { state.requests.withLock { $0 } }
 
     // MARK: connections
@@ -84,7 +87,7 @@ public final class TestServer: Sendable {
     private static func serve(_ connection: Int32, _ state: State) {
         defer { close(connection) }
         var time = timeval(tv_sec: 10, tv_usec: 0)
-        // The structure's own size is passed.
+        // The length passed is the size of the struct.
         _ = unsafe setsockopt(
             connection, SOL_SOCKET, SO_RCVTIMEO, &time, socklen_t(MemoryLayout<timeval>.size))
         while let request = read(connection) {
@@ -93,12 +96,12 @@ public final class TestServer: Sendable {
         }
     }
 
-    /// The next request; nil where the client has left.
+    /// Reads the next request, or returns nil if the client has disconnected.
     private static func read(_ connection: Int32) -> Request? {
         var text: [UInt8] = []
         var byte: UInt8 = 0
         while !text.suffix(4).elementsEqual([13, 10, 13, 10]), text.count < 65_536 {
-            // One byte at a time: what follows belongs to the next request.
+            // Read one byte at a time, so as not to consume part of the next request.
             guard unsafe recv(connection, &byte, 1, 0) == 1 else { return nil }
             text.append(byte)
         }
@@ -112,7 +115,7 @@ public final class TestServer: Sendable {
         return words.count == 3 ? Request(path: String(words[1]), headers: headers) : nil
     }
 
-    /// Whether the connection can go on.
+    /// Sends a response, and returns whether the connection can be reused.
     private static func send(_ reply: Reply, _ connection: Int32) -> Bool {
         var head = "HTTP/1.1 \(reply.status) \(reply.status)\r\n"
         for header in reply.headers { head += header + "\r\n" }
@@ -130,7 +133,7 @@ public final class TestServer: Sendable {
     private static func write(_ bytes: ArraySlice<UInt8>, _ connection: Int32) -> Bool {
         var rest = bytes
         while !rest.isEmpty {
-            // The buffer's own size is passed.
+            // The length passed is the size of the buffer.
             let count = unsafe rest.withUnsafeBytes { buffer in
                 unsafe Glibc.send(
                     connection, buffer.baseAddress, buffer.count, Int32(MSG_NOSIGNAL))
@@ -142,7 +145,8 @@ public final class TestServer: Sendable {
     }
 }
 
-/// A port of loopback that belongs to the test. Until somebody listens, it refuses connections.
+/// A TCP socket that reserves a loopback port for a test. It refuses connections until `listen` is
+/// called on it.
 public final class BoundSocket: Sendable {
     public let address: String
     fileprivate let descriptor: Int32
@@ -154,7 +158,7 @@ public final class BoundSocket: Sendable {
         name.sin_family = sa_family_t(AF_INET)
         name.sin_addr.s_addr = UInt32(0x7F00_0001).bigEndian
         var size = socklen_t(MemoryLayout<sockaddr_in>.size)
-        // The structure is this function's own, and its size is passed.
+        // The struct is a local variable, and the length passed is its size.
         let isBound = unsafe withUnsafeMutablePointer(to: &name) { pointer in
             unsafe pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) { pointer in
                 unsafe bind(descriptor, pointer, size) == 0
@@ -171,18 +175,19 @@ public final class BoundSocket: Sendable {
     }
 }
 
-/// The server could not be made.
+/// A failure to start the test server, with its errno.
 public struct ServerError: Error { public var code: Int32 }
 
+/// Boxes a closure so that it can be passed to `pthread_create`.
 private final class ThreadWork: Sendable {
     let run: @Sendable () -> Void
     init(_ run: @escaping @Sendable () -> Void) { self.run = run }
 }
 
-/// Runs something on a thread of its own.
+/// Runs a closure on a new detached thread.
 private func startThread(_ run: @escaping @Sendable () -> Void) {
     var thread = pthread_t()
-    // Held until the thread takes it.
+    // The closure is retained here and released by the new thread.
     let work = unsafe Unmanaged.passRetained(ThreadWork(run)).toOpaque()
     let status = unsafe pthread_create(
         &thread, nil,
