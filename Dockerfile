@@ -1,4 +1,4 @@
-# A BoredMesh node: built with the Swift toolchain, run on a small Debian.
+# Image for a BoredMesh node: builds with the Swift toolchain and runs on Debian slim.
 ARG SWIFT_IMAGE=swift:6.3-bookworm
 ARG RUNTIME_IMAGE=debian:bookworm-slim
 
@@ -24,8 +24,8 @@ LABEL org.opencontainers.image.title="BoredMesh" \
       org.opencontainers.image.licenses="Apache-2.0" \
       org.opencontainers.image.version="${VERSION}" \
       org.opencontainers.image.revision="${REVISION}"
-# libcurl and the certificates are for `bored model get`, libedit is for `bored chat`, libqrencode
-# for `bored invite`.
+# `bored model get` needs libcurl and the CA certificates, `bored chat` needs libedit, and
+# `bored invite` needs libqrencode.
 RUN apt-get update \
  && apt-get install -y --no-install-recommends libsodium23 liblz4-1 libpcre2-8-0 libutf8proc2 libstdc++6 \
     libevent-2.1-7 libedit2 libqrencode4 libcurl4 libnatpmp1 libminiupnpc17 ca-certificates \
@@ -36,11 +36,11 @@ COPY --from=build /bored /usr/local/bin/bored
 ENV BORED_DATA=/data
 USER node
 VOLUME /data
-# Nodes speak UDP, and `bored serve` answers HTTP.
+# UDP is for peer traffic, and TCP is for the HTTP API of `bored serve`.
 EXPOSE 7777/udp 7777/tcp
 STOPSIGNAL SIGTERM
-# Asks the node of BORED_DATA, wherever it listens. Exit code 1 means that a model is incomplete
-# somewhere, which is no fault of this node.
+# Queries the node that uses BORED_DATA, whatever its listen address. Exit code 1 means that the
+# mesh is missing layers of a model, which does not make this node unhealthy.
 HEALTHCHECK --interval=10s --timeout=5s --start-period=15s --retries=3 \
   CMD bored health --here > /dev/null || [ $? = 1 ]
 ENTRYPOINT ["/usr/local/bin/bored"]

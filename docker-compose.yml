@@ -1,17 +1,17 @@
-# docker compose up --scale node=5          five nodes that find each other by the service's name
-# docker compose run --rm prompt "Hello"    asks them
-# http://127.0.0.1:7777/v1                  is where programs of this machine ask them
-# docker compose run --rm health            shows nodes, models and layers
-# docker compose down                       stops them; `up` goes on with their keys and models
-# docker compose down --volumes             forgets these, too
+# docker compose up --scale node=5          start five nodes, which find each other by service name
+# docker compose run --rm prompt "Hello"    send them a prompt
+# http://127.0.0.1:7777/v1                  API endpoint for clients on this machine
+# docker compose run --rm health            show nodes, models and layers
+# docker compose down                       stop the nodes, keeping their keys and models
+# docker compose down --volumes             also delete the keys and models
 #
-# A model for them, by its name on a hub:
+# To add a model from Hugging Face:
 #
 #   docker compose exec node bored model get Qwen/Qwen3-4B-GGUF --name qwen
 #   echo BORED_MODELS=qwen >> .env && docker compose up --detach
 #
-# Nodes on other machines reach one node here if its port is published, and if it says by which
-# address. In docker-compose.override.yml, with the address of this machine:
+# To make one node reachable from other machines, publish its port and advertise this machine's
+# address in docker-compose.override.yml:
 #
 #   services:
 #     node:
@@ -22,13 +22,13 @@ x-bored: &bored
   image: boredmesh
   environment: &environment
     BORED_PEERS: node:7777
-    # With `auto` the nodes would only work while the machine is idle.
+    # With `auto` the nodes would serve requests only while the machine is idle.
     BORED_RUN: ${BORED_RUN:-always}
-    # What each node lends; empty means the defaults. With BORED_LAYERS=2 several nodes share a model.
+    # What each node hosts; empty means the default. BORED_LAYERS=2 splits a model across nodes.
     BORED_LAYERS: ${BORED_LAYERS:-}
     BORED_MEMORY: ${BORED_MEMORY:-}
     BORED_MODELS: ${BORED_MODELS:-}
-    # Each node takes a folder of its own in the shared volume: node-1, node-2, ...
+    # Each node claims its own data directory in the shared volume: node-1, node-2, ...
     BORED_DATA: "/data/node-#"
   networks: [mesh]
   init: true
@@ -43,12 +43,12 @@ services:
     restart: unless-stopped
     stop_grace_period: 5s
 
-  # The gateway for clients of this machine. Inside of the container it has to listen on every
-  # address; outside, its port is published on loopback alone, so that it needs no key.
+  # The API server for local clients. It must listen on all addresses inside the container, but
+  # its port is published only on loopback, so it needs no API key.
   serve:
     <<: *bored
     command: ["serve", "--listen", "0.0.0.0:7777", "--no-key", "--peer", "node:7777"]
-    # A folder of its own: the numbered ones are the nodes', who find theirs again.
+    # A separate data directory, because the nodes reclaim the numbered ones when they restart.
     environment: {<<: *environment, BORED_DATA: /data/gateway}
     ports: ["127.0.0.1:7777:7777/tcp"]
     depends_on: [node]
