@@ -1,16 +1,17 @@
 public import Glibc
 
-/// A child process.
+/// A handle to a spawned child process, used to signal it and wait for it.
 public struct ChildProcess: Sendable {
     public let processID: pid_t
 
-    /// This program's own file.
+    /// The path of this program's executable.
     public static var ownPath: String { "/proc/self/exe" }
 
-    /// Starts `path`; both of its outputs go to the file `log`. The child ends with this process.
+    /// Spawns `path` with stdout and stderr appended to the file `log`. The child exits with this
+    /// process.
     public init(path: String, arguments: [String], log: String) throws(SystemError) {
         var actions = unsafe posix_spawn_file_actions_t()
-        // The structure is initialised before and destroyed after its only use.
+        // The structure is initialized before its only use and destroyed afterwards.
         unsafe posix_spawn_file_actions_init(&actions)
         defer { unsafe posix_spawn_file_actions_destroy(&actions) }
         for descriptor in [STDOUT_FILENO, STDERR_FILENO] {
@@ -21,7 +22,7 @@ public struct ChildProcess: Sendable {
             unsafe ([path] + arguments).map { unsafe strdup($0) } + [nil]
         defer { unsafe words.forEach { word in unsafe free(word) } }
         var processID: pid_t = 0
-        // The vector ends in nil, and its words live until the call returns.
+        // The argument vector is nil-terminated, and its strings outlive the call.
         let status = unsafe posix_spawn(&processID, path, &actions, nil, words, environ)
         guard status == 0 else { throw SystemError(code: status, call: "posix_spawn \(path)") }
         self.processID = processID
@@ -33,11 +34,11 @@ public struct ChildProcess: Sendable {
     /// Sends SIGKILL.
     public func kill() { _ = Glibc.kill(processID, SIGKILL) }
 
-    /// Waits until it has ended; returns its status, as waitpid(2) gives it.
+    /// Waits for the child to exit and returns its waitpid(2) status.
     @discardableResult
     public func wait() -> Int32 {
         var status: Int32 = 0
-        // The status is this function's own.
+        // `status` is a local variable.
         while unsafe waitpid(processID, &status, 0) < 0, errno == EINTR {}
         return status
     }
@@ -49,7 +50,7 @@ public struct TemporaryDirectory: ~Copyable {
 
     public init(prefix: String) throws(SystemError) {
         var template = Array("/tmp/\(prefix)-XXXXXX".utf8CString)
-        // The template is a terminated string of this function's own.
+        // The template is a local, null-terminated string.
         guard unsafe mkdtemp(&template) != nil else { throw SystemError.last("mkdtemp") }
         path = String(decoding: template.dropLast().map { UInt8(bitPattern: $0) }, as: UTF8.self)
     }

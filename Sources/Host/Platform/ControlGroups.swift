@@ -1,13 +1,13 @@
 import Glibc
 
-/// The control groups of this process and their parents (cgroups(7)): what a container may use.
+/// Walks this process's cgroups and their ancestors (cgroups(7)) to find container limits.
 enum ControlGroups {
-    /// Calls `body` with the folder of each group that limits a resource, the topmost first.
+    /// Calls `body` with the directory of each cgroup that can limit a resource, topmost first.
     ///
     /// - Parameters:
-    ///   - root: stands before `/proc` and `/sys`; empty on a real machine.
-    ///   - controller: the resource's name in version 1, where each has a tree of its own.
-    ///   - body: is also told whether the folder is of version 2.
+    ///   - root: a prefix for `/proc` and `/sys`; empty on a real machine.
+    ///   - controller: the controller's name in cgroup v1, where each has its own hierarchy.
+    ///   - body: also receives whether the directory belongs to cgroup v2.
     static func forEach(
         root: String, controller: String, _ body: (_ folder: String, _ isSecond: Bool) -> Void
     ) {
@@ -29,15 +29,15 @@ enum ControlGroups {
     }
 }
 
-/// The processors that this process may use.
+/// Counts the CPUs available to this process.
 public enum MachineCPUs {
     /// How many threads may run at once; at least 1.
     public static var count: Int { count(root: "") }
 
-    /// Those that are on and allowed (sched_setaffinity(2)), or the quota of the control groups if
-    /// that is less.
+    /// The number of CPUs that are online and in the affinity mask (sched_setaffinity(2)), or the
+    /// cgroup quota if that is lower.
     ///
-    /// - Parameter root: stands before `/proc` and `/sys`; empty on a real machine.
+    /// - Parameter root: a prefix for `/proc` and `/sys`; empty on a real machine.
     public static func count(root: String) -> Int {
         let online = Files.text(root + "/sys/devices/system/cpu/online").map { numbers(in: $0) }
         let allowed = Files.text(root + "/proc/self/status")?.split(separator: "\n")
@@ -45,7 +45,7 @@ public enum MachineCPUs {
             .map { numbers(in: $0.dropFirst(18).drop { $0.isWhitespace }) }
         let usable: Int
         switch (online, allowed) {
-        // Processors that could be added later are allowed, too.
+        // The affinity mask also includes CPUs that could be hot-plugged later.
         case (let online?, let allowed?): usable = online.intersection(allowed).count
         case (let known?, nil), (nil, let known?): usable = known.count
         case (nil, nil): usable = sysconf(Int32(_SC_NPROCESSORS_ONLN))
@@ -53,7 +53,7 @@ public enum MachineCPUs {
         return max(1, min(usable, quota(root: root) ?? usable))
     }
 
-    /// `0-3,8`
+    /// Parses a CPU list such as `0-3,8`.
     private static func numbers(in text: some StringProtocol) -> Set<Int> {
         var numbers: Set<Int> = []
         for part in text.split(separator: ",") {
@@ -66,7 +66,7 @@ public enum MachineCPUs {
         return numbers
     }
 
-    /// The least quota of processor time, in processors, rounded up: `cpu.max` is `150000 100000`.
+    /// The lowest cgroup CPU quota in whole CPUs, rounded up. `cpu.max` looks like `150000 100000`.
     private static func quota(root: String) -> Int? {
         var least: Int?
         ControlGroups.forEach(root: root, controller: "cpu") { folder, isSecond in
@@ -76,7 +76,7 @@ public enum MachineCPUs {
                 : ["cpu.cfs_quota_us", "cpu.cfs_period_us"].map {
                     Files.text(folder + "/" + $0) ?? ""
                 }
-            // `max` or -1 where there is none.
+            // An unlimited quota reads `max` or -1.
             let times = texts.compactMap { Int($0) }
             guard times.count == 2, times[0] > 0, times[1] > 0 else { return }
             let count = (times[0] - 1) / times[1] + 1

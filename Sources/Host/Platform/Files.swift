@@ -2,9 +2,9 @@ import CLinux
 package import Glibc
 import Primitives
 
-/// The file calls that a node needs, each with the path in its error.
+/// Wrappers for the file system calls that a node needs. Their errors include the path.
 package enum Files {
-    /// A whole file; nil if there is none. Throws EFBIG if it is larger than `limit`.
+    /// Reads a whole file; nil if it does not exist. Throws EFBIG if it is larger than `limit`.
     package static func read(_ path: String, limit: Int) throws(SystemError) -> [UInt8]? {
         let file: File
         do {
@@ -22,7 +22,7 @@ package enum Files {
         return bytes
     }
 
-    /// A small file of /proc or /sys, without the line end; nil if it can't be read.
+    /// Reads a small /proc or /sys file without its trailing newline; nil if it cannot be read.
     package static func text(_ path: String) -> String? {
         guard let file = try? File(path, O_RDONLY | O_NONBLOCK),
             let bytes = try? file.read(at: 0, count: Limits.sensorFileByteCount)
@@ -32,10 +32,10 @@ package enum Files {
         return text
     }
 
-    /// Replaces a file atomically: after a crash there is the old one or the new one.
+    /// Replaces a file atomically: a crash leaves either the old or the new contents.
     ///
-    /// - Parameter isDurable: waits until the disk has it. Not needed for what can be made again
-    ///   and is checked when it is read.
+    /// - Parameter isDurable: syncs the file to disk. Not needed for data that can be regenerated
+    ///   and is validated when read.
     package static func write(
         _ bytes: [UInt8], to path: String, mode: mode_t = 0o644, isDurable: Bool = true
     ) throws(SystemError) {
@@ -44,13 +44,13 @@ package enum Files {
         try file.name(path)
     }
 
-    /// Creates a file atomically; false, and nothing changes, if there is one.
+    /// Creates a file atomically. Returns false and changes nothing if it already exists.
     package static func create(
         _ bytes: [UInt8], at path: String, mode: mode_t
     ) throws(SystemError) -> Bool {
         let temporary = path + ".\(getpid())"
         try remove(temporary)
-        // Two C strings for the length of the call.
+        // The C strings are valid for the duration of the calls.
         defer { _ = unsafe unlink(temporary) }
         let file = try File(temporary, O_WRONLY | O_CREAT | O_EXCL, mode: mode)
         try file.write(bytes, at: 0)
@@ -61,8 +61,8 @@ package enum Files {
         }
         let code = errno
         if code == EEXIST || byteCount(path) != nil { return false }
-        // File systems without hard links (exFAT, shares) say so in many ways. Without them two
-        // processes that create a file in the same moment get the later one's.
+        // File systems without hard links (exFAT, network shares) report that with various errors.
+        // On those, if two processes create the file at once, the later one wins.
         guard code != ENOSPC, code != EDQUOT, code != EIO else {
             throw SystemError(code: code, call: "link \(path)")
         }
@@ -70,11 +70,11 @@ package enum Files {
         return true
     }
 
-    /// Renames and, where `isDurable`, makes the new name survive a crash.
+    /// Renames a file and, if `isDurable`, syncs the directory so that the name survives a crash.
     package static func rename(_ path: String, to target: String, isDurable: Bool = true)
         throws(SystemError)
     {
-        // C strings for the length of the call.
+        // The C strings are valid for the duration of the call.
         guard unsafe Glibc.rename(path, target) == 0 else { throw .last("rename \(path)") }
         if isDurable { try synchronizeDirectory(of: target) }
     }
@@ -84,13 +84,13 @@ package enum Files {
         try File(folder, O_RDONLY | O_DIRECTORY).synchronize()
     }
 
-    /// Removes a file; its absence is no error.
+    /// Removes a file. A missing file is not an error.
     package static func remove(_ path: String) throws(SystemError) {
         guard unsafe unlink(path) != 0 else { return }
         guard errno == ENOENT else { throw .last("remove \(path)") }
     }
 
-    /// Makes a directory and its parents, unless they exist.
+    /// Creates a directory and any missing parents.
     package static func makeDirectory(_ path: String, mode: mode_t = 0o755) throws(SystemError) {
         if isDirectory(path) { return }
         let above = parent(of: path)
@@ -113,14 +113,14 @@ package enum Files {
         status(path).map { UInt64(max(0, $0.st_atim.tv_sec)) }
     }
 
-    /// Changes when a file's contents do.
+    /// A file's modification time and size, used to detect changes to its contents.
     package struct Stamp: Equatable {
         package var seconds: Int
         package var nanoseconds: Int
         package var byteCount: Int
     }
 
-    /// Nil if there is no regular file.
+    /// The stamp of a regular file, or nil if there is none.
     package static func stamp(_ path: String) -> Stamp? {
         status(path).flatMap { status in
             guard status.st_mode & S_IFMT == S_IFREG else { return nil }
@@ -135,7 +135,7 @@ package enum Files {
         status(path).map { ($0.st_mode & 0o7777, $0.st_uid) }
     }
 
-    /// Whose a file or a folder is, or nil if there is none.
+    /// The owner of a file or directory, or nil if it does not exist.
     package static func owner(of path: String) -> (user: uid_t, group: gid_t)? {
         status(path).map { ($0.st_uid, $0.st_gid) }
     }
@@ -167,25 +167,25 @@ package enum Files {
         }
     }
 
-    /// The path without links and dots, or as it is if there is no such file.
+    /// Resolves symbolic links, `.` and `..`. Returns the path unchanged if it does not exist.
     static func realPath(_ path: String) -> String {
-        // The C library makes the string, and it is freed here.
+        // The C library allocates the string, and it is freed here.
         guard let text = unsafe realpath(path, nil) else { return path }
         defer { unsafe free(text) }
         return unsafe String(cString: text)
     }
 
-    /// What a symbolic link names; nil if there is none.
+    /// The target of a symbolic link; nil if the path is not one.
     package static func linkTarget(_ path: String) -> String? {
         var text = [CChar](repeating: 0, count: 4_096)
-        // The array's own size is passed.
+        // The array's size is passed with it.
         let count = unsafe readlink(path, &text, text.count)
         guard count > 0 else { return nil }
         return String(decoding: text.prefix(count).map(UInt8.init(bitPattern:)), as: UTF8.self)
     }
 
-    /// Whether the file system of this folder can keep files from other users. Those of memory
-    /// sticks and shares give all files the same permissions.
+    /// Whether the directory's file system enforces per-file permissions. USB sticks and network
+    /// shares often give all files the same mode.
     package static func keepsPermissions(in folder: String) -> Bool {
         let path = folder + "/.permissions.\(getpid())"
         defer { try? remove(path) }
@@ -193,10 +193,10 @@ package enum Files {
         return permissions(path).map { $0.mode & 0o077 == 0 } ?? true
     }
 
-    /// What is free on the disk of a path, and how large it is, in bytes; nil if nobody knows.
+    /// The free and total bytes of the file system that holds a path; nil if unknown.
     package static func diskRoom(at path: String) -> (free: UInt64, whole: UInt64)? {
         var status = statvfs()
-        // The structure lives for the length of the call.
+        // The structure is valid for the duration of the call.
         guard unsafe statvfs(path, &status) == 0, status.f_blocks > 0 else { return nil }
         let unit = UInt64(status.f_frsize)
         return (UInt64(status.f_bavail) * unit, UInt64(status.f_blocks) * unit)
@@ -213,7 +213,7 @@ package enum Files {
 
     private static func status(_ path: String) -> stat? {
         var status = stat()
-        // The structure lives for the length of the call.
+        // The structure is valid for the duration of the call.
         return unsafe stat(path, &status) == 0 ? status : nil
     }
 }
@@ -225,7 +225,7 @@ package struct File: ~Copyable, Sendable {
 
     package init(_ path: String, _ flags: CInt, mode: mode_t = 0o644) throws(SystemError) {
         let call = "open \(path)"
-        // A C string for the length of the call.
+        // The C string is valid for the duration of the call.
         let number = unsafe open(path, flags | O_CLOEXEC, mode)
         descriptor = try Descriptor(number >= 0 ? number : -errno, call)
         self.path = path
@@ -236,13 +236,13 @@ package struct File: ~Copyable, Sendable {
     package var byteCount: Int {
         get throws(SystemError) {
             var status = stat()
-            // The structure lives for the length of the call.
+            // The structure is valid for the duration of the call.
             guard unsafe fstat(number, &status) == 0 else { throw .last("stat \(path)") }
             return Int(status.st_size)
         }
     }
 
-    /// Up to `count` bytes from `offset`; fewer where the file ends.
+    /// Reads up to `count` bytes at `offset`; fewer at the end of the file.
     package func read(at offset: Int, count: Int) throws(SystemError) -> [UInt8] {
         var bytes = [UInt8](repeating: 0, count: count)
         var filled = 0
@@ -297,13 +297,13 @@ package struct File: ~Copyable, Sendable {
         guard ftruncate(number, off_t(byteCount)) == 0 else { throw .last("truncate \(path)") }
     }
 
-    /// Waits until the disk has everything that was written.
+    /// Flushes all written data to disk.
     package func synchronize() throws(SystemError) {
-        // EINVAL: a file system without a disk.
+        // EINVAL means that the file system has no backing disk.
         guard fsync(number) == 0 || errno == EINVAL else { throw .last("fsync \(path)") }
     }
 
-    /// Whether another process has locked the file. Locks it for the length of the call.
+    /// Whether another process has locked the file. The check briefly takes the lock.
     package var isLocked: Bool {
         guard flock(number, LOCK_EX | LOCK_NB) != 0 else {
             flock(number, LOCK_UN)
@@ -312,32 +312,31 @@ package struct File: ~Copyable, Sendable {
         return errno == EWOULDBLOCK || LocalName.isTaken(path)
     }
 
-    /// Bytes of the disk that the file takes; less than its length if parts were never written.
+    /// The disk space that the file occupies, which is less than its length if it is sparse.
     package var allocatedByteCount: Int {
         var status = stat()
-        // The structure lives for the length of the call.
+        // The structure is valid for the duration of the call.
         return unsafe fstat(number, &status) == 0 ? Int(status.st_blocks) * 512 : 0
     }
 }
 
-/// An exclusive lock of a file, until this value or the process ends.
+/// An exclusive file lock, held until this value is destroyed or the process exits.
 ///
 /// It is unlocked explicitly instead of by closing the file: a child process that another thread is
-/// just starting has a copy of the descriptor until it calls exec, and would keep the lock.
+/// spawning has a copy of the descriptor until it calls exec, and would keep the lock.
 ///
-/// Where the file system knows no locks, a name in the kernel keeps the other processes of this
-/// machine out.
+/// On file systems without locks, a `LocalName` excludes the other processes on this machine.
 package struct FileLock: ~Copyable, Sendable {
     private let file: File
     private let name: LocalName?
 
-    /// Nil if another process has it.
+    /// Takes the lock; nil if another process holds it.
     package init?(_ file: consuming File) {
         if flock(file.number, LOCK_EX | LOCK_NB) == 0 {
             name = nil
         } else {
             guard errno != EWOULDBLOCK else { return nil }
-            // If there are no such names either, nothing tells two processes apart.
+            // If abstract sockets are unavailable too, proceed without mutual exclusion.
             do throws(SystemError) {
                 guard let taken = try LocalName(standingFor: file.path) else { return nil }
                 name = consume taken
@@ -351,13 +350,13 @@ package struct FileLock: ~Copyable, Sendable {
     deinit { flock(file.number, LOCK_UN) }
 }
 
-/// A file read whole, for settings.
+/// Reads small files, such as settings, whole and reports failures as `DataError`.
 public enum FileBytes {
     public static func read(_ path: String, limit: Int = 1 << 20) throws(DataError) -> [UInt8] {
         do {
             if let bytes = try Files.read(path, limit: limit) { return bytes }
         } catch {
-            throw DataError("\(path) can't be read: \(error).")
+            throw DataError("Cannot read \(path): \(error).")
         }
         throw DataError("\(path) does not exist.")
     }

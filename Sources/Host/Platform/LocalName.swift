@@ -3,19 +3,20 @@ import Glibc
 import Identity
 import Primitives
 
-/// A name in the kernel that one process at a time can have: an abstract Unix socket (unix(7)),
-/// gone with its process.
+/// A kernel name that only one process can hold at a time: an abstract Unix socket (unix(7)),
+/// released when the process exits.
 ///
-/// It stands in for what some file systems lack: locks (NFS without its lock service, some shares)
-/// and sockets (exFAT, shares). It works within one machine, and not from one container to another.
+/// It is the fallback for file systems that lack locks (NFS without its lock service, some network
+/// shares) or sockets (exFAT, network shares). It works only within one machine, and not across
+/// containers.
 package struct LocalName: ~Copyable, Sendable {
     let descriptor: Descriptor
 
-    /// Takes the name that stands for a path; nil if another process has it.
+    /// Claims the name derived from a path; nil if another process holds it.
     package init?(standingFor path: String) throws(SystemError) {
         let descriptor = try Self.socket(SOCK_NONBLOCK.rawValue)
         let status = unsafe Self.withAddress(of: path) { address, length in
-            // The address lives for the length of the call.
+            // The address is valid for the duration of the call.
             unsafe bind(descriptor.number, address, length)
         }
         guard status == 0 else {
@@ -25,42 +26,43 @@ package struct LocalName: ~Copyable, Sendable {
         self.descriptor = descriptor
     }
 
-    /// From now on others of the same user can connect.
+    /// Starts listening, so that other processes of the same user can connect.
     package consuming func listen() throws(SystemError) -> Descriptor {
         guard Glibc.listen(descriptor.number, 8) == 0 else { throw .last("listen") }
         return descriptor
     }
 
-    /// Whether a process has the name of this path. Takes it for the length of the call.
+    /// Whether a process holds the name for this path. The check briefly claims the name.
     static func isTaken(_ path: String) -> Bool {
         do { return try LocalName(standingFor: path) == nil } catch { return false }
     }
 
-    /// Connects to whoever listens by this name, if it is the same user; reads and writes give up
-    /// after two seconds.
+    /// Connects to the listener for this path if it runs as the same user or root. Reads and writes
+    /// time out after two seconds.
     package static func connect(to path: String) -> Descriptor? {
         guard let descriptor = try? socket(0) else { return nil }
         var patience = timeval(tv_sec: 2, tv_usec: 0)
         for option in [SO_RCVTIMEO, SO_SNDTIMEO] {
-            // The structure is this function's own, and its size is passed.
+            // The structure is a local variable, and its size is passed.
             unsafe setsockopt(
                 descriptor.number, SOL_SOCKET, option, &patience,
                 socklen_t(MemoryLayout<timeval>.size))
         }
         let status = unsafe withAddress(of: path) { address, length in
-            // The address lives for the length of the call.
+            // The address is valid for the duration of the call.
             unsafe Glibc.connect(descriptor.number, address, length)
         }
         guard status == 0, isOwn(descriptor.number) else { return nil }
         return consume descriptor
     }
 
-    /// Whether the other end of a connection is this user's, or root's: a name has no permissions.
+    /// Whether the connected peer runs as this user or root. Abstract sockets have no permissions,
+    /// so this has to be checked.
     package static func isOwn(_ number: CInt) -> Bool {
-        // The process, its user and its group (unix(7), SO_PEERCRED).
+        // The peer's process, user and group IDs (unix(7), SO_PEERCRED).
         var peer: [UInt32] = [0, .max, .max]
         var byteCount = socklen_t(12)
-        // The array's own size is passed.
+        // The array's size is passed with it.
         guard unsafe getsockopt(number, SOL_SOCKET, SO_PEERCRED, &peer, &byteCount) == 0 else {
             return false
         }
@@ -73,7 +75,8 @@ package struct LocalName: ~Copyable, Sendable {
         return try Descriptor(number >= 0 ? number : -errno, "socket")
     }
 
-    /// The address: a zero byte, then a hash of the path without links, which may be of any length.
+    /// Calls `body` with the socket address: a zero byte and a hash of the resolved path, so the
+    /// path may be of any length.
     private static func withAddress(
         of path: String, _ body: (UnsafePointer<sockaddr>, socklen_t) -> CInt
     ) -> CInt {
@@ -81,7 +84,7 @@ package struct LocalName: ~Copyable, Sendable {
         var address = sockaddr_un()
         address.sun_family = sa_family_t(AF_UNIX)
         unsafe withUnsafeMutableBytes(of: &address.sun_path) { place in
-            // 70 of its 108 bytes, behind the zero.
+            // Fills 70 of the 108 bytes of `sun_path`, after the leading zero.
             for (index, byte) in text.enumerated() { unsafe place[index + 1] = byte }
         }
         let length = MemoryLayout<sa_family_t>.size + 1 + text.count

@@ -4,9 +4,11 @@ import Glibc
 import Primitives
 package import Tensors
 
-/// A read-only memory mapping of a whole file. Where the file is shortened meanwhile, or its disk
-/// fails, this process says so and ends, unless the mapping is guarded: then all of it turns into
-/// zeros, and whoever has computed with it must look at `isLost`.
+/// A read-only memory mapping of a whole file.
+///
+/// If the file is truncated or its disk fails, the process reports that and exits, unless the
+/// mapping is guarded. A guarded mapping turns into zeros instead, so code that computed with it
+/// must check `isLost`.
 @safe
 public final class MappedFile: Sendable {
     private let address: UInt
@@ -15,7 +17,7 @@ public final class MappedFile: Sendable {
 
     package var isLost: Bool { bored_mapping_is_lost(guardPlace) != 0 }
 
-    /// Nil where the file is empty. The mapping outlives the file's descriptor.
+    /// Maps a file; nil if it is empty. The mapping outlives the file descriptor.
     private init?(_ file: borrowing File, isGuarded: Bool = false) throws(SystemError) {
         byteCount = try file.byteCount
         guard byteCount > 0 else { return nil }
@@ -30,7 +32,7 @@ public final class MappedFile: Sendable {
 
     deinit {
         bored_mapping_release(guardPlace)
-        // Mapped in `init`, unmapped here only; whoever has the bytes keeps this object alive.
+        // Mapped in `init` and unmapped only here. Every user of the bytes retains this object.
         _ = unsafe munmap(UnsafeMutableRawPointer(bitPattern: address), byteCount)
     }
 
@@ -40,15 +42,15 @@ public final class MappedFile: Sendable {
             start: UnsafeRawPointer(bitPattern: address), count: byteCount)
     }
 
-    /// The bytes of a model's file.
+    /// Maps a model file.
     public static func open(_ path: String) throws(SystemError) -> Region {
         guard let mapping = try MappedFile(try File(path, O_RDONLY)) else { return Region([]) }
-        // The region keeps the mapping, and the file is not changed.
+        // The region retains the mapping, and the file is not modified.
         return unsafe Region(owner: mapping, bytes: mapping.bytes)
     }
 
-    /// The weights of a piece, whose file is replaced and removed, but never written. The disk is
-    /// asked for all of it at once; who reads a page that is not there yet waits for it.
+    /// Maps the weights of a piece, whose file may be replaced or removed but is never modified.
+    /// The whole file is prefetched; reading a page that has not arrived yet blocks.
     package static func weights(_ file: borrowing File, isGuarded: Bool) throws(SystemError)
         -> WeightBytes
     {
@@ -57,7 +59,7 @@ public final class MappedFile: Sendable {
         else { return WeightBytes(copying: []) }
         _ = unsafe madvise(
             UnsafeMutableRawPointer(mutating: base), mapping.byteCount, MADV_WILLNEED)
-        // Whole pages, which the owner keeps until the last view is gone.
+        // The mapping covers whole pages, which the owner retains until the last view is gone.
         return unsafe WeightBytes(owner: mapping, base: base, byteCount: mapping.byteCount)
     }
 }

@@ -2,11 +2,11 @@ import CLinux
 package import Glibc
 import Primitives
 
-/// A file that is written under a temporary name and renamed when it is complete. If it never is,
-/// it is removed.
+/// A file that is written under a temporary name and renamed when complete, or removed if it is
+/// never completed.
 ///
-/// A durable file is written in whole blocks past the kernel's cache (open(2), O_DIRECT), if the
-/// file system can do that: copying them into the cache takes about as much time as hashing them.
+/// A durable file is written in whole blocks that bypass the page cache (open(2), O_DIRECT) if the
+/// file system allows it: copying them into the cache takes about as long as hashing them.
 package struct NewFile: ~Copyable {
     private let file: File
     private let isDurable: Bool
@@ -14,8 +14,8 @@ package struct NewFile: ~Copyable {
     package private(set) var byteCount = 0
     private var isNamed = false
 
-    /// Creates the file under its temporary name. One that a crash left there is removed first: it
-    /// may have another mode.
+    /// Creates the file under its temporary name. A leftover from a crash is removed first, because
+    /// it may have a different mode.
     package init(at path: String, mode: mode_t = 0o644, isDurable: Bool) throws(SystemError) {
         try Files.remove(path)
         file = try File(path, O_WRONLY | O_CREAT | O_EXCL, mode: mode)
@@ -31,18 +31,18 @@ package struct NewFile: ~Copyable {
         byteCount += bytes.count
     }
 
-    /// Appends the first `count` bytes of a block; only the last block may be shorter than whole.
+    /// Appends the first `count` bytes of a block. Only the last block may be partial.
     package mutating func append(_ block: Block, count: Int) throws(SystemError) {
         if byteCount == 0, isDurable { isDirect = bored_file_bypass_cache(file.number, 1) == 0 }
-        // Direct writes take whole sectors.
+        // Direct writes must cover whole sectors.
         if count % Block.alignment != 0 { useCache() }
         var written = 0
         while written < count {
             let put = block.write(
                 from: written, upTo: count, to: file.number, at: byteCount + written)
             if put < 0, errno != EINTR, isDirect {
-                // The file system may want another alignment. An error of the disk comes again
-                // with the cache.
+                // The file system may need a different alignment. A real disk error will recur with
+                // buffered I/O.
                 useCache()
                 continue
             }
@@ -58,7 +58,7 @@ package struct NewFile: ~Copyable {
         bored_file_bypass_cache(file.number, 0)
     }
 
-    /// Renames the complete file, in place of an older one.
+    /// Gives the finished file its final name, replacing any existing file.
     package consuming func name(_ path: String) throws(SystemError) {
         if isDurable { try file.synchronize() }
         try Files.rename(file.path, to: path, isDurable: isDurable)
@@ -66,7 +66,7 @@ package struct NewFile: ~Copyable {
     }
 }
 
-/// A buffer for a part of a file, aligned for direct I/O. Only one thread uses it at a time.
+/// A buffer for one block of a file, aligned for direct I/O. Only one thread uses it at a time.
 @safe
 package final class Block: Sendable {
     package static let byteCount = Limits.importBlockByteCount
@@ -87,23 +87,23 @@ package final class Block: Sendable {
         precondition(offset >= 0 && bytes.count <= Self.byteCount - offset)
         unsafe bytes.withUnsafeBytes { source in
             guard let base = source.baseAddress else { return }
-            // Inside the block: checked above.
+            // In bounds: checked above.
             unsafe (memory + offset).copyMemory(from: base, byteCount: source.count)
         }
     }
 
-    /// Calls `body` with the first `count` bytes, which were written.
+    /// Calls `body` with the first `count` bytes, which must have been written.
     package func withBytes<Result>(_ count: Int, _ body: (Span<UInt8>) -> Result) -> Result {
         precondition((0...Self.byteCount).contains(count))
-        // Inside the block: checked above.
+        // In bounds: checked above.
         let bytes = unsafe UnsafeRawBufferPointer(start: memory, count: count)
         return unsafe body(Span(_unsafeBytes: bytes))
     }
 
-    /// Writes the bytes `start..<end` to a file at `offset`; returns what pwrite(2) does.
+    /// Writes the bytes `start..<end` to a file at `offset` and returns the result of pwrite(2).
     package func write(from start: Int, upTo end: Int, to descriptor: CInt, at offset: Int) -> Int {
         precondition(start >= 0 && start <= end && end <= Self.byteCount)
-        // Inside the block: checked above.
+        // In bounds: checked above.
         return unsafe pwrite(descriptor, memory + start, end - start, off_t(offset))
     }
 }

@@ -3,27 +3,27 @@ import Glibc
 import Primitives
 import Synchronization
 
-/// Writes to the standard output and the standard error on a thread of its own: whoever reads them
-/// may stop for a while (a paused terminal, a full pipe, a stalled log collector), and the program
-/// goes on.
+/// Writes to stdout and stderr on a dedicated thread, so that a stalled reader (a paused terminal,
+/// a full pipe, a stuck log collector) does not stall the program.
 ///
-/// What goes to the standard error is a log: lines that nobody takes are dropped and counted. What
-/// goes to the standard output is wanted whole: the caller waits once much of it is queued. When
-/// nobody can read the standard output any more, the process gets SIGTERM, so that it does not
-/// work for nobody.
+/// Stderr is a log: when its queue is full, lines are dropped and counted. Stdout must be complete:
+/// when its queue is full, the caller blocks. If the reader closes stdout, the process sends itself
+/// SIGTERM rather than keep producing output that nobody reads.
 public final class OutputQueue: Sendable {
+    /// One queued write.
     private struct Text {
         var descriptor: CInt
         var bytes: [UInt8]
     }
 
+    /// The queue and its counters, shared by the callers and the writer thread.
     private struct State {
         var texts: [Text] = []
-        /// Queued and being written, for each descriptor.
+        /// The bytes queued or being written, per descriptor.
         var byteCounts: [CInt: Int] = [:]
-        /// Texts for the standard error that were dropped since `takeLostCount`.
+        /// The number of stderr writes dropped since the last `takeLostCount`.
         var lostCount = 0
-        /// The first error of the standard output.
+        /// The errno of the first failed write to stdout.
         var errorCode: CInt = 0
         var hasThread = false
 
@@ -36,10 +36,10 @@ public final class OutputQueue: Sendable {
 
     public init() {}
 
-    /// The errno with which writing to the standard output failed first, or 0.
+    /// The errno of the first failed write to stdout, or 0.
     public var errorCode: CInt { state.withLock { $0.errorCode } }
 
-    /// How many texts were dropped since the last call.
+    /// Returns the number of writes dropped since the last call.
     public func takeLostCount() -> Int {
         state.withLock { state in
             defer { state.lostCount = 0 }
@@ -47,9 +47,9 @@ public final class OutputQueue: Sendable {
         }
     }
 
-    /// Queues a text, and gives its reader a moment to take it, so that what others write to the
-    /// same terminal stands in order. Blocks longer only for the standard output, and only while
-    /// much is queued.
+    /// Queues text and waits briefly for it to be written, which keeps it in order with other
+    /// writers to the same terminal. Blocks longer only for stdout, and only while its queue is
+    /// full.
     public func write(_ text: String, to descriptor: CInt) {
         let text = Text(descriptor: descriptor, bytes: Array(text.utf8))
         guard !text.bytes.isEmpty, startThread() else { return put(text) }
@@ -58,15 +58,15 @@ public final class OutputQueue: Sendable {
             let mark = written.value
             if add(text) { break }
             written.wait(whileAt: mark, spinCount: 0, limit: PlatformSettings.outputLookInterval)
-            // Whoever ends the program does not want to wait for a reader.
+            // After a termination signal, do not wait for the reader.
             if bored_signals_last() != 0 { return }
         }
         added.advance()
-        // Whoever did not take the last text is not waited for again.
+        // Do not wait again for a reader that is already behind.
         if isFirst { flush(until: SystemClock.now() + PlatformSettings.outputPatience) }
     }
 
-    /// Waits until everything is written; once a signal has ended the program, only for a moment.
+    /// Waits until everything is written, or only briefly after a termination signal.
     public func flush() { flush(until: .never) }
 
     private func flush(until limit: Instant) {
@@ -84,7 +84,7 @@ public final class OutputQueue: Sendable {
         }
     }
 
-    /// False if the text has to wait for room.
+    /// Queues the text, or returns false if it has to wait for room.
     private func add(_ text: Text) -> Bool {
         state.withLock { state in
             let queued = state.byteCounts[text.descriptor] ?? 0
@@ -99,7 +99,7 @@ public final class OutputQueue: Sendable {
         }
     }
 
-    /// False where the machine has no more threads: then the caller writes by itself.
+    /// Starts the thread if needed. Returns false if that fails; the caller then writes directly.
     private func startThread() -> Bool {
         state.withLock { state in
             if state.hasThread { return true }
@@ -109,7 +109,7 @@ public final class OutputQueue: Sendable {
         }
     }
 
-    /// The thread's loop. It lasts as long as the process.
+    /// The writer thread's loop, which runs until the process exits.
     private func serve() {
         while true {
             let mark = added.value
@@ -126,7 +126,7 @@ public final class OutputQueue: Sendable {
         }
     }
 
-    /// Writes a text whole, however long its reader takes.
+    /// Writes all of the text, however long the reader takes.
     private func put(_ text: Text) {
         var rest = text.bytes[...]
         while !rest.isEmpty {
@@ -137,9 +137,9 @@ public final class OutputQueue: Sendable {
             if count > 0 {
                 rest = rest.dropFirst(count)
             } else if count < 0, errno == EAGAIN {
-                // Somebody made the pipe non-blocking for its other users.
+                // Another process that shares the pipe made it non-blocking.
                 var wanted = pollfd(fd: text.descriptor, events: Int16(POLLOUT), revents: 0)
-                // One structure of this function's own.
+                // A single local structure.
                 _ = unsafe poll(&wanted, 1, -1)
             } else if count == 0 || errno != EINTR {
                 return fail(count == 0 ? EIO : errno, text.descriptor)
@@ -156,11 +156,11 @@ public final class OutputQueue: Sendable {
         if isFirst, code == EPIPE, Self.handlesTermination { kill(getpid(), SIGTERM) }
     }
 
-    /// Whether SIGTERM makes this process end in order; otherwise it would die in the middle of
-    /// something.
+    /// Whether a SIGTERM handler is installed. Without one the signal would kill the process in the
+    /// middle of its work.
     private static var handlesTermination: Bool {
         var action = sigaction()
-        // The structure is this function's own.
+        // The structure is a local variable.
         guard unsafe sigaction(SIGTERM, nil, &action) == 0 else { return false }
         return unsafe action.__sigaction_handler.sa_handler != nil
     }

@@ -1,25 +1,24 @@
 public import Primitives
 
-/// Timing of the thread pool and of the output queue.
+/// Timing constants for the thread pool and the output queue.
 public enum PlatformSettings {
-    /// Checks for work before a thread of the pool or its caller sleeps: some tens of microseconds,
-    /// the time between two products of one layer.
+    /// Spin iterations before a pool thread or its caller sleeps. They take some tens of
+    /// microseconds, the gap between two matmuls of a layer.
     static let poolSpinCount = 1_000
-    /// From here on, waiting for the last part of a pool's work counts as a stall: something else
-    /// took a core.
+    /// A wait this long for the last part of a job counts as a stall: another program took a core.
     static let poolStallTime = Interval.microseconds(300)
-    /// Time saved by a thread that a pool counts at most: what stalls in a row may cost before that
-    /// thread rests.
+    /// The cap on the saved time credited to pool threads, and thus the most that consecutive
+    /// stalls may cost before a thread is paused.
     static let poolCredit = Interval.milliseconds(5)
-    /// How long a thread rests whose stalls cost more than it saved: at first, and at most.
+    /// The initial and maximum pause for a thread whose stalls cost more time than it saved.
     static let poolRestMinimum = Interval.milliseconds(20)
     public static let poolRestMaximum = Interval.seconds(2)
-    /// Checks for work before the compute thread sleeps: steps usually come far apart.
+    /// Spin iterations before the compute thread sleeps. Few, because steps are usually far apart.
     static let computeSpinCount = 100
-    /// How long a writer waits for a reader that has taken everything so far.
+    /// How long a writer waits for a reader that has kept up so far.
     static let outputPatience = Interval.milliseconds(20)
-    /// How often a writer that waits for its reader looks whether a signal has come.
+    /// How often a blocked writer checks for a signal.
     static let outputLookInterval = Interval.milliseconds(100)
-    /// How long a program that was told to end waits for a reader who takes nothing.
+    /// How long to wait for a stalled reader after a termination signal.
     static let outputFarewellTime = Interval.milliseconds(500)
 }

@@ -2,9 +2,9 @@ import CLinux
 import Glibc
 public import Primitives
 
-/// A system call that failed.
+/// The error of a failed system call.
 ///
-/// Codes that only a fault of this program can cause (EBADF, EFAULT) trap instead.
+/// Codes that only a bug in this program can cause (EBADF, EFAULT) trap instead.
 public struct SystemError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The errno.
     public let code: CInt
@@ -13,13 +13,13 @@ public struct SystemError: Error, Hashable, Sendable, CustomStringConvertible {
 
     public init(code: CInt, call: String) {
         if code == EBADF || code == EFAULT {
-            fatalError("\(call): a fault of this program (errno \(code))")
+            fatalError("\(call): internal error (errno \(code))")
         }
         self.code = code
         self.call = call
     }
 
-    /// The last error of this thread.
+    /// Wraps the calling thread's current errno.
     package static func last(_ call: String) -> SystemError { SystemError(code: errno, call: call) }
 
     /// The C library's text for the code.
@@ -32,11 +32,11 @@ public struct SystemError: Error, Hashable, Sendable, CustomStringConvertible {
 
     public var description: String { "\(call): \(reason)" }
 
-    /// Whether the disk, or this user's share of it, has no more room.
+    /// Whether the disk is full or the user's quota is exhausted.
     package var isOfFullDisk: Bool { code == ENOSPC || code == EDQUOT }
 }
 
-/// Returns what a call of CLinux returned, or throws if that is a negated errno.
+/// Returns the result of a CLinux call, or throws if it is a negated errno.
 package func checked(_ status: CInt, _ call: @autoclosure () -> String) throws(SystemError) -> CInt
 {
     guard status >= 0 else { throw SystemError(code: -status, call: call()) }
@@ -47,7 +47,7 @@ package func checked(_ status: CInt, _ call: @autoclosure () -> String) throws(S
 package struct Descriptor: ~Copyable, Sendable {
     package let number: CInt
 
-    /// Takes over a descriptor that a call returned, or throws if it is a negated errno.
+    /// Takes ownership of a descriptor returned by a call, or throws if it is a negated errno.
     package init(_ status: CInt, _ call: @autoclosure () -> String) throws(SystemError) {
         number = try checked(status, call())
     }
@@ -57,7 +57,7 @@ package struct Descriptor: ~Copyable, Sendable {
 
 /// The machine's clocks. Nothing else in the program reads the time.
 public enum SystemClock {
-    /// The monotonic clock; it goes on while the machine sleeps.
+    /// The monotonic clock, which keeps running while the machine is suspended.
     public static func now() -> Instant {
         Instant(nanoseconds: bored_monotonic_nanoseconds())
     }
@@ -66,12 +66,12 @@ public enum SystemClock {
     public static func wallSeconds() -> UInt64 { UInt64(max(0, bored_wall_seconds())) }
 }
 
-/// The machine's random numbers. Everything random in the program comes from here.
+/// The system's entropy source, from which all randomness in the program derives.
 public enum SystemEntropy {
-    /// `count` bytes from getrandom(2), which can't fail once a machine has started.
+    /// Returns `count` bytes from getrandom(2), which cannot fail once the machine has booted.
     public static func bytes(_ count: Int) -> [UInt8] {
         var bytes = [UInt8](repeating: 0, count: count)
-        // The count is passed beside the array.
+        // The array's size is passed with it.
         let status = unsafe bored_entropy(&bytes, CInt(count))
         guard status == CInt(count) else { fatalError("getrandom: errno \(-status)") }
         return bytes
@@ -82,9 +82,9 @@ public enum SystemEntropy {
     }
 }
 
-/// A time of the wall clock in the local time zone.
+/// A wall-clock time with its day and minute in the local time zone.
 public struct WallTime: Hashable, Sendable {
-    /// Since 1970, UTC.
+    /// Seconds since 1970, UTC.
     public var seconds: UInt64
     /// Local days since 1970.
     public var day: Int
@@ -99,7 +99,7 @@ public struct WallTime: Hashable, Sendable {
     public static func now() -> WallTime {
         var seconds = time(nil)
         var parts = unsafe tm()
-        // Both structures are this function's own.
+        // Both structures are local variables.
         unsafe localtime_r(&seconds, &parts)
         let local = unsafe seconds + parts.tm_gmtoff
         return WallTime(
@@ -108,20 +108,19 @@ public struct WallTime: Hashable, Sendable {
     }
 }
 
-/// The memory that this process may use.
+/// Reports how much memory this process may use.
 public enum MachineMemory {
-    /// The machine's memory in bytes, or the limit of this process's control groups if that is
-    /// less.
+    /// The physical memory in bytes, or this process's cgroup limit if that is lower.
     public static var byteCount: UInt64 {
         let pages = UInt64(max(0, sysconf(Int32(_SC_PHYS_PAGES))))
         let whole = pages * UInt64(max(0, sysconf(Int32(_SC_PAGESIZE))))
         return min(whole, allowedByteCount(root: "") ?? whole)
     }
 
-    /// The lowest limit of this process's control groups and their parents, in both versions
-    /// (cgroups(7): `memory.max` and `memory.high`, `memory.limit_in_bytes`); nil if there is none.
+    /// The lowest memory limit of this process's cgroups and their ancestors (cgroups(7):
+    /// `memory.max` and `memory.high` in v2, `memory.limit_in_bytes` in v1); nil if there is none.
     ///
-    /// - Parameter root: stands before `/proc` and `/sys`; empty on a real machine.
+    /// - Parameter root: a prefix for `/proc` and `/sys`; empty on a real machine.
     public static func allowedByteCount(root: String) -> UInt64? {
         var least: UInt64?
         ControlGroups.forEach(root: root, controller: "memory") { folder, isSecond in

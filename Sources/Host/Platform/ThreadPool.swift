@@ -2,20 +2,21 @@ public import Primitives
 import Synchronization
 public import Tensors
 
-/// Persistent threads that run the parts of a loop together with the caller. All of them, the
-/// caller included, are the pool's members.
+/// A pool of persistent threads that run the parts of a parallel loop together with the caller. The
+/// threads and the caller are the pool's members.
 ///
-/// Members claim parts from one atomic counter, so one whose core is busy elsewhere delays nobody:
-/// it finds no parts left. In a loop with `isLocal` each member has a counter and a range of parts
-/// of its own, and helps with the other ranges afterwards. Members spin briefly and then sleep: a
-/// caller that went on spinning would keep a preempted member off its core. `ThreadThrottle` pauses
+/// Members claim parts from one atomic counter, so a member whose core is busy delays no one: it
+/// simply finds no parts left. With `isLocal`, each member has its own counter and range of parts,
+/// and steals from the other ranges afterwards. Members spin briefly and then sleep, because a
+/// caller that kept spinning would keep a preempted member off its core. `ThreadThrottle` pauses
 /// members that cost more time than they save.
 public final class ThreadPool: ParallelFor {
     public let threadCount: Int
     private let work: PoolWork
     private let threads: Mutex<[PlainThread]>
 
-    /// The caller and `threadCount - 1` threads, at most `Limits.poolThreadCount` in all.
+    /// Starts `threadCount - 1` threads. With the caller, there are at most
+    /// `Limits.poolThreadCount` members.
     public init(threadCount: Int, isBackground: Bool = false) throws(SystemError) {
         let count = min(max(1, threadCount), Limits.poolThreadCount)
         self.threadCount = count
@@ -36,11 +37,11 @@ public final class ThreadPool: ParallelFor {
         threads = Mutex(started)
     }
 
-    /// Skips all remaining parts, of every caller, until `resume`: the machine's owner is back.
-    /// May be called from any thread.
+    /// Skips all remaining parts of every caller until `resume`, because the machine's owner is
+    /// back. May be called from any thread.
     public func abandon() { abandon(at: .origin) }
 
-    /// As above, from a moment on that may lie in the future.
+    /// Skips all parts from the given time on, which may be in the future.
     public func abandon(at moment: Instant) {
         work.abandonAt.store(moment.nanoseconds, ordering: .releasing)
     }
@@ -50,7 +51,7 @@ public final class ThreadPool: ParallelFor {
 
     public var isAbandoned: Bool { work.isAbandoned }
 
-    /// Whether parts are skipped now or will be from some moment on.
+    /// Whether parts are being skipped or are scheduled to be.
     package var isToBeAbandoned: Bool { work.abandonAt.load(ordering: .acquiring) != .max }
 
     deinit { work.stop(threads.withLock { $0 }) }
@@ -75,18 +76,19 @@ public final class ThreadPool: ParallelFor {
 
 /// The state that a pool's threads share.
 ///
-/// `entrants` counts the threads inside the current job; its top bit says that the job is open.
-/// Threads enter only while it is open, and the caller goes on once it is closed and the count is
-/// zero: no thread ever sees a job that has ended, or a half-written next one.
+/// `entrants` counts the threads inside the current job, and its top bit marks the job as open.
+/// Threads enter only while the job is open, and the caller returns once it is closed and the count
+/// is zero. So no thread ever sees a finished job or a half-written next one.
 private final class PoolWork: Sendable {
     private static let isOpen: UInt32 = 1 << 31
 
+    /// One parallel loop: its size and the body that runs each part.
     struct Job: Sendable {
         var partCount: Int
         var work: Int
         var isLocal: Bool
         var part: @Sendable (Int) -> Void
-        /// Equal ranges of parts, each with its own counter.
+        /// The number of equal ranges of parts, each with its own counter.
         var shareCount = 1
     }
 
@@ -100,7 +102,7 @@ private final class PoolWork: Sendable {
     private let counters: [Counter]
     private let isClaimed = Atomic(false)
     private let isStopped = Atomic(false)
-    /// Nanoseconds of the monotonic clock from which on parts are skipped.
+    /// The monotonic time, in nanoseconds, from which parts are skipped.
     let abandonAt = Atomic(UInt64.max)
 
     var isAbandoned: Bool {
@@ -109,10 +111,10 @@ private final class PoolWork: Sendable {
     }
     private let begin = EventCount()
     private let end = EventCount()
-    /// Paused members wait on it.
+    /// The event that paused members wait on.
     private let resumed = EventCount()
     private let activeCount: Atomic<Int>
-    /// When the first member that ran parts found none left, in nanoseconds of the clock.
+    /// The monotonic time, in nanoseconds, at which a working member first ran out of parts.
     private let firstDone = Atomic(UInt64.max)
     // Written only while the job is closed and no thread is inside; read only inside.
     nonisolated(unsafe) private var job: Job?
@@ -168,7 +170,7 @@ private final class PoolWork: Sendable {
                 partCount: job.partCount, ownPartCount: ownPartCount))
     }
 
-    /// How many members take part in the next job; wakes those that were paused until now.
+    /// Returns how many members take part in the next job, and wakes any whose pause has ended.
     private func updateActiveCount(at now: Instant) -> Int {
         unsafe throttle.resumeMember(at: now)
         let count = unsafe throttle.activeCount
@@ -190,7 +192,7 @@ private final class PoolWork: Sendable {
             begin.wait(whileAt: seen, spinCount: PlatformSettings.poolSpinCount)
             seen = begin.value
             guard enter() else { continue }
-            // Inside, the job is there and does not change.
+            // While a thread is inside, the job is set and does not change.
             if let job = unsafe job { _ = takeParts(of: job, as: member) }
             let left = entrants.subtract(1, ordering: .sequentiallyConsistent).newValue
             if left == 0 { end.advance() }
@@ -242,28 +244,28 @@ private final class PoolWork: Sendable {
 
 /// Decides how many of a pool's members take part in its jobs.
 ///
-/// When another program wants a member's core, the scheduler preempts the member, mostly in the
-/// middle of a part, and the whole job waits for that part: some milliseconds, in which one thread
-/// alone would have run several jobs. So a pool keeps a balance of the time that its members save
-/// and cost. When the balance is spent, one member is paused for a while and then tried again, with
-/// pauses that double as long as trials fail.
+/// When another program needs a member's core, the scheduler preempts the member, usually in the
+/// middle of a part, and the whole job waits for that part. That takes some milliseconds, in which
+/// a single thread would have run several jobs. The pool therefore keeps a balance of the time that
+/// its members save and cost. When the balance runs out, one member is paused and later retried,
+/// with the pause doubling after each failed retry.
 ///
-/// What a job takes the caller alone is known from similar jobs that it ran alone: while others
-/// were paused, or came too late for a part. Until there is such a job, members are assumed to save
-/// half of the time that their parts take.
+/// The single-threaded time of a job is estimated from similar jobs that the caller ran alone,
+/// because the other members were paused or arrived too late. Until there is such a job, members
+/// are assumed to save half the time that their parts take.
 public struct ThreadThrottle: Sendable {
     /// The timing of one job.
     public struct JobTimes: Sendable {
-        /// The caller began.
+        /// When the caller started the job.
         public var begin: Instant
-        /// The first member that ran parts found none left: from here on members waited.
+        /// When a working member first ran out of parts. From then on, members were waiting.
         public var firstDone: Instant
-        /// The last part was done.
+        /// When the last part finished.
         public var end: Instant
-        /// As given to `ThreadPool.run`; 0 if unknown.
+        /// The work estimate passed to `ThreadPool.run`; 0 if unknown.
         public var work: Int
         public var partCount: Int
-        /// Those of them that the caller ran.
+        /// The number of parts that the caller ran.
         public var ownPartCount: Int
 
         public init(
@@ -279,7 +281,7 @@ public struct ThreadThrottle: Sendable {
         }
     }
 
-    /// How long jobs of this size take the caller alone: a moving average.
+    /// A moving average of the single-threaded time for jobs of one size.
     private struct AloneTime {
         var work = 0
         var partCount = 0
@@ -293,17 +295,17 @@ public struct ThreadThrottle: Sendable {
                 self = AloneTime(work: job.work, partCount: job.partCount, time: taken)
                 return
             }
-            // One that was preempted says nothing about the others.
+            // Clamp outliers: a preempted job is not representative.
             time = (time * 7 + min(taken, time * 2)) / 8
         }
     }
 
     public let threadCount: Int
-    /// Members that take part, the caller included: those with the lowest numbers.
+    /// The number of active members, including the caller. The lowest-numbered ones are active.
     public private(set) var activeCount: Int
-    /// Time that members saved beyond what they cost, at most `PlatformSettings.poolCredit`.
+    /// The net time that members have saved, capped at `PlatformSettings.poolCredit`.
     private var saved = PlatformSettings.poolCredit
-    /// What they saved and cost since a member was last resumed.
+    /// The time that members have saved and cost since one was last resumed.
     private var (gains, costs) = (Interval.zero, Interval.zero)
     private var pauseTime = PlatformSettings.poolRestMinimum
     /// When a paused member is tried again.
@@ -326,21 +328,22 @@ public struct ThreadThrottle: Sendable {
         trialAt = activeCount < threadCount ? now + pauseTime : .never
     }
 
-    /// Counts what members saved and cost in a job, and pauses one if the balance is spent.
+    /// Records the time that members saved and cost in a job, and pauses one if the balance runs
+    /// out.
     public mutating func note(_ job: JobTimes) {
         let slot = Self.slot(of: job, among: aloneTimes.count)
         guard job.ownPartCount < job.partCount else {
             if job.work > 0 { aloneTimes[slot].note(job) }
             return
         }
-        // A caller alone that did not run all parts gave the job up.
+        // If the only active member did not run all parts, the job was abandoned.
         guard activeCount > 1 else { return }
         if job.work > 0, aloneTimes[slot].isOf(job) {
             count(saved: aloneTimes[slot].time, cost: job.end.since(job.begin), at: job.end)
         } else {
             let together = job.firstDone.since(job.begin)
             let others = job.partCount - job.ownPartCount
-            // The caller's own pace tells how long the other parts would have taken it.
+            // Estimate from the caller's own rate how long it would have taken for the other parts.
             let equal = together * (activeCount - 1)
             let atOwnPace = job.ownPartCount > 0 ? together * others / job.ownPartCount : equal
             let waited = job.end.since(job.firstDone)
@@ -356,7 +359,7 @@ public struct ThreadThrottle: Sendable {
         return Int((key &* 0x9E37_79B9_7F4A_7C15) >> 32) % count
     }
 
-    /// What members saved and cost in one job.
+    /// Updates the balance with the time saved and lost in one job.
     private mutating func count(saved gain: Interval, cost: Interval, at now: Instant) {
         (gains, costs) = (gains + gain, costs + cost)
         saved = min(saved + gain, PlatformSettings.poolCredit + cost)

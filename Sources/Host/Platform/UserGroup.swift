@@ -1,15 +1,15 @@
 package import Glibc
 
-/// A group of users of this machine.
+/// A local user group, used to grant its members access to a socket.
 public struct UserGroup: Hashable, Sendable {
     let id: gid_t
 
-    /// Nil if there is no group of this name.
+    /// Looks up a group by name; nil if there is none.
     public init?(named name: String) {
         var entry = unsafe Glibc.group()
         var found: UnsafeMutablePointer<Glibc.group>?
         var buffer = [CChar](repeating: 0, count: 65_536)
-        // The strings of the entry lie in the buffer, whose size is passed.
+        // The entry's strings point into the buffer, whose size is passed.
         let id = unsafe buffer.withUnsafeMutableBufferPointer { buffer -> gid_t? in
             guard let start = buffer.baseAddress,
                 unsafe getgrnam_r(name, &entry, start, buffer.count, &found) == 0,
@@ -23,12 +23,12 @@ public struct UserGroup: Hashable, Sendable {
 
     package init(id: gid_t) { self.id = id }
 
-    /// Its name in the group database, or else its number.
+    /// The name in the group database, or else the numeric ID.
     package var name: String {
         var entry = unsafe Glibc.group()
         var found: UnsafeMutablePointer<Glibc.group>?
         var buffer = [CChar](repeating: 0, count: 65_536)
-        // The strings of the entry lie in the buffer, whose size is passed.
+        // The entry's strings point into the buffer, whose size is passed.
         return unsafe buffer.withUnsafeMutableBufferPointer { buffer in
             guard let start = buffer.baseAddress,
                 unsafe getgrgid_r(id, &entry, start, buffer.count, &found) == 0,
@@ -38,18 +38,19 @@ public struct UserGroup: Hashable, Sendable {
         }
     }
 
-    /// Whether the databases make a user a member, whatever groups this process has.
+    /// Whether the system databases list the user as a member, regardless of this process's groups.
     package func has(_ user: UserAccount) -> Bool {
         var groups = [gid_t](repeating: 0, count: 1_024)
         var count = CInt(groups.count)
-        // The array's own size is passed.
+        // The array's size is passed with it.
         guard unsafe getgrouplist(user.name, user.group, &groups, &count) >= 0 else { return false }
         return groups.prefix(Int(count)).contains(id)
     }
 
-    /// Lets the members use a socket of this user, who must be one of them.
+    /// Grants the group access to a socket. The current user must own the socket and be a member.
     package func admit(to path: String) throws(SystemError) {
-        // C strings for the length of the calls. The highest number keeps the owner.
+        // The C strings are valid for the duration of the calls. A user ID of `.max` keeps the
+        // owner.
         guard unsafe chown(path, .max, id) == 0, unsafe chmod(path, 0o660) == 0 else {
             throw .last("chown \(path)")
         }

@@ -3,20 +3,20 @@ import Glibc
 import Mailboxes
 public import Primitives
 
-/// When a worker thread calls its background work next.
+/// Tells a worker thread when to run its background work next.
 public enum ComputeRound: Hashable, Sendable {
-    /// At once: there is more to do.
+    /// Immediately: more work is pending.
     case again
-    /// At this moment, or as soon as the thread is woken.
+    /// At the given time, or earlier if the thread is woken.
     case wait(until: Instant)
-    /// When the thread is woken: there is nothing to do.
+    /// Only when the thread is woken: no work is pending.
     case rest
 }
 
-/// A thread that runs heavy jobs in order, so that the event loop's thread never blocks on them.
+/// A thread that runs heavy jobs in order, so that the event loop never blocks on them.
 ///
-/// Jobs wait in a bounded queue; a full queue refuses. A job sends its result to the loop itself,
-/// through a `Mailbox`. While no job waits, the thread calls `round` for background work.
+/// The queue is bounded and rejects jobs when full. Each job posts its own result to the loop
+/// through a `Mailbox`. While the queue is empty, the thread calls `round` for background work.
 public final class WorkerThread: Sendable {
     public typealias Job = @Sendable () -> Void
 
@@ -24,7 +24,7 @@ public final class WorkerThread: Sendable {
     private let changes: EventCount
     private let thread: PlainThread
 
-    /// Starts the thread; at most `capacity` jobs wait. `round` does a part of the background work.
+    /// Starts the thread with room for `capacity` jobs. `round` does one slice of background work.
     public init(
         name: String = "bored-compute", capacity: Int = Limits.computeJobCount,
         isBackground: Bool = false, round: @escaping @Sendable () -> ComputeRound = { .rest }
@@ -38,7 +38,7 @@ public final class WorkerThread: Sendable {
         self.changes = changes
     }
 
-    /// Adds a job; false when the queue is full or the thread is ending.
+    /// Queues a job. Returns false if the queue is full or the thread is shutting down.
     @discardableResult
     public func submit(_ job: @escaping Job) -> Bool {
         jobs.post(job, leaving: Limits.requiredJobCount)
@@ -50,7 +50,7 @@ public final class WorkerThread: Sendable {
     /// Tells the thread that there is background work.
     public func wake() { changes.advance() }
 
-    /// Jobs in the queue, without the running one.
+    /// The number of queued jobs, excluding the running one.
     public var waitingCount: Int { jobs.count }
 
     /// Runs all queued jobs, then ends the thread. Called at most once.
@@ -64,7 +64,7 @@ public final class WorkerThread: Sendable {
     ) {
         while true {
             let seen = changes.value
-            // Nothing comes after the end, so that the last job is found behind it.
+            // Check for closure first: no job is posted after it, so the last one is not missed.
             let isEnding = jobs.isClosed
             if let job = jobs.next() {
                 job()
@@ -96,16 +96,16 @@ public final class PlainThread: Sendable {
     // pthread_t is an integer here; it is joined at most once, by the caller of `join`.
     private let handle: pthread_t
 
-    /// Starts `body`. The name (at most 15 bytes) is what `top -H` shows.
+    /// Runs `body` on a new thread. The name (at most 15 bytes) appears in `top -H`.
     ///
-    /// - Parameter isBackground: the thread runs only while no other program wants its core.
+    /// - Parameter isBackground: run only while no other program needs the core.
     public init(
         name: String, isBackground: Bool = false, _ body: @escaping @Sendable () -> Void
     ) throws(SystemError) {
         let start = unsafe Unmanaged.passRetained(
             Start(name: name, isBackground: isBackground, body: body))
         var handle = pthread_t()
-        // The new thread takes over the retained object; if it can't start, it is released here.
+        // The new thread takes over the retained object. If creation fails, it is released here.
         let status = unsafe pthread_create(
             &handle, nil,
             { argument in
@@ -133,6 +133,7 @@ public final class PlainThread: Sendable {
     public static func yield() { sched_yield() }
 }
 
+/// The name, priority and body that are handed to a new pthread.
 private final class Start: Sendable {
     private let name: String
     private let isBackground: Bool
@@ -145,20 +146,21 @@ private final class Start: Sendable {
     }
 
     func run() {
-        // A C string for the length of the call.
+        // The C string is valid for the duration of the call.
         unsafe bored_thread_name(name)
         if isBackground { bored_thread_background() }
         body()
     }
 }
 
-/// A counter that threads wait on: they spin briefly, then sleep in the kernel (futex(2)).
+/// An event count: a counter that threads wait on by spinning briefly and then sleeping in the
+/// kernel (futex(2)).
 ///
-/// A thread reads `value`, looks whether there is work, and waits for the value to change if not:
-/// an `advance` in between is never missed.
+/// A thread reads `value`, checks for work and, if there is none, waits for the value to change. An
+/// `advance` between those steps is never missed.
 @safe
 package final class EventCount: Sendable {
-    // Allocated once, freed in deinit; the functions behind it use atomic operations only.
+    // Allocated once and freed in deinit. The C functions use only atomic operations on it.
     nonisolated(unsafe) private let counter: UnsafeMutablePointer<bored_event_count>
 
     package init() {
@@ -171,7 +173,7 @@ package final class EventCount: Sendable {
     package var value: UInt32 { unsafe bored_event_count_value(counter) }
     package func advance() { unsafe bored_event_count_advance(counter) }
 
-    /// Returns once the value is not `seen`, or when `limit` is over.
+    /// Returns once the value differs from `seen` or `limit` has elapsed.
     package func wait(whileAt seen: UInt32, spinCount: Int, limit: Interval? = nil) {
         let nanoseconds = limit.map { max(1, $0.nanoseconds) } ?? 0
         unsafe bored_event_count_wait(counter, seen, CInt(spinCount), nanoseconds)
