@@ -2,13 +2,14 @@ public import Identity
 public import Platform
 public import Primitives
 
-/// All that the holder of a fleet's key knows of it.
+/// A fleet's signing key and member list, kept by its administrator.
 public struct Roster: Sendable {
+    /// A node that has been issued a certificate for the fleet.
     public struct Member: Sendable {
         public var id: NodeID
         public var name: String
         public var region: String
-        /// When the last of its certificates ends, in seconds since 1970.
+        /// When the member's last certificate expires, in seconds since 1970.
         public var until: UInt64
         public var isRevoked = false
 
@@ -19,7 +20,7 @@ public struct Roster: Sendable {
 
     public let name: String
     public let keys: NodeKeys
-    /// Of the latest list of revocations.
+    /// The sequence number of the latest revocation list.
     public var sequence: UInt64 = 0
     public var members: [Member] = []
 
@@ -31,19 +32,20 @@ public struct Roster: Sendable {
     public var fleet: Fleet { Fleet(key: keys.signingKey) }
 }
 
-/// Fleets: the file `fleet/roster` where the key is, and `revoked` at every member.
+/// Fleet storage: `fleet/roster` on the machine with the fleet's key, and `revoked` on every
+/// member.
 extension DataDirectory {
     private static let rosterVersion: UInt8 = 1
 
     public var rosterPath: String { path + "/fleet/roster" }
 
-    /// Held while the roster is read and written again.
+    /// Takes the lock that guards a read-modify-write of the roster.
     public func lockRoster() throws(DataError) -> DataLock {
         try DataDirectory(path + "/fleet").lock(
-            otherwise: "Another command changes the fleet: try again.")
+            otherwise: "Another command is modifying the fleet. Try again.")
     }
 
-    /// Nil where no fleet was made here.
+    /// Reads the roster; nil if no fleet was created in this directory.
     public func roster() throws(DataError) -> Roster? {
         guard Files.byteCount(rosterPath) != nil else { return nil }
         var reader = ByteReader(try FileBytes.read(rosterPath, limit: Limits.fleetFileByteCount))
@@ -63,7 +65,8 @@ extension DataDirectory {
             }
             return roster
         } catch {
-            throw DataError("\(rosterPath) is damaged, or of a newer program: put your copy back.")
+            throw DataError(
+                "\(rosterPath) is damaged or was written by a newer version. Restore your backup.")
         }
     }
 
@@ -82,14 +85,14 @@ extension DataDirectory {
             writer.write(UInt8(member.isRevoked ? 1 : 0))
         }
         guard writer.count <= Limits.fleetFileByteCount else {
-            throw DataError("This fleet has as many members as it can: make another one.")
+            throw DataError("This fleet has reached its member limit. Create another fleet.")
         }
         do { try Files.write(writer.bytes, to: rosterPath, mode: 0o600) } catch {
             throw DataError(error)
         }
     }
 
-    /// As it was last heard; whose it is, its reader checks.
+    /// The most recently saved revocation list. The caller must verify its signer.
     public func revocations() -> Revocations? {
         try? Revocations(decoding: FileBytes.read(path + "/revoked"))
     }

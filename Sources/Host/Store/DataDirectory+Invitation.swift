@@ -1,7 +1,7 @@
 public import Discovery
 public import Platform
 
-/// The invitation by which the node of a data directory has joined its swarm: the file `joined`.
+/// The file `joined`, which holds the invite code that the node used to join its swarm.
 extension DataDirectory {
     public static func invitationPath(in folder: String) -> String { folder + "/joined" }
 

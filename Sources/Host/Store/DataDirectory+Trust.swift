@@ -4,17 +4,17 @@ public import Platform
 import Primitives
 public import Trust
 
-/// What a prompter has learnt of peers: the file `reputation`, and the folder `evidence`.
+/// What a client has learned about peers: the file `reputation` and the directory `evidence`.
 extension DataDirectory {
     private var reputationPath: String { path + "/reputation" }
     public var evidencePath: String { path + "/evidence" }
 
-    /// Without a file that can be read everybody is a newcomer, and is checked.
+    /// The saved reputations. If the file is unreadable, every peer counts as new and is checked.
     public func reputation() -> Reputation {
         (try? Reputation(decoding: FileBytes.read(reputationPath))) ?? Reputation()
     }
 
-    /// Together with what other processes have kept meanwhile.
+    /// Saves the reputations, merged with those that other processes have saved in the meantime.
     public func keep(_ reputation: Reputation) throws(DataError) {
         var merged = reputation
         merged.merge(self.reputation())
@@ -25,11 +25,13 @@ extension DataDirectory {
         }
     }
 
-    /// One file for each liar; its path. The text can be recovered from it, so it is private.
+    /// Saves evidence, one file per dishonest node, and returns the path. The file is private,
+    /// because the prompt and response can be recovered from it.
     @discardableResult
     public func keep(_ evidence: Evidence) throws(DataError) -> String {
         guard Files.list(evidencePath).count < Limits.evidenceCount else {
-            throw DataError("\(evidencePath) has \(Limits.evidenceCount) files: remove some.")
+            throw DataError(
+                "\(evidencePath) already has \(Limits.evidenceCount) files. Remove some.")
         }
         let file = "\(evidencePath)/\(evidence.record.id.short)"
         do {

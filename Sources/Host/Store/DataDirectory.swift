@@ -8,10 +8,10 @@ public import Primitives
 
 /// The directory with everything that a node keeps between runs.
 ///
-///     key            secrets, mode 0600, made at the first start
-///     sequence       above every sequence number that an earlier run signed
-///     peers          records of peers, for joining the mesh again
-///     joined         the invitation by which its node joined a swarm
+///     key            secret keys, mode 0600, generated on the first start
+///     sequence       an upper bound on the sequence numbers that earlier runs signed
+///     peers          peer records, for rejoining the mesh
+///     joined         the invite code that the node used to join its swarm
 ///     node.json      how to reach the running node; absent if none runs
 ///     lock           locked by the running node
 ///     presence.sock  the running node's socket: see ControlSocket
@@ -23,13 +23,13 @@ public struct DataDirectory: Sendable {
     public let path: String
     private let reservation: NumberedFolder.Reservation?
 
-    /// Makes the directory (mode 0700) where it is absent. In a path such as `/data/node-#` the
-    /// last character stands for a number: see NumberedFolder.
+    /// Creates the directory (mode 0700) if it does not exist. In a path such as `/data/node-#`,
+    /// the `#` stands for a number: see NumberedFolder.
     public init(_ path: String) throws(DataError) {
         guard !path.isEmpty else {
             throw DataError(
-                "This user has no home folder for keys and models: name a folder by --data or "
-                    + "BORED_DATA.")
+                "This user has no home directory for keys and models. Choose a directory with "
+                    + "--data or BORED_DATA.")
         }
         let numbered = try NumberedFolder(path)
         let path = numbered?.path ?? path
@@ -38,20 +38,20 @@ public struct DataDirectory: Sendable {
         do {
             try Files.makeDirectory(self.path, mode: 0o700)
         } catch {
-            throw DataError("The data directory \(path) can't be made: \(error.reason).")
+            throw DataError("Cannot create the data directory \(path): \(error.reason).")
         }
         guard Files.isDirectory(self.path) else {
-            throw DataError("\(path) is a file: a data directory is wanted.")
+            throw DataError("\(path) is a file, not a data directory.")
         }
         guard unsafe access(self.path, R_OK | W_OK | X_OK) == 0 else {
             let reason = SystemError.last("access").reason
             let remedy = UserAccount.remedy(for: self.path).map { " (\($0))" } ?? ""
-            throw DataError("The data directory \(path) can't be used: \(reason)\(remedy).")
+            throw DataError("Cannot use the data directory \(path): \(reason)\(remedy).")
         }
     }
 
-    /// `BORED_DATA`, or `.bored` in the home directory: that of `HOME`, or of the user database
-    /// where a service manager sets none. Empty if there is no home either.
+    /// `BORED_DATA`, or else `.bored` in the home directory. The home directory comes from `HOME`,
+    /// or from the user database if a service manager leaves that unset. Empty if there is none.
     public static func defaultPath(environment: (String) -> String?) -> String {
         if let path = environment("BORED_DATA"), !path.isEmpty { return path }
         if let home = environment("HOME"), !home.isEmpty { return home + "/.bored" }
@@ -64,7 +64,7 @@ public struct DataDirectory: Sendable {
 
 // MARK: one node at a time
 
-/// The lock of the process that uses a data directory; released when it ends, however it ends.
+/// A process's exclusive lock on a data directory, released however the process exits.
 public struct DataLock: ~Copyable, Sendable {
     private let lock: FileLock
     fileprivate init(_ lock: consuming FileLock) { self.lock = lock }
@@ -80,7 +80,7 @@ extension DataDirectory {
             do {
                 let file = try File(self.file("lock"), O_RDWR | O_CREAT, mode: 0o600)
                 if let lock = FileLock(file) {
-                    // That of a node that was killed.
+                    // Remove the stale file of a node that was killed.
                     try Files.remove(self.file("node.json"))
                     return DataLock(lock)
                 }
@@ -90,17 +90,17 @@ extension DataDirectory {
         }
         throw DataError(
             sentence
-                ?? "Another node uses the data directory \(path): stop it, or give this one "
-                + "another by --data.")
+                ?? "Another node uses the data directory \(path). Stop it, or choose a "
+                + "different directory with --data.")
     }
 
-    /// The directory with the key of a named client identity. Traps if the name is not one.
+    /// The directory that holds the key of a named client identity. Traps if the name is invalid.
     public func clientIdentity(named name: String) throws(DataError) -> DataDirectory {
         precondition(Self.isIdentityName(name))
         return try DataDirectory(DataDirectory(file("prompters")).file(name))
     }
 
-    /// Up to 64 letters, digits, - and _.
+    /// Whether a name is valid: 1 to 64 ASCII letters, digits, `-` and `_`.
     public static func isIdentityName(_ name: String) -> Bool {
         (1...Limits.clientNameByteCount).contains(name.utf8.count)
             && name.utf8.allSatisfy { byte in
@@ -130,8 +130,8 @@ extension DataDirectory {
         }
     }
 
-    /// The saved records; none if the file is absent or damaged, since peers can be found
-    /// otherwise. The node checks the signature of each before it uses it.
+    /// The saved peer records; empty if the file is missing or corrupt, since peers can be found in
+    /// other ways. The node verifies each signature before use.
     public func keptPeers() -> [NodeRecord] {
         let limit = Limits.keptPeerCount * (Limits.recordByteCount + 2) + 16
         guard let bytes = try? Files.read(file("peers"), limit: limit) else { return [] }
@@ -154,14 +154,14 @@ extension DataDirectory {
 
 // MARK: the key
 
-/// A node's secrets on disk.
+/// The format of the file that holds a node's secret keys.
 ///
 ///     0   8  "boredkey"
 ///     8   1  version, 1
 ///     9  32  Ed25519 seed
 ///     41 32  X25519 secret
-///     73  8  puzzle nonce
-///     81 32  checksum: BLAKE2b-256 of the 81 bytes before
+///     73  8  proof-of-work nonce
+///     81 32  checksum: BLAKE2b-256 of the preceding 81 bytes
 enum KeyFile {
     private static let magic = Array("boredkey".utf8)
     private static let version: UInt8 = 1
@@ -178,13 +178,13 @@ enum KeyFile {
         return writer.bytes
     }
 
-    /// The keys, or what is wrong with the bytes.
+    /// Decodes the keys, or throws a clause that says what is wrong with the file.
     static func decode(_ bytes: [UInt8]) throws(DataError) -> NodeKeys {
         guard bytes.starts(with: magic), bytes.count > magic.count else {
             throw DataError("it is not a key file")
         }
         guard bytes[magic.count] == version else {
-            throw DataError("its version \(bytes[magic.count]) is not \(version)")
+            throw DataError("it has version \(bytes[magic.count]), expected \(version)")
         }
         guard bytes.count == byteCount,
             Digest.of(Array(bytes.dropLast(32)), for: .token).bytes == Array(bytes.suffix(32))
@@ -199,10 +199,10 @@ enum KeyFile {
 }
 
 extension DataDirectory {
-    /// This node's keys, generated at its first start.
+    /// This node's keys, generated on its first start.
     ///
-    /// Throws if other users may read the file, or if it is damaged: a node never takes a new
-    /// identity silently.
+    /// Throws if the file is readable by other users or corrupt: a node never silently takes a new
+    /// identity.
     public func keys(puzzleBitCount: Int = Limits.puzzleBitCount) throws(DataError) -> NodeKeys {
         let path = file("key")
         do {
@@ -210,13 +210,13 @@ extension DataDirectory {
             let keys = NodeKeys.make(
                 entropy: SystemEntropy.bytes(64), puzzleBitCount: puzzleBitCount)
             if try Files.create(KeyFile.encode(keys), at: path, mode: 0o600) { return keys }
-            // Another process has made the keys in the same moment.
+            // Another process created the keys at the same time.
             guard let bytes = try Files.read(path, limit: 4_096) else {
-                throw DataError("The key file \(path) is gone again.")
+                throw DataError("The key file \(path) disappeared while it was being created.")
             }
             return try read(bytes, at: path)
         } catch let error as SystemError {
-            throw DataError("The key file can't be used: \(error).")
+            throw DataError("Cannot use the key file: \(error).")
         } catch let error as DataError {
             throw error
         } catch {
@@ -229,12 +229,12 @@ extension DataDirectory {
             Files.keepsPermissions(in: self.path)
         {
             throw DataError(
-                "The key file \(path) may be read by others (mode \(String(mode, radix: 8))): "
-                    + "run chmod 600 \(path), and think about whether the key is still a secret.")
+                "The key file \(path) is readable by other users (mode \(String(mode, radix: 8))). "
+                    + "Run chmod 600 \(path), and consider whether the key may have leaked.")
         }
         do { return try KeyFile.decode(bytes) } catch {
             throw DataError(
-                "The key file \(path) can't be used, \(error): restore it, or move it away to "
+                "Cannot use the key file \(path): \(error). Restore it, or move it away to "
                     + "start with a new identity.")
         }
     }
@@ -246,7 +246,7 @@ extension DataDirectory {
 /// slowly than the clock, so a restarted node's records are newer than its earlier ones. The file
 /// `sequence` keeps that true if the clock is set back.
 extension DataDirectory {
-    /// Numbers that may be used until the next call of `noteSequence`: a node makes two a minute.
+    /// How many numbers are reserved until the next `noteSequence`. A node uses two a minute.
     private static let marginMilliseconds: UInt64 = 120_000
 
     /// The first sequence number of a node that starts now.
@@ -258,19 +258,19 @@ extension DataDirectory {
         return max(wallMilliseconds, noted + 1)
     }
 
-    /// Records that numbers up to this one, and soon some above it, are used.
+    /// Records that sequence numbers up to this one, plus a margin, are used.
     public func noteSequence(_ sequence: UInt64) throws(DataError) {
         let text = String(sequence + Self.marginMilliseconds)
         do {
             try Files.write(Array(text.utf8), to: file("sequence"), mode: 0o600, isDurable: false)
         } catch {
-            // The clock alone makes the next numbers higher: a full disk stops no node.
+            // A full disk must not stop the node: the clock alone makes later numbers higher.
             if !error.isOfFullDisk { throw DataError(error) }
         }
     }
 }
 
-// MARK: the node that runs here
+// MARK: the running node
 
 /// How to reach the running node of a data directory: the contents of `node.json`.
 public struct RunningNode: Hashable, Sendable {
@@ -278,7 +278,7 @@ public struct RunningNode: Hashable, Sendable {
     public var processID: Int
     public var swarm: String
     public var id: NodeID
-    /// The names of what it serves, in its owner's order.
+    /// The names of the models that the node serves, in the configured order.
     public var models: [String]
 
     public init(
@@ -291,8 +291,8 @@ public struct RunningNode: Hashable, Sendable {
         self.models = models
     }
 
-    /// One line of JSON. Programs in other containers of this machine have no way to a node by
-    /// loopback, so it names the network that the node is in, and its addresses for others.
+    /// The node as one line of JSON. Other containers on this machine cannot reach it over
+    /// loopback, so the line also names its network namespace and an external address.
     public var json: String {
         let outside = reachableAddresses(of: address).filter { !$0.isLoopback }
         return "{\"address\":\(JSONText.quoted(address.description)),\"pid\":\(processID),"
@@ -321,8 +321,8 @@ public struct RunningNode: Hashable, Sendable {
 }
 
 extension DataDirectory {
-    /// Writes `node.json`. Only the process that holds the lock can. On a full disk the node runs
-    /// without, and other commands need its address.
+    /// Writes `node.json`; only the lock holder may. If the disk is full, the node runs without the
+    /// file, and other commands must be given its address.
     public func announce(_ node: RunningNode, holding lock: borrowing DataLock) throws(DataError) {
         do {
             try Files.write(Array(node.json.utf8), to: file("node.json"), isDurable: false)
@@ -333,11 +333,11 @@ extension DataDirectory {
 
     /// Removes `node.json`.
     public func withdraw(holding lock: borrowing DataLock) {
-        // A file that stays is recognised as stale, because nobody holds the lock.
+        // A leftover file is recognized as stale, because no process holds the lock.
         try? Files.remove(file("node.json"))
     }
 
-    /// The node that runs with this directory, also in another container; nil if there is none.
+    /// The node that is running on this directory, even in another container; nil if there is none.
     public func runningNode() -> RunningNode? {
         guard let bytes = try? Files.read(file("node.json"), limit: 4_096),
             let node = RunningNode(json: bytes), let lock = try? File(file("lock"), O_RDWR),
@@ -356,21 +356,21 @@ extension DataDirectory {
     public func pause(until end: UInt64?) throws(DataError) {
         let text = "until " + (end.map(String.init) ?? "resumed") + "\n"
         do { try Files.write(Array(text.utf8), to: file("pause")) } catch {
-            // An empty file needs no room, and is a pause as well.
+            // An empty file needs no disk space and also counts as a pause.
             if end == nil, (try? File(file("pause"), O_WRONLY | O_CREAT)) != nil { return }
-            let hint = end == nil ? "" : " Without --for there is room for it."
-            throw DataError("The pause can't be kept: \(DataError(error))\(hint)")
+            let hint = end == nil ? "" : " A pause without --for needs no disk space."
+            throw DataError("Cannot save the pause: \(DataError(error))\(hint)")
         }
     }
 
     public func resume() throws(DataError) {
         do { try Files.remove(file("pause")) } catch {
-            throw DataError("The pause can't be ended: \(error).")
+            throw DataError("Cannot end the pause: \(error).")
         }
     }
 
-    /// The pause at this time of the wall clock. A file that can't be read counts as one: somebody
-    /// wanted it.
+    /// The pause in effect at this wall-clock time. An unreadable file counts as an indefinite
+    /// pause, since someone asked for one.
     public func pause(at wallSeconds: UInt64) -> Pause? {
         guard let bytes = try? Files.read(file("pause"), limit: 64) else {
             return Files.byteCount(file("pause")) == nil ? nil : .untilResumed
@@ -383,7 +383,7 @@ extension DataDirectory {
             ? .secondsLeft(Int(min(end - wallSeconds, 1 << 40))) : nil
     }
 
-    /// The saved traffic of this local day.
+    /// The saved traffic in bytes for the given local day.
     package func traffic(onDay day: Int) -> UInt64 {
         guard let bytes = try? Files.read(file("traffic"), limit: 64) else { return 0 }
         let words = String(decoding: bytes, as: UTF8.self).split { $0.isWhitespace }
@@ -391,7 +391,7 @@ extension DataDirectory {
         return count
     }
 
-    /// Saves the traffic of this local day.
+    /// Saves the traffic in bytes for the given local day.
     package func keep(traffic count: UInt64, onDay day: Int) throws(SystemError) {
         try Files.write(
             Array("\(day) \(count)\n".utf8), to: file("traffic"), mode: 0o600, isDurable: false)

@@ -1,24 +1,24 @@
 import Glibc
 import Platform
 
-/// What a data directory's file system can do, and how its key is: facts for a diagnosis, without
-/// paths.
+/// Diagnostic facts about a data directory's file system and key file. Contains no paths.
 public struct DataDirectoryStatus: Hashable, Sendable {
+    /// The condition of the node's key file.
     public enum Key: Hashable, Sendable {
         case absent
         case good
-        /// Other users may read it.
+        /// The file is readable by other users.
         case exposed
         case unusable
     }
 
     public var key: Key
-    /// Whether files can be kept from other users.
+    /// Whether the file system enforces per-file permissions.
     public var keepsPermissions: Bool
-    /// Whether one process can keep others out, also on other machines.
+    /// Whether the file system supports locks, which also exclude processes on other machines.
     public var hasLocks: Bool
     public var isWritable: Bool
-    /// Of the disk; nil if nobody knows.
+    /// The free space on the disk; nil if unknown.
     public var freeByteCount: UInt64?
     public var wholeByteCount: UInt64?
 
@@ -36,7 +36,7 @@ public struct DataDirectoryStatus: Hashable, Sendable {
 }
 
 extension DataDirectory {
-    /// Looks at the directory; makes and removes a small file there.
+    /// Probes the directory by creating and removing a small file in it.
     public func condition() -> DataDirectoryStatus {
         let probe = file("doctor.\(getpid())")
         defer { try? Files.remove(probe) }
@@ -65,16 +65,16 @@ extension DataDirectory {
     }
 }
 
-/// The system that the program runs on, as far as it says nothing of its owner.
+/// Describes the operating system and architecture without identifying the machine or its owner.
 public enum MachineDescription {
-    /// `Debian GNU/Linux 12 (bookworm), Linux 6.1, x86_64`
+    /// For example, `Debian GNU/Linux 12 (bookworm), Linux 6.1, x86_64`.
     public static var text: String {
         var parts: [String] = []
         let release = Files.text("/etc/os-release")?.split(separator: "\n") ?? []
         if let name = release.first(where: { $0.hasPrefix("PRETTY_NAME=") }) {
             parts.append(name.dropFirst(12).filter { $0 != "\"" })
         }
-        // Two numbers: the rest of the version may name a machine or its owner.
+        // Keep only major and minor: the rest of the version may name a machine or its owner.
         if let kernel = Files.text("/proc/sys/kernel/osrelease") {
             let numbers = kernel.split(separator: ".").prefix(2).map { $0.prefix { $0.isNumber } }
             parts.append("Linux " + numbers.joined(separator: "."))

@@ -5,25 +5,25 @@ import Primitives
 public import Tensors
 public import Wire
 
-/// Weights straight from the files of pieces, which are laid out as kernels read them. Processes
-/// share the memory, a second start reads nothing, and layers that are not needed yet cost nothing.
+/// Memory-maps weights directly from piece files, which are laid out as the kernels read them.
+/// Processes share the memory, a restart reads nothing again, and unused layers cost nothing.
 ///
-/// A piece is checked when it arrives, and when its file has changed since, not at each start:
-/// `ROOT.checked` holds what the file looked like then.
+/// A piece is verified when it arrives and whenever its file has changed, not at every start.
+/// `ROOT.checked` records the file's state at the last verification.
 extension ModelStore {
-    /// The weights of a complete piece.
+    /// Maps the weights of a complete piece.
     ///
-    /// Throws where the piece is not complete, or where the disk gave other bytes than were stored;
-    /// then the piece counts as incomplete, and only its bad chunks are fetched again.
+    /// Throws if the piece is incomplete or corrupt. A corrupt piece then counts as incomplete, and
+    /// only its bad chunks are fetched again.
     ///
-    /// - Parameter isGuarded: for a `StageEngine`, which outlives a disk that fails later.
+    /// - Parameter isGuarded: lets a `StageEngine` survive a later disk failure.
     public func readPiece(_ entry: PieceEntry, isGuarded: Bool = false) throws(DataError)
         -> WeightBytes
     {
         guard let place = place(of: entry) else {
             throw DataError(
-                "A piece of the model is missing (\(entry.root.short)): it was removed, or never "
-                    + "came; import it, or start a node with it.")
+                "A piece of the model is missing (\(entry.root.short)): it was removed or never "
+                    + "fetched. Import the model, or start a node that serves it.")
         }
         let files = place.files
         var badChunk: Int?
@@ -41,17 +41,17 @@ extension ModelStore {
             try Files.rename(files.complete(entry.root), to: files.part(entry.root))
         }
         throw DataError(
-            "The piece \(entry.root) is damaged on the disk (chunk \(badChunk)): a node with this "
-                + "model fetches it again, and so does importing it.")
+            "The piece \(entry.root) is damaged on disk (chunk \(badChunk)). To repair it, import "
+                + "the model again or start a node that serves it.")
     }
 
-    /// The pieces of a model are checked again when they are next read.
+    /// Forces a model's pieces to be verified again when they are next read.
     package func doubtPieces(of manifest: ModelManifest) {
         for entry in manifest.pieces { place(of: entry)?.files.forgetCheck(entry.root) }
     }
 
-    /// The first chunk whose hash is not the stored one. Where no hashes are stored they are kept
-    /// now, if the piece's root commits to them.
+    /// The index of the first chunk that does not match its stored hash. If no hashes are stored,
+    /// saves the computed ones, provided that they match the piece's root.
     private func firstBadChunk(
         of entry: PieceEntry, _ weights: WeightBytes
     ) throws(SystemError) -> Int? {

@@ -4,16 +4,16 @@ import Platform
 import Primitives
 import Wire
 
-/// How people call a model besides the name in its files: by the file that they imported.
+/// Lets users refer to a model by the file they imported, as well as by the name in its metadata.
 extension ModelFiles {
-    /// What is remembered of the file or folder that a model came from.
+    /// The name and fingerprint of the file or directory that a model was imported from.
     public struct Source: Hashable, Sendable {
-        /// The name of the file without `.gguf`, or that of the folder.
+        /// The file name without `.gguf`, or the directory name.
         public let name: String
-        /// Changes when one of its files does.
+        /// A fingerprint that changes when any of the source files does.
         fileprivate let mark: Digest
 
-        /// Nil if there is nothing at this path.
+        /// Describes the model files at a path; nil if there are none.
         public init?(_ path: String) {
             let path = path.hasSuffix(".safetensors") ? Files.parent(of: path) : path
             let parts = ModelFiles.parts(of: path)
@@ -39,11 +39,11 @@ extension ModelFiles {
         fileprivate var text: String { "\(name)\n\(mark)\n" }
     }
 
-    /// The name of a file or folder, also of `.` and `..`. A folder of a hub's cache has the name
-    /// of its repository, and not that of the snapshot.
+    /// The name of a file or directory, with `.` and `..` resolved. A snapshot in the Hugging Face
+    /// cache is named after its repository.
     static func folderName(_ path: String) -> String {
         var name = Files.name(of: path)
-        // The buffer belongs to the call, which allocates it, and is freed here.
+        // realpath allocates the buffer, and it is freed here.
         guard let real = unsafe realpath(path.isEmpty ? "." : path, nil) else { return name }
         defer { unsafe free(real) }
         let parts = unsafe String(cString: real).split(separator: "/").map { String($0) }
@@ -56,15 +56,15 @@ extension ModelFiles {
 }
 
 extension EmbeddedModel {
-    /// Whether somebody who typed this means it.
+    /// Whether a name typed by the user refers to the embedded model.
     public static func isMeant(by typed: String) -> Bool {
         ModelName.find(typed, among: [name]) != nil
     }
 }
 
 extension ModelStore {
-    /// Marks a model as imported by hand, and where it came from. The file's contents are of no
-    /// use to versions that only look whether it is there.
+    /// Marks a model as manually imported and records its source. Versions that only test whether
+    /// the marker file exists ignore its contents.
     func markKept(_ digest: Digest, _ source: ModelFiles.Source?) throws(DataError) {
         try markKept(digest)
         guard let source else { return }
@@ -83,8 +83,7 @@ extension ModelStore {
         return ModelFiles.Source(text: String(decoding: bytes, as: UTF8.self))
     }
 
-    /// Whole models that were imported from a file or folder of this name, with its ending or
-    /// without.
+    /// The models imported from a file or directory of this name, with or without the extension.
     public func models(fromFile name: String) -> [StoredModel] {
         let (ending, name) = (".gguf", String(name.trimmingSpaces))
         let plain = name.lowercased().hasSuffix(ending) ? String(name.dropLast(ending.count)) : name
@@ -94,20 +93,20 @@ extension ModelStore {
         return ModelName.find(plain, among: imported) { $0.name }.map(\.model)
     }
 
-    /// The name of a model as its owner wrote it, where the store or the program has the one that
-    /// was typed; else the typed one, without the blanks around it.
+    /// The canonical spelling of a typed model name if it matches a stored or embedded model;
+    /// otherwise the typed name with surrounding spaces trimmed.
     public func writtenName(of typed: String) -> String {
         let names = models().map(\.manifest.name) + [EmbeddedModel.name]
         return ModelName.find(typed, among: names) ?? String(typed.trimmingSpaces)
     }
 
-    /// The model that was imported from these very files, unless they have changed since.
+    /// The model imported from exactly these files, unless they have changed since.
     public func model(from source: ModelFiles.Source) -> StoredModel? {
         models().first { $0.isReadable && $0.hasAllPieces && self.source(of: $0) == source }
     }
 }
 
-// MARK: names that a model can have
+// MARK: valid model names
 
 extension ModelStore {
     /// Whether a name can be used on the command line: it must not look like an option or a path.
@@ -117,7 +116,7 @@ extension ModelStore {
             && ![".gguf", ".json", ".model"].contains { name.hasSuffix($0) }
     }
 
-    /// The name in a model's file, without what makes it unusable; may be empty.
+    /// Sanitizes the name from a model's metadata for use on the command line. May return "".
     static func usableName(_ name: String) -> String {
         let plain = plain(name).map { $0 == "/" ? "-" : $0 }.drop { $0 == "-" || $0 == "." }
         var cut = cut(String(plain))
@@ -127,14 +126,14 @@ extension ModelStore {
         return cut
     }
 
-    /// Without control characters, which a terminal would interpret.
+    /// Strips control characters, which a terminal would interpret.
     static func plain(_ text: String) -> String {
         String(
             String.UnicodeScalarView(
                 text.unicodeScalars.filter { $0.properties.generalCategory != .control }))
     }
 
-    /// The text up to `Limits.modelNameByteCount` bytes of UTF-8, between characters.
+    /// Truncates text to `Limits.modelNameByteCount` bytes of UTF-8 at a character boundary.
     static func cut(_ text: String) -> String {
         var text = text
         while text.utf8.count > Limits.modelNameByteCount { text.removeLast() }

@@ -7,59 +7,60 @@ import Tensors
 import Transformers
 public import Wire
 
-/// A model of the store, and which of its pieces are on the disk.
+/// A model in the store, with which of its pieces are on disk.
 public struct StoredModel: Sendable {
     public let signed: SignedManifest
-    /// By piece, as in the manifest.
+    /// Whether each piece is on disk, in manifest order.
     public let isComplete: [Bool]
-    /// Imported by hand: its pieces are never evicted.
+    /// Whether the model was imported manually, in which case its pieces are never evicted.
     public let isKept: Bool
-    /// When it came, in seconds since 1970.
+    /// When the manifest was stored, in seconds since 1970.
     public let storedAt: Int
 
     public var manifest: ModelManifest { signed.manifest }
-    /// All that an answer needs: an MTP layer may be missing.
+    /// Whether every piece needed for inference is present. The MTP layer is optional.
     public var hasAllPieces: Bool { isComplete[...manifest.layerCount].allSatisfy { $0 } }
-    /// Whether this version of the program can read its shape.
+    /// Whether this version of the program can decode the model's shape.
     public var isReadable: Bool { (try? ModelShape(decoding: manifest.shape)) != nil }
 }
 
-/// The models on the disk: manifests, and pieces named by their hash.
+/// The on-disk model store: manifests, and pieces named by their hash.
 ///
-/// Every change is a write of checked bytes or a rename, so a crash at any moment loses at most the
-/// chunk that was being written. Any thread may call it. Nothing is cached: `bored model` and a
-/// running node see the same files.
+/// Every change is a write of verified bytes or a rename, so a crash loses at most the chunk being
+/// written. The store is thread-safe. Nothing is cached, so `bored model` and a running node see
+/// the same files.
 public final class ModelStore: Sendable {
     /// The result of storing a chunk.
     public enum ChunkVerdict: Hashable, Sendable {
         case stored
-        /// It was the last missing one: the piece is complete.
+        /// The chunk was the last one missing, and the piece is now complete.
         case completed
-        /// It was stored before.
+        /// The chunk was already stored.
         case known
-        /// Its hash is not the one in the chunk list: the sender lied, or bytes were damaged.
+        /// The hash does not match the chunk list: the sender is dishonest or the data is corrupt.
         case mismatched
-        /// There is no chunk list of this piece yet.
+        /// The piece has no chunk list yet.
         case unexpected
     }
 
     let path: String
     let files: PieceFiles
-    /// Another store whose models can be read as well; nothing is ever written there.
+    /// A second, read-only store whose models are also available.
     private let lender: ModelStore?
     private var manifestsPath: String { path + "/manifests" }
-    /// An empty file beside the manifest of a model that was imported by hand.
+    /// The path of the marker file for a manually imported model.
     private func keptMark(_ digest: Digest) -> String { manifestsPath + "/\(digest).kept" }
-    /// Beside the manifest of a model that came with the program: a hash of the embedded file.
+    /// The path of the marker file for an embedded model, which holds a hash of the embedded file.
     private func programMark(_ digest: Digest) -> String { manifestsPath + "/\(digest).program" }
 
+    /// A partial piece behind a lock, shared by the threads that read and write it.
     final class Part: Sendable {
         let piece: Mutex<PartialPiece>
         init(_ piece: consuming PartialPiece) { self.piece = Mutex(piece) }
     }
     let parts = Mutex<OrderedTable<Digest, Part>>(OrderedTable())
 
-    /// Opens the store at `path`; directories are made when something is stored.
+    /// Opens the store at `path`. Directories are created on the first write.
     public init(path: String, lender: ModelStore? = nil) {
         self.path = path
         files = PieceFiles(path: path + "/pieces")
@@ -104,8 +105,8 @@ public final class ModelStore: Sendable {
             storedAt: Files.stamp(path)?.seconds ?? 0)
     }
 
-    /// The models that a person means by this name, preferably those that this version can read; or
-    /// else those whose digest begins with these digits (at least eight).
+    /// The models that match a typed name, preferring those that this version can read. If none
+    /// does, the models whose digest starts with the text (at least eight digits).
     public func models(matching text: String) -> [StoredModel] {
         let all = models()
         let named = ModelName.find(text, among: all) { $0.manifest.name }
@@ -128,8 +129,8 @@ public final class ModelStore: Sendable {
         }
     }
 
-    /// Removes a model, and every piece that no other model has. Throws while an import runs,
-    /// because its pieces have no manifest yet.
+    /// Removes a model and every piece that no other model uses. Throws during an import, whose
+    /// pieces have no manifest yet.
     public func remove(_ digest: Digest) throws(DataError) {
         let lock = try lockForChange()
         try attempt { () throws(SystemError) in
@@ -142,7 +143,7 @@ public final class ModelStore: Sendable {
         _ = consume lock
     }
 
-    /// Removes pieces that no model has: all such, or those among `roots`.
+    /// Removes unreferenced pieces: all of them, or only those among `roots`.
     func removeUnused(among roots: [Digest]? = nil) throws(DataError) {
         var wanted = OrderedTable<Digest, Bool>()
         for model in models() {
@@ -154,14 +155,14 @@ public final class ModelStore: Sendable {
         }
     }
 
-    /// Marks a model as imported by hand.
+    /// Marks a model as manually imported.
     func markKept(_ digest: Digest) throws(DataError) {
         try attempt { () throws(SystemError) in
             try Files.write([], to: keptMark(digest), isDurable: false)
         }
     }
 
-    /// Marks a model as one that came with the program, with the hash of its file.
+    /// Marks a model as embedded, recording the hash of the embedded file.
     func markFromProgram(_ digest: Digest, file: Digest) throws(DataError) {
         try attempt { () throws(SystemError) in
             try Files.write(
@@ -169,7 +170,7 @@ public final class ModelStore: Sendable {
         }
     }
 
-    /// The hash of the embedded file that a model came from; nil if it came otherwise.
+    /// The hash of the embedded file that a model came from; nil for any other model.
     func programFile(_ digest: Digest) -> Digest? {
         guard let bytes = try? Files.read(programMark(digest), limit: 64),
             let raw = Bytes32(hexadecimal: String(decoding: bytes, as: UTF8.self))
@@ -186,25 +187,26 @@ public final class ModelStore: Sendable {
             return try File(path + "/lock", O_RDWR | O_CREAT)
         }
         guard let lock = FileLock(file) else {
-            throw DataError("Another import or removal of a model runs: try again when it is done.")
+            throw DataError(
+                "Another import or removal of a model is in progress. Try again when it finishes.")
         }
         return lock
     }
 
-    /// Runs a file operation; a failure becomes a sentence about the store.
+    /// Runs a file operation and converts its error into a user-facing sentence.
     func attempt<Value: ~Copyable>(_ step: () throws(SystemError) -> Value) throws(DataError)
         -> Value
     {
         do { return try step() } catch {
             throw DataError(
                 error.isOfFullDisk
-                    ? "The disk of \(path) is full: make room there, or remove models."
-                    : "The model store failed: \(error).")
+                    ? "The disk that holds \(path) is full. Free up space or remove models."
+                    : "Cannot access the model store: \(error).")
         }
     }
 }
 
-/// Pieces: stored chunk by chunk, each with a checked hash, and read again.
+/// Storing and reading pieces chunk by chunk. Every stored chunk is verified against its hash.
 extension ModelStore {
     /// Removes a piece and its chunk list.
     public func remove(_ entry: PieceEntry) throws(DataError) {
@@ -214,7 +216,7 @@ extension ModelStore {
 
     public func isComplete(_ entry: PieceEntry) -> Bool { place(of: entry) != nil }
 
-    /// The store that has the whole piece: this one or its lender; nil where neither has.
+    /// The store that has the complete piece, this one or its lender; nil if neither has it.
     func place(of entry: PieceEntry) -> ModelStore? {
         files.isComplete(entry) ? self : lender?.place(of: entry)
     }
@@ -224,11 +226,11 @@ extension ModelStore {
         (try? files.chunkDigests(of: entry)) ?? nil
     }
 
-    /// Prepares for a piece whose chunks come next; false if the hashes don't match its root.
-    /// Chunks that an earlier run of the program fetched are kept.
+    /// Prepares to receive a piece's chunks. Returns false if the hashes do not match its root.
+    /// Chunks fetched by an earlier run are kept.
     ///
-    /// Throws if the disk has no room for the piece. Its hashes are unknown then, also to
-    /// `chunkDigests(of:)`.
+    /// Throws if the disk has no room for the piece. The hashes are then discarded, and
+    /// `chunkDigests(of:)` returns nil.
     public func begin(_ entry: PieceEntry, chunkDigests: [Digest]) throws(DataError) -> Bool {
         guard entry.matches(chunkDigests: chunkDigests) else { return false }
         if files.isComplete(entry) { return true }
@@ -242,7 +244,7 @@ extension ModelStore {
             try files.keep(chunkDigests: chunkDigests, of: entry)
         }
         guard let part = try part(of: entry) else { return true }
-        // Its last chunk came when there was no room to finish it.
+        // The last chunk may have arrived when the disk was too full to finish the piece.
         try attempt { () throws(SystemError) in
             try part.piece.withLock { piece throws(SystemError) in
                 if piece.missingCount == 0 { try finish(&piece) }
@@ -251,8 +253,8 @@ extension ModelStore {
         return true
     }
 
-    /// Whether what is missing of a piece fits on the disk, beside the other pieces on their way.
-    /// One part in a hundred stays free for the owner.
+    /// Whether the rest of a piece fits on the disk along with the other pieces in progress,
+    /// leaving 1% of the disk free for the owner.
     private func hasRoom(for entry: PieceEntry) -> Bool {
         guard let room = Files.diskRoom(at: files.path) else { return true }
         let others = parts.withLock { parts in
@@ -305,7 +307,7 @@ extension ModelStore {
         return verdict
     }
 
-    /// A chunk that is on the disk, or nil. The receiver checks its hash.
+    /// Reads a chunk; nil if it is not on disk. The receiver verifies its hash.
     public func readChunk(_ index: Int, of entry: PieceEntry) throws(DataError) -> [UInt8]? {
         guard (0..<entry.chunkCount).contains(index) else { return nil }
         if let place = place(of: entry) {
@@ -322,7 +324,7 @@ extension ModelStore {
         }
     }
 
-    /// The open part of a piece whose chunk list is known, opened where it is not.
+    /// The partial piece, opened on first use; nil if its chunk list is unknown.
     private func part(of entry: PieceEntry) throws(DataError) -> Part? {
         if let part = parts.withLock({ $0[entry.root] }) { return part }
         return try attempt { () throws(SystemError) -> Part? in

@@ -3,26 +3,28 @@ import Platform
 import Primitives
 import Synchronization
 
-/// The folder of one of several nodes that share a disk, as the containers of a service do: for
-/// `/data/node-#` it is `/data/node-1`, or the next one that no other node uses.
+/// A numbered data directory for one of several nodes that share a disk, such as the containers of
+/// a service. `/data/node-#` resolves to `/data/node-1`, or to the next directory not in use.
 ///
-/// The lock file of such a folder has the name of the machine that took it last, so that other
-/// commands in the same container find their node, and a restarted node finds its keys.
+/// The directory's lock file holds the host name of its last user, so that other commands in the
+/// same container find their node and a restarted node finds its keys.
 struct NumberedFolder: Sendable {
     let path: String
-    /// Keeps the folder from other nodes until this one locks it.
+    /// Keeps other nodes out of the directory until this node locks it.
     let reservation: Reservation?
 
+    /// Holds a directory's lock from its selection until the node takes the lock over.
     final class Reservation: Sendable {
         private let lock: Mutex<FileLock?>
 
         fileprivate init(_ lock: consuming FileLock) { self.lock = Mutex(lock) }
 
-        /// The lock, at the first call.
+        /// Hands over the lock; nil after the first call.
         func take() -> FileLock? { lock.withLock { $0.take() } }
     }
 
-    /// Nil for every other path, and for a folder that is really called so.
+    /// Resolves a pattern that ends in `-#`; nil for any other path, or if a directory has that
+    /// literal name.
     init?(_ pattern: String) throws(DataError) {
         guard pattern.hasSuffix("-#"), !Files.isDirectory(pattern) else { return nil }
         let stem = String(pattern.dropLast())
@@ -39,7 +41,8 @@ struct NumberedFolder: Sendable {
                 let file = try File(path + "/lock", O_RDWR | O_CREAT, mode: 0o600)
                 let descriptor = file.number
                 guard let lock = FileLock(file) else { continue }
-                // The lock keeps the file open. On a full disk the next start takes any folder.
+                // The lock keeps the file open. If the disk is full, the next start takes any
+                // directory.
                 let text = Array(host.utf8)
                 _ = ftruncate(descriptor, 0)
                 _ = unsafe pwrite(descriptor, text, text.count, 0)
@@ -51,7 +54,8 @@ struct NumberedFolder: Sendable {
             }
         }
         throw DataError(
-            "Other nodes use all \(Limits.numberedFolderCount) folders \(pattern): name another.")
+            "All \(Limits.numberedFolderCount) directories matching \(pattern) are in use by "
+                + "other nodes. Choose another path.")
     }
 
     private static var hostName: String {

@@ -4,12 +4,12 @@ import Platform
 import Primitives
 import Wire
 
-/// The files of pieces, named by their root hashes.
+/// The on-disk files that hold pieces, named by each piece's root hash.
 ///
 ///     ROOT         a complete piece
 ///     ROOT.part    a piece that is being fetched: chunks at their offsets, the rest zeros
 ///     ROOT.chunks  the hashes of all chunks, in order
-///     ROOT.checked what the complete file was like when its hashes were checked
+///     ROOT.checked the complete file's fingerprint when its hashes were last verified
 ///     import.new   a piece that is being imported: its root is known when it is complete
 ///
 /// Nothing records which chunks a `.part` file has: after a restart they are hashed again.
@@ -44,7 +44,7 @@ struct PieceFiles: Sendable {
             chunkDigests.flatMap(\.bytes), to: chunks(entry.root), isDurable: isDurable)
     }
 
-    /// Chunk `index` of an open file of `entry`.
+    /// Reads chunk `index` from an open file of `entry`.
     static func readChunk(_ index: Int, of entry: PieceEntry, from file: borrowing File)
         throws(SystemError) -> [UInt8]
     {
@@ -58,7 +58,7 @@ struct PieceFiles: Sendable {
         try Files.remove(complete(root))
         try Files.remove(chunks(root))
         try Files.remove(mark(root))
-        // Half-written files of a process that was killed.
+        // Remove half-written files left by a killed process.
         for path in [complete(root), chunks(root)] { try Files.remove(path + ".new") }
     }
 
@@ -78,13 +78,13 @@ struct PieceFiles: Sendable {
 
     private func mark(_ root: Digest) -> String { complete(root) + ".checked" }
 
-    /// Whether the file is as it was when its hashes were checked last.
+    /// Whether the file is unchanged since its hashes were last verified.
     func isChecked(_ root: Digest, _ file: borrowing File) throws(SystemError) -> Bool {
         let version = Array(try file.version.utf8)
         return (try? Files.read(mark(root), limit: 256)) == version
     }
 
-    /// Records that the file has the right bytes. Where that fails it is checked again next time.
+    /// Records that the file has been verified. If that fails, it is verified again next time.
     func noteChecked(_ root: Digest, _ file: borrowing File) {
         guard let version = try? file.version else { return }
         try? Files.write(Array(version.utf8), to: mark(root), isDurable: false)
@@ -92,18 +92,18 @@ struct PieceFiles: Sendable {
 
     func forgetCheck(_ root: Digest) { try? Files.remove(mark(root)) }
 
-    /// Records that a complete piece was checked as it was written.
+    /// Records that a complete piece was verified while it was written.
     func noteChecked(_ root: Digest) {
         if let file = try? File(complete(root), O_RDONLY) { noteChecked(root, file) }
     }
 }
 
 extension File {
-    /// Changes whenever the file's contents do, and when it is copied.
+    /// A fingerprint that changes whenever the file is modified or copied.
     fileprivate var version: String {
         get throws(SystemError) {
             var status = stat()
-            // The structure lives for the length of the call.
+            // The structure is valid for the duration of the call.
             guard unsafe fstat(number, &status) == 0 else { throw .last("stat \(path)") }
             let (written, changed) = (status.st_mtim, status.st_ctim)
             return "\(status.st_ino) \(status.st_size) \(written.tv_sec).\(written.tv_nsec) "
@@ -112,7 +112,7 @@ extension File {
     }
 }
 
-/// A piece that is being fetched.
+/// A piece that is being fetched: its `.part` file and the chunks received so far.
 struct PartialPiece: ~Copyable, Sendable {
     let entry: PieceEntry
     let chunkDigests: [Digest]
@@ -120,7 +120,7 @@ struct PartialPiece: ~Copyable, Sendable {
     private var isPresent: [Bool]
     private(set) var missingCount: Int
 
-    /// Opens or creates the `.part` file, and hashes the chunks that it has already.
+    /// Opens or creates the `.part` file, and hashes the chunks already in it.
     init(_ entry: PieceEntry, chunkDigests: [Digest], in files: PieceFiles) throws(SystemError) {
         let file = try File(files.part(entry.root), O_RDWR | O_CREAT)
         let isOld = try file.byteCount > 0
@@ -153,6 +153,6 @@ struct PartialPiece: ~Copyable, Sendable {
 
     func synchronize() throws(SystemError) { try file.synchronize() }
 
-    /// What the file will still take of the disk.
+    /// The disk space that the file has yet to allocate.
     var unwrittenByteCount: Int { max(0, Int(entry.byteCount) - file.allocatedByteCount) }
 }

@@ -1,21 +1,21 @@
 public import Platform
 public import Primitives
 
-/// What the node of the installed service serves unless the administrator says otherwise: models
-/// that were brought in by `--service`, the newest first.
+/// The models that the installed service serves unless the administrator overrides the list: those
+/// added with `--service`, newest first.
 ///
 ///     BORED_MODELS=DIGEST,DIGEST,...
 ///
-/// systemd reads the file with the rights of root, so it lies where only root can write.
+/// systemd reads the file as root, so it is kept where only root can write.
 public struct ServedModels: Sendable {
-    /// The settings' folder of the service.
+    /// The service's configuration directory.
     public static let folder = "/etc/bored"
     private static let path = folder + "/models.env"
     private static let variable = "BORED_MODELS="
 
     public private(set) var digests: [Digest]
 
-    /// What the file says now; nothing where there is none.
+    /// Reads the list from the file; empty if the file does not exist.
     public init() {
         let text = Files.text(Self.path) ?? ""
         digests =
@@ -26,7 +26,7 @@ public struct ServedModels: Sendable {
             }
     }
 
-    /// Puts a model before all others. The oldest go where there are more than a node may serve.
+    /// Moves a model to the front, dropping the oldest if the list exceeds what a node may serve.
     public mutating func add(_ digest: Digest) throws(DataError) {
         digests = Array(([digest] + digests.filter { $0 != digest }).prefix(Limits.modelsPerNode))
         try save()

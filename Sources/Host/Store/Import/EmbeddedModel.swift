@@ -6,34 +6,35 @@ public import Platform
 import Primitives
 import Wire
 
-/// The small model inside the program, so that a first prompt needs no download.
+/// The small model embedded in the executable, so that a first prompt needs no download.
 public enum EmbeddedModel {
-    /// How long a first command waits for another import or removal; then it says so.
+    /// How long to wait for a concurrent import or removal before reporting an error.
     static let embeddedImportPatience = Interval.seconds(60)
 
     public static let name = "boredling"
 
-    /// The bytes of its GGUF file.
+    /// The bytes of the embedded GGUF file.
     public static var region: Region {
         let count = Int(bored_model_byte_count())
-        // Constant data of the program: it lives as long as the process does.
+        // The bytes are constant data in the executable and live as long as the process.
         return unsafe Region(
             owner: Owner(), bytes: UnsafeRawBufferPointer(start: bored_model_bytes(), count: count))
     }
 
+    /// An empty owner for the region, whose static bytes never need to be freed.
     private final class Owner: Sendable {}
 
-    /// Imports it into the store, unless it is there. It replaces the one of another version of the
-    /// program, but never a model of this name that a person imported.
+    /// Imports the embedded model unless the store has it. Replaces the embedded model of another
+    /// version of the program, but never a model of the same name that the user imported.
     ///
-    /// Of several first commands at once one does it. The others wait, as all do while another
-    /// import or removal has the store.
+    /// If several commands start at once, one imports it and the others wait. All of them wait
+    /// while another import or removal holds the store's lock.
     public static func add(to store: ModelStore, keys: NodeKeys) throws(DataError) {
         let end = SystemClock.now() + EmbeddedModel.embeddedImportPatience
         var triesLeft = 3
         while true {
             do throws(DataError) { return try importOnce(into: store, keys: keys) } catch {
-                // Whoever had the store may have finished since.
+                // The process that held the lock may have finished by now.
                 if !store.isChanging { triesLeft -= 1 }
                 guard triesLeft > 0, SystemClock.now() < end else { throw error }
             }
@@ -52,8 +53,8 @@ public enum EmbeddedModel {
         }
     }
 
-    /// Models of this name that came with another version of the program; nil where there is
-    /// nothing to import.
+    /// The models of this name that came with another version of the program; nil if no import is
+    /// needed.
     private static func removableVersions(in store: ModelStore, _ file: Digest) -> [StoredModel]? {
         let named = store.models(matching: name).filter { $0.hasAllPieces && $0.isReadable }
         let older = named.filter { model in
@@ -62,23 +63,24 @@ public enum EmbeddedModel {
         return older.count < named.count ? nil : older
     }
 
-    /// A hash that differs between versions of the file. Its last bytes are weights, which no two
-    /// trainings share; hashing all of it would cost every command some milliseconds.
+    /// A hash that identifies the version of the embedded file. It covers only the last bytes,
+    /// which are weights and differ between training runs. Hashing the whole file would add some
+    /// milliseconds to every command.
     private static var fileMark: Digest {
         let count = region.byteCount
         return Digest.of(region.bytes(in: max(0, count - (1 << 16))..<count), for: .chunk)
     }
 
-    /// Its file, read.
+    /// Parses the embedded GGUF file.
     public static func checkpoint() throws(DataError) -> Checkpoint {
         do { return try GGUF.open(NamedRegion(name: "\(name).gguf", region: region)) } catch {
-            throw DataError("The embedded model can't be read. \(error)")
+            throw DataError("Cannot read the embedded model. \(error)")
         }
     }
 }
 
 extension ModelStore {
-    /// Whether another process imports or removes a model just now.
+    /// Whether another process is importing or removing a model.
     fileprivate var isChanging: Bool {
         guard let file = try? File(path + "/lock", O_RDWR) else { return false }
         guard let lock = FileLock(file) else { return true }

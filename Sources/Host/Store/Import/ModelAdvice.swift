@@ -3,13 +3,13 @@ import Platform
 public import Primitives
 public import Transformers
 
-/// What a model's makers advise, in a file beside the manifest. Manifests have no place for it:
-/// they name a model, which is the same with other advice. So a computer knows it of the models
-/// that it imported, and not of those that it fetched from peers.
+/// A model's recommended sampling settings, stored in a file next to the manifest. They are not
+/// part of the manifest, because they do not affect a model's identity. A machine therefore has
+/// them for models that it imported, but not for models fetched from peers.
 extension ModelStore {
     private func advicePath(_ digest: Digest) -> String { "\(path)/manifests/\(digest).sampling" }
 
-    /// How to choose the tokens of a stored model where a request doesn't say it.
+    /// A stored model's recommended sampling settings, used where a request specifies none.
     public func advisedSampling(of digest: Digest) -> SamplingDefaults {
         guard let bytes = try? Files.read(advicePath(digest), limit: 1_024),
             let json = try? JSONValue(parsing: bytes)
@@ -21,7 +21,7 @@ extension ModelStore {
             repetitionPenalty: number("repetition_penalty"))
     }
 
-    /// Keeps what the files of an imported model advise, in place of what was advised before.
+    /// Saves the sampling settings from an imported model's files, replacing any earlier ones.
     func keep(_ advice: SamplingDefaults, of digest: Digest) throws(DataError) {
         try attempt { () throws(SystemError) in
             guard !advice.isEmpty else { return try Files.remove(advicePath(digest)) }
@@ -32,7 +32,7 @@ extension ModelStore {
 }
 
 extension JSONLine {
-    /// `{"temperature":0.6,"top_k":20}`
+    /// Encodes the settings, as in `{"temperature":0.6,"top_k":20}`.
     public init(_ advice: SamplingDefaults) {
         self.init()
         for (name, value) in advice.values {

@@ -5,17 +5,19 @@ import Wire
 
 /// Opens model files by their path.
 public enum ModelFiles {
-    /// Whether there is a file or a folder at this path.
+    /// Whether a file or directory exists at this path.
     public static func isThere(_ path: String) -> Bool {
         Files.isDirectory(path) || Files.byteCount(path) != nil
     }
 
-    /// Opens a GGUF file (any part of a split one opens all of them, and a folder with one model
-    /// that one), a Hugging Face directory (also by one of its safetensors files), or a tokenizer
-    /// alone: a directory without weights, or a `.json` or `.model` file. A file called
-    /// `tokenizer.json` or `tokenizer.model` is read with the other files of its directory.
+    /// Opens a checkpoint. The path may name:
     ///
-    /// Files are mapped into memory, not loaded. The error names the file and the place in it.
+    /// - a GGUF file, any part of a split GGUF file, or a directory with a single GGUF model;
+    /// - a Hugging Face directory, or one of its safetensors files;
+    /// - a tokenizer alone: a directory without weights, or a `.json` or `.model` file. A file
+    ///   named `tokenizer.json` or `tokenizer.model` is read with the other files in its directory.
+    ///
+    /// Files are memory-mapped, not loaded. An error names the file and the position in it.
     public static func open(_ path: String) throws(DataError) -> Checkpoint {
         do {
             if Files.isDirectory(path) { return try openDirectory(path) }
@@ -25,17 +27,17 @@ public enum ModelFiles {
             }
             return try openGGUF(path)
         } catch let error as CheckpointError {
-            throw DataError("\(path) can't be read as a model. \(explained(error, at: path))")
+            throw DataError("Cannot read \(path) as a model. \(explained(error, at: path))")
         } catch let error as DataError {
             throw error
         } catch let error as SystemError {
-            throw DataError("\(path) can't be read: \(error.reason).")
+            throw DataError("Cannot read \(path): \(error.reason).")
         } catch {
             throw DataError("\(path): \(error)")
         }
     }
 
-    /// The error, with what else at the path tells about it.
+    /// Describes the error, with a hint based on the other files at the path.
     private static func explained(_ error: CheckpointError, at path: String) -> String {
         let isFolder = Files.isDirectory(path)
         switch error {
@@ -51,12 +53,12 @@ public enum ModelFiles {
 
     private static func isGGUF(_ name: String) -> Bool { name.lowercased().hasSuffix(".gguf") }
 
-    /// The names of a folder's files, without companions of others.
+    /// The file names in a directory, excluding sidecar metadata files.
     private static func modelFiles(in folder: String) -> [String] {
         Files.list(folder).filter { !$0.hasPrefix(SafetensorsDirectory.companionStart) }
     }
 
-    /// The files of the model at this path, as far as they are there.
+    /// The existing files that make up the model at this path.
     static func parts(of path: String) -> [String] {
         guard Files.isDirectory(path) else {
             return ((try? parts(ofGGUF: path)) ?? [path]).filter { Files.byteCount($0) != nil }
@@ -71,7 +73,7 @@ public enum ModelFiles {
         let ownName = folderName(path)
         var regions: [NamedRegion] = []
         for name in modelFiles(in: folder) where SafetensorsDirectory.isWanted(name) {
-            // A hub's cache may have links to files that were never fetched.
+            // The Hugging Face cache may contain links to files that were never downloaded.
             guard Files.byteCount(folder + "/" + name) != nil else { continue }
             regions.append(
                 NamedRegion(name: name, region: try MappedFile.open(folder + "/" + name)))
@@ -81,7 +83,7 @@ public enum ModelFiles {
         {
             return try openGGUF(file)
         }
-        // Weights in another format are named, should anybody want them.
+        // List weights in unsupported formats too, so that an error can name them.
         regions += modelFiles(in: folder).filter { OtherFiles.isWeights($0) }.map {
             NamedRegion(name: $0, region: Region([]))
         }
@@ -104,17 +106,17 @@ public enum ModelFiles {
         return try SafetensorsDirectory.open(regions, name: ownName)
     }
 
-    /// The GGUF file of a folder, or the first part of one in several; nil where there is none.
-    /// Throws where there are several models.
+    /// The single GGUF file in a directory, or the first part of a split one; nil if there is none.
+    /// Throws if the directory has several models.
     private static func onlyGGUF(in folder: String) throws -> String? {
         let files = modelFiles(in: folder).filter { name in
-            // What reads images beside a model has a file of its own, by this name.
+            // `mmproj` files hold a model's vision projector, not a model.
             isGGUF(name) && !name.contains("mmproj")
                 && (PartName(name).map { $0.number == 1 } ?? true)
         }
         guard files.count > 1 else { return files.first.map { folder + "/" + $0 } }
         throw DataError(
-            "\(folder) has \(files.count) models: name one, such as \(folder)/\(files[0]).")
+            "\(folder) contains \(files.count) models. Specify one, such as \(folder)/\(files[0]).")
     }
 
     private static func openTokenizer(_ path: String) throws -> Checkpoint {
@@ -140,9 +142,8 @@ public enum ModelFiles {
         return try GGUF.open(regions)
     }
 
-    /// The files of the model that a GGUF file belongs to, in their order. How many there are says
-    /// the file: a name such as `model-00001-of-00002.gguf` may be left from before they were
-    /// joined.
+    /// All parts of the model that a GGUF file belongs to, in order. The count comes from the
+    /// file's metadata, because a name such as `model-00001-of-00002.gguf` may survive a merge.
     private static func parts(ofGGUF path: String) throws -> [String] {
         let file = NamedRegion(name: Files.name(of: path), region: try MappedFile.open(path))
         let (index, count) = try GGUF.part(file)
@@ -160,8 +161,8 @@ public enum ModelFiles {
         }
     }
 
-    /// The other parts of a file whose name doesn't tell theirs: those of its folder that say they
-    /// are parts of as many. Throws where one is missing or there are two of it.
+    /// Finds the parts of a renamed split file: the GGUF files in its directory that declare the
+    /// same part count. Throws if a part is missing or duplicated.
     private static func renamedParts(
         of file: NamedRegion, count: Int, in folder: String
     ) throws -> [String] {
@@ -174,7 +175,7 @@ public enum ModelFiles {
         return try (0..<count).map { index in
             guard let found = paths[index], found.count == 1 else {
                 throw CheckpointError.missingFile(
-                    name: "part \(index + 1) of \(count), under the name that it had,",
+                    name: "part \(index + 1) of \(count) (with its original file name)",
                     wantedBy: file.name)
             }
             return found[0]

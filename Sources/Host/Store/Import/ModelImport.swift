@@ -12,10 +12,10 @@ public import Wire
 public struct ImportProgress: Hashable, Sendable {
     public var pieceCount: Int
     public var finishedPieceCount: Int
-    /// Tensors of the checkpoint in finished pieces, and in all pieces.
+    /// The number of tensors in finished pieces, and in all pieces.
     public var finishedTensorCount: Int
     public var tensorCount: Int
-    /// Bytes of finished pieces, and of all.
+    /// The bytes written so far, and the total.
     public var byteCount: UInt64
     public var totalByteCount: UInt64
 }
@@ -23,16 +23,16 @@ public struct ImportProgress: Hashable, Sendable {
 extension ModelStore {
     /// Converts a checkpoint into pieces and a manifest, stores them, and returns the manifest.
     ///
-    /// The digest depends only on the checkpoint and the name. It takes the memory of a few blocks
-    /// (`Limits.importBlockByteCount`), however large the model is. The manifest is written last.
-    /// An import that throws takes its pieces away again; what a crash leaves, the next import by
-    /// hand takes away.
+    /// The digest depends only on the checkpoint and the name. Memory use is a few blocks
+    /// (`Limits.importBlockByteCount`) regardless of model size. The manifest is written last. A
+    /// failed import removes its pieces; leftovers from a crash are removed by the next manual
+    /// import.
     ///
     /// - Parameters:
-    ///   - isDurable: waits until the disk has everything; not needed for what can be imported
-    ///     again.
-    ///   - isNameUnique: throws if another model has the name, before the work if sizes tell.
-    ///   - source: where the files are, by which the model can be found again.
+    ///   - isDurable: syncs everything to disk; not needed for a model that can be imported again.
+    ///   - isNameUnique: throws if a different model has the name, before converting anything if
+    ///     the sizes already differ.
+    ///   - source: the source files, by which the model can be looked up later.
     ///   - progress: called after each block and each piece.
     public func importModel(
         _ checkpoint: Checkpoint, name: String? = nil, keys: NodeKeys, isDurable: Bool = true,
@@ -70,7 +70,7 @@ extension ModelStore {
         }
     }
 
-    /// The pieces of a model, in memory.
+    /// Converts a checkpoint into pieces in memory.
     public static func pieces(of checkpoint: Checkpoint) throws(DataError) -> [[UInt8]] {
         let builder = try builder(of: checkpoint)
         var pieces: [[UInt8]] = []
@@ -81,15 +81,15 @@ extension ModelStore {
         return pieces
     }
 
-    /// A whole model in memory, from the same pieces as an import makes. A checkpoint without a
-    /// tokenizer gives one that knows ids but no texts.
+    /// Builds a whole model in memory from the same pieces that an import produces. A checkpoint
+    /// without a tokenizer yields a model that handles token IDs but not text.
     public static func localModel(of checkpoint: Checkpoint) throws(DataError) -> LocalModel {
         do {
             return try LocalModel(try builder(of: checkpoint, mayHaveNoTokenizer: true))
         } catch let error as DataError {
             throw error
         } catch {
-            throw DataError("The model can't be used: \(sentence(of: error)).")
+            throw DataError("Cannot use the model: \(sentence(of: error)).")
         }
     }
 
@@ -106,16 +106,16 @@ extension ModelStore {
 
 // MARK: steps
 
-/// Other models that have the name which an import wants. Only one that turns out to be the same
-/// may have it.
+/// Detects name conflicts during an import. A stored model may share the imported model's name only
+/// if the two turn out to be identical.
 private struct Namesakes {
     private let name: String
-    /// The one that is told of.
+    /// The conflicting model that the error names.
     private let first: ModelManifest?
-    /// Those that are like the imported model as far as it is known.
+    /// The stored models that match the imported one so far.
     private var alike: [ModelManifest]
 
-    /// `planned` has all that is known before the work: everything but the hashes of the pieces.
+    /// `planned` is the manifest before conversion: complete except for the piece hashes.
     init(of planned: ModelManifest, in models: [StoredModel]) {
         name = planned.name
         let all = models.map(\.manifest).filter { $0.name == planned.name }
@@ -133,12 +133,13 @@ private struct Namesakes {
         try requireOne()
     }
 
-    /// Throws if there are models of the name, and the imported one is none of them.
+    /// Throws if the name is taken and the imported model matches none of the models with that
+    /// name.
     func requireOne() throws(DataError) {
         guard let first, alike.isEmpty else { return }
         throw DataError(
-            "The store has another model '\(name)', \(first.digest.short): give this one another "
-                + "name with --name, or take that one out with bored model remove.")
+            "A different model named '\(name)' already exists (\(first.digest.short)). Choose "
+                + "another name with --name, or remove that model with bored model remove.")
     }
 }
 
@@ -174,8 +175,8 @@ extension ModelStore {
         guard let free = Files.diskRoom(at: files.path)?.free, free < byteCount else { return }
         let unit = UInt64(1 << 20)
         throw DataError(
-            "The model takes \(byteCount / unit + 1) MiB, and \(files.path) has room for "
-                + "\(free / unit): make room, or name a folder on another disk with --data.")
+            "The model needs \(byteCount / unit + 1) MiB, but \(files.path) has only "
+                + "\(free / unit) MiB free. Free up space, or use another disk with --data.")
     }
 
     /// Reads the checkpoint's parameters and tokenizer. Throws if the model can't be run.
@@ -202,32 +203,32 @@ extension ModelStore {
         } catch let error as CheckpointError {
             throw DataError("\(error)")
         } catch {
-            throw DataError("The model can't be imported: \(sentence(of: error)).")
+            throw DataError("Cannot import the model: \(sentence(of: error)).")
         }
     }
 
-    /// Runs a step of an import; an error becomes a sentence for people.
+    /// Runs an import step and converts its error into a user-facing sentence.
     private static func explained<Result>(
         _ step: () throws(ModelError) -> Result
     ) throws(DataError) -> Result {
         do { return try step() } catch {
-            throw DataError("The model can't be imported: \(sentence(of: error)).")
+            throw DataError("Cannot import the model: \(sentence(of: error)).")
         }
     }
 
-    /// An error in words for people, to end a sentence with.
+    /// Describes an error for users, as a clause without a final period.
     public static func sentence(of error: any Error) -> String {
         let words =
             switch error as? ModelError {
             case .checkpoint(let error): "\(error)"
             case .malformedShape:
-                "another version of bored imported it; take it out by its digest with bored model "
-                    + "remove, and import it again"
+                "it was imported by another version of bored; remove it by its digest with "
+                    + "bored model remove, then import it again"
             case .unsupported(let words): words
-            case .invalidShape(let words): "its shape can't be run: \(words)"
+            case .invalidShape(let words): "its shape is not supported: \(words)"
             case .wrongPieceSize, .wrongPieceHeader:
-                "a piece is another than its shape says; take it out with bored model remove, and "
-                    + "import it again"
+                "a piece does not match the model's shape; remove the model with "
+                    + "bored model remove, then import it again"
             case .tokenizer(let error): "\(error)"
             case nil: "\(error)"
             }
@@ -242,7 +243,7 @@ extension ModelStore {
         let license = (try? metadata.string("general.license")) ?? nil
         let name = name ?? usableName(given ?? "unnamed")
         guard isUsableName(name) else {
-            throw DataError("A model needs a name: give one by --name.")
+            throw DataError("The model needs a valid name. Set one with --name.")
         }
         let manifest = ModelManifest(
             version: shape.codingVersion, name: name, license: cut(plain(license ?? "")),
@@ -254,8 +255,8 @@ extension ModelStore {
         return manifest
     }
 
-    /// Writes the next piece, and tells how many bytes there are after each block but the last.
-    /// Whether the store has the piece already is known only by its hash, at the end.
+    /// Writes the next piece, reporting its size so far after every block but the last. Whether the
+    /// store already has the piece is known only at the end, from its hash.
     private func keepNext(
         of maker: PieceMaker, isDurable: Bool, tell: (Int) -> Void
     ) throws(DataError) -> (entry: PieceEntry, isNew: Bool) {
@@ -291,7 +292,7 @@ extension ModelStore {
 }
 
 extension ImportProgress {
-    /// Nothing is done yet.
+    /// The progress at the start of an import.
     fileprivate init(_ builder: PieceBuilder) {
         let layouts = (0..<builder.pieceCount).map { builder.layout(of: $0) }
         pieceCount = layouts.count
@@ -304,6 +305,6 @@ extension ImportProgress {
 }
 
 extension PieceLayout {
-    /// Sections that hold numbers.
+    /// The number of sections that hold tensors.
     fileprivate var tensorCount: Int { sections.count { $0.format != .bytes } }
 }

@@ -6,18 +6,18 @@ import Tensors
 public import Transformers
 import Wire
 
-/// What is known about a model without loading its weights.
+/// A model's shape, layout and metadata, read without loading its weights.
 public struct ModelOutline: Sendable {
     public let shape: ModelShape
-    /// The ends, then each layer.
+    /// The layout of the embedding and output head, followed by that of each layer.
     public let layouts: [PieceLayout]
-    /// Of the MTP layer; 0 where the model has none.
+    /// The size of the MTP layer; 0 if the model has none.
     public let mtpByteCount: Int
-    /// As its files name it, or empty.
+    /// The license named in the model's files, or empty.
     public let license: String
     public let advisedSampling: SamplingDefaults
 
-    /// Of a stored model. Missing pieces are taken to be Float16.
+    /// Outlines a stored model. Missing pieces are assumed to be Float16.
     public init(_ model: StoredModel, store: ModelStore) throws(DataError) {
         do {
             let shape = try ModelShape(decoding: model.manifest.shape)
@@ -40,13 +40,13 @@ public struct ModelOutline: Sendable {
                     Int(model.manifest.pieces[$0].byteCount)
                 } ?? 0
         } catch {
-            throw DataError("The model \(model.manifest.name) can't be read: \(error).")
+            throw DataError("Cannot read the model \(model.manifest.name): \(error).")
         }
         license = model.manifest.license
         advisedSampling = store.advisedSampling(of: model.manifest.digest)
     }
 
-    /// Of a checkpoint, as its import would give it. Throws if it can't be imported.
+    /// Outlines a checkpoint as it would be after import. Throws if it cannot be imported.
     public init(_ checkpoint: Checkpoint) throws(DataError) {
         let builder = try ModelStore.builder(of: checkpoint)
         shape = builder.shape
@@ -57,7 +57,7 @@ public struct ModelOutline: Sendable {
         advisedSampling = SamplingDefaults(checkpoint)
     }
 
-    /// Parameters of the model; a tied output head counts once.
+    /// The number of parameters. A tied output head counts once.
     public var parameterCount: Int {
         layouts.flatMap(\.sections).reduce(0) { sum, section in
             section.role == .tokenizer ? sum : sum + section.rowCount * section.columnCount

@@ -5,16 +5,16 @@ import Synchronization
 import Transformers
 import Wire
 
-/// A pipeline of threads that makes a model's pieces in order, one block at a time: while one block
-/// is written to the disk, others are hashed and the next one is converted. The hashing threads
-/// take turns; each has one block in work, and at most one waiting on either side.
+/// A pipeline of threads that produces a model's pieces in order, one block at a time. While one
+/// block is written to disk, others are hashed and the next is converted. Blocks go to the hashing
+/// threads round-robin; each has one block in progress and at most one queued on either side.
 final class PieceMaker: Sendable {
     /// The next bytes of a piece: a full block, except for the last one.
     struct Part: Sendable {
         let block: Block
         let byteCount: Int
         let isLast: Bool
-        /// Hashes of its chunks, once it is hashed.
+        /// The hashes of the block's chunks, once computed.
         var chunkDigests: [Digest] = []
 
         fileprivate var hashed: Part {
@@ -67,17 +67,17 @@ final class PieceMaker: Sendable {
         self.threads = threads
     }
 
-    /// The next part. Throws if the model has numbers that pieces can't hold. Called by one thread,
-    /// at most once for each part, and not after an error or `finish`.
+    /// Returns the next part. Throws if the model has values that a piece cannot represent. Must be
+    /// called from one thread, at most once per part, and not after an error or `finish`.
     func next() throws(ModelError) -> Part {
         let (turn, _) = takenCount.wrappingAdd(1, ordering: .relaxed)
         guard let part = lanes[turn % lanes.count].hashed.take() else {
-            preconditionFailure("it has been finished")
+            preconditionFailure("next() was called after finish()")
         }
         return try part.get()
     }
 
-    /// Takes back a block that was written.
+    /// Returns a written block to the pool.
     func reuse(_ block: Block) { pool.put(block) }
 
     /// Stops the threads. Called once.
@@ -87,7 +87,7 @@ final class PieceMaker: Sendable {
     }
 }
 
-/// What the converting thread does: fills blocks and gives them to the hashing threads in turn.
+/// The converting thread's state. Fills blocks and hands them to the hashing threads round-robin.
 private struct BlockFiller: Sendable {
     private let lanes: [SingleSlotChannel<Result<PieceMaker.Part, ModelError>>]
     private let pool: BlockPool
@@ -146,7 +146,7 @@ private struct BlockFiller: Sendable {
     }
 }
 
-/// Free blocks.
+/// A free list of blocks for reuse.
 private final class BlockPool: Sendable {
     private let free = Mutex<[Block]>([])
 
@@ -157,6 +157,7 @@ private final class BlockPool: Sendable {
 /// A channel of capacity one between two threads: the sender waits for room, the receiver for an
 /// element.
 final class SingleSlotChannel<Element: Sendable>: Sendable {
+    /// The channel's state: the pending element and whether the channel is closed.
     private struct Slot {
         var element: Element?
         var isClosed = false
@@ -209,7 +210,7 @@ extension PieceEntry {
         return (entry, digests)
     }
 
-    /// The digests of the chunks of a piece, or of whole chunks from it and its last one.
+    /// The chunk digests of a piece, or of a part of it that starts at a chunk boundary.
     static func chunkDigests(of bytes: Span<UInt8>) -> [Digest] {
         stride(from: 0, to: bytes.count, by: Limits.chunkByteCount).map { start in
             let end = min(start + Limits.chunkByteCount, bytes.count)
