@@ -4,26 +4,27 @@ import Glibc
 public import Platform
 public import Primitives
 
-/// A non-blocking UDP socket that receives and sends in batches (recvmmsg, sendmmsg). Datagrams of
-/// one size from or to one peer pass the kernel as a group if it can do that (udp(7): UDP_GRO,
-/// UDP_SEGMENT). Bound to every address, it answers from the one that was asked. On an
-/// IPv6-only network it reaches IPv4 addresses through NAT64, which its caller does not see.
+/// A non-blocking UDP socket that receives and sends in batches (recvmmsg, sendmmsg).
 ///
-/// Errors of the network are counted instead of thrown: a datagram may be lost anyway.
+/// Equal-sized datagrams from or to one peer cross the kernel as a group where supported (udp(7):
+/// UDP_GRO, UDP_SEGMENT). A wildcard socket replies from the address that the peer contacted. On an
+/// IPv6-only network, IPv4 addresses are reached transparently through NAT64.
+///
+/// Network errors are counted instead of thrown, since any datagram may be lost anyway.
 public struct DatagramSocket: ~Copyable {
-    /// What the socket did.
+    /// The socket's traffic and error counters.
     public struct Counters: NamedCounters, Hashable {
         public var received: UInt64 = 0
         public var receivedByteCount: UInt64 = 0
-        /// Of those received, how many came in groups.
+        /// Datagrams received as part of a GRO group.
         public var receivedInGroups: UInt64 = 0
         public var sent: UInt64 = 0
         public var sentByteCount: UInt64 = 0
-        /// Longer than `Limits.datagramByteCount`, or from a family that is not IP.
+        /// Datagrams longer than `Limits.datagramByteCount`, or from a non-IP address family.
         public var oversized: UInt64 = 0
-        /// The kernel's buffer was full.
+        /// Datagrams dropped because the kernel's send buffer was full.
         public var blocked: UInt64 = 0
-        /// No route, or ICMP said that nobody listens.
+        /// Failures due to a missing route or an ICMP unreachable message.
         public var unreachable: UInt64 = 0
 
         public init() {}
@@ -42,21 +43,21 @@ public struct DatagramSocket: ~Copyable {
         }
     }
 
-    /// The bound address, with the port that the kernel chose for 0.
+    /// The bound address. If port 0 was requested, it has the port that the kernel chose.
     public let address: PeerAddress
     public private(set) var counters = Counters()
     let descriptor: Descriptor
-    /// IP and UDP headers of what was sent and received.
+    /// The bytes of IP and UDP headers sent and received.
     private var headerByteCount: UInt64 = 0
     private var received: Arrivals
     private var sending: DatagramBatch
-    /// Where each peer reaches this machine; empty where the socket has one address.
+    /// The local address that each peer contacted; empty unless bound to a wildcard.
     private var answers = ReplySourceAddresses()
     /// Nil for a socket that cannot send to the IPv6 internet.
     private let nat64: NAT64Discovery?
 
-    /// Binds; port 0 takes a free one. `[::]` also carries IPv4, and nothing else where the machine
-    /// has no IPv6.
+    /// Binds the socket. Port 0 picks a free port. `[::]` is dual-stack, and falls back to IPv4
+    /// only if the machine has no IPv6.
     public init(binding address: PeerAddress) throws(SystemError) {
         let everyIPv4 = PeerAddress(0, 0, 0, 0, port: address.port)
         do throws(SystemError) {
@@ -72,7 +73,7 @@ public struct DatagramSocket: ~Copyable {
     private init(bindingOnly address: PeerAddress) throws(SystemError) {
         let call = "bind \(address)"
         var name = address.system
-        // The structure lives for the length of both calls.
+        // The structure is valid for the duration of both calls.
         let descriptor = try Descriptor(
             unsafe bored_udp_open(&name, CInt(Limits.socketBufferByteCount)), call)
         _ = try checked(unsafe bored_udp_name(descriptor.number, &name), call)
@@ -84,8 +85,8 @@ public struct DatagramSocket: ~Copyable {
         nat64?.refresh()
     }
 
-    /// Calls `body` with waiting datagrams, at most `Limits.datagramBatchCount`. Returns whether
-    /// there were any: then there may be more.
+    /// Calls `body` with up to `Limits.datagramBatchCount` pending datagrams. Returns true if there
+    /// were any, in which case more may be waiting.
     @discardableResult
     public mutating func receive(_ body: (Span<UInt8>, PeerAddress) -> Void) throws(SystemError)
         -> Bool
@@ -96,7 +97,7 @@ public struct DatagramSocket: ~Copyable {
         }
     }
 
-    /// The same, but ends where `body` returns false: it took that datagram, and wants no more now.
+    /// Like `receive`, but stops once `body` returns false. That datagram counts as consumed.
     @discardableResult
     public mutating func receiveWhile(
         _ body: (Span<UInt8>, PeerAddress) -> Bool
@@ -106,7 +107,7 @@ public struct DatagramSocket: ~Copyable {
             switch -status {
             case EAGAIN, EINTR: return false
             case EBADF, EFAULT, EINVAL, ENOTSOCK: throw SystemError(code: -status, call: "recvmmsg")
-            // An ICMP message about something sent earlier, or no memory just now.
+            // An ICMP error for an earlier datagram, or a temporary lack of memory.
             case 1...:
                 counters.unreachable += 1
                 return false
@@ -134,7 +135,7 @@ public struct DatagramSocket: ~Copyable {
         return true
     }
 
-    /// Whether received datagrams are left here: epoll does not report them.
+    /// Whether received datagrams are still buffered here, which epoll does not report.
     public var isHolding: Bool { received.isHolding }
 
     /// Bytes sent and received, IP and UDP headers included.
@@ -142,7 +143,7 @@ public struct DatagramSocket: ~Copyable {
         counters.receivedByteCount + counters.sentByteCount + headerByteCount
     }
 
-    /// From so much traffic on, the socket speaks with this computer alone.
+    /// Once traffic reaches this many bytes, the socket communicates only over loopback.
     public var trafficByteLimit = UInt64.max
 
     private func isSilent(to address: PeerAddress) -> Bool {
@@ -162,8 +163,8 @@ public struct DatagramSocket: ~Copyable {
         flush()
     }
 
-    /// The machine's addresses or routes have changed. The kernel chooses source addresses until
-    /// peers send again.
+    /// Handles a change of addresses or routes. The kernel chooses source addresses until peers
+    /// send again.
     public mutating func networkChanged() {
         answers = ReplySourceAddresses()
         nat64?.refresh()
@@ -192,20 +193,20 @@ public struct DatagramSocket: ~Copyable {
                 start += Int(status)
                 continue
             }
-            // The first one failed: skip it and go on with the next.
+            // The first remaining datagram failed. Retry it or skip it, depending on the error.
             switch -status {
             case EINTR: continue
-            // A kernel, device or route that takes no groups, or a bad target: the rest of this
-            // batch is sent one by one, which shows which it was.
+            // Either the kernel, device or route lacks UDP_SEGMENT, or a target is bad. Send the
+            // rest of the batch one by one to find out which.
             case EIO where inGroups, EINVAL where inGroups, EMSGSIZE where inGroups,
                 EOPNOTSUPP where inGroups:
                 inGroups = false
                 continue
-            // This machine has lost the address that it was asked at.
+            // This machine no longer has the address that the peer contacted.
             case _ where sending.forgetSource(of: start): continue
             case EAGAIN, ENOBUFS, ENOMEM: counters.blocked += 1
             case EBADF, EFAULT, ENOTSOCK:
-                fatalError("sendmmsg: a fault of this program (errno \(-status))")
+                fatalError("sendmmsg: internal error (errno \(-status))")
             default: counters.unreachable += 1
             }
             start += 1
@@ -214,14 +215,14 @@ public struct DatagramSocket: ~Copyable {
     }
 }
 
-/// Datagrams side by side in one slab, as `sendmmsg` takes them.
+/// Outgoing datagrams packed into one buffer for `sendmmsg`.
 private struct DatagramBatch: ~Copyable {
     static let stride = Limits.datagramByteCount
     var slab = [UInt8](repeating: 0, count: Limits.datagramBatchCount * stride)
     var sizes = [Int32](repeating: 0, count: Limits.datagramBatchCount)
     var addresses = [bored_address](
         repeating: bored_address(), count: Limits.datagramBatchCount)
-    /// Which of this machine's addresses each leaves from; zeros leave it to the kernel.
+    /// Each datagram's source address; zeros let the kernel choose.
     var sources = [bored_address](
         repeating: bored_address(), count: Limits.datagramBatchCount)
     var count = 0
@@ -238,7 +239,7 @@ private struct DatagramBatch: ~Copyable {
         count += 1
     }
 
-    /// Leaves the source to the kernel from here on; false where it was already.
+    /// Lets the kernel choose the source address from `index` on. Returns false if it already did.
     mutating func forgetSource(of index: Int) -> Bool {
         guard sources[index].high != 0 || sources[index].low != 0 else { return false }
         for later in index..<count { sources[later] = bored_address() }
@@ -267,7 +268,7 @@ private struct DatagramBatch: ~Copyable {
     }
 }
 
-/// What `recvmmsg` returned: each slot has a datagram, or a group of them from one sender.
+/// The receive buffers for `recvmmsg`. Each slot holds a datagram or a group from one sender.
 private struct Arrivals: ~Copyable {
     static let stride = 1 << 16
     static let slotCount = Limits.datagramGroupCount
@@ -275,16 +276,16 @@ private struct Arrivals: ~Copyable {
     var sizes = [Int32](repeating: 0, count: slotCount)
     var each = [Int32](repeating: 0, count: slotCount)
     var addresses = [bored_address](repeating: bored_address(), count: slotCount)
-    /// Which of this machine's addresses each was sent to, or zeros.
+    /// The local address that each slot's datagrams were sent to, or zeros.
     var targets = [bored_address](repeating: bored_address(), count: slotCount)
-    /// Filled slots, the current one, and the offset of the next datagram in it.
+    /// The number of filled slots, the current slot, and the offset of its next datagram.
     var count = 0
     var slot = 0
     var offset = 0
 
     var isHolding: Bool { slot < count }
 
-    /// Fills the slots; 0, or the negated errno.
+    /// Fills the slots. Returns 0 or a negated errno.
     mutating func receive(from descriptor: CInt) -> CInt {
         (count, slot, offset) = (0, 0, 0)
         // Every array has `slotCount` slots of the size that is passed.
@@ -303,7 +304,7 @@ private struct Arrivals: ~Copyable {
         let start = slot * Self.stride + offset
         let range = start..<start + max(0, min(length, size - offset))
         let source = PeerAddress(addresses[slot])
-        // Said once for a group.
+        // Report the local address only once per group.
         let target = offset == 0 ? PeerAddress(targets[slot]) : PeerAddress(bored_address())
         offset += range.count
         if offset >= size || range.isEmpty { (slot, offset) = (slot + 1, 0) }
@@ -311,10 +312,10 @@ private struct Arrivals: ~Copyable {
     }
 }
 
-/// At which of this machine's addresses each peer reached it last. Answers leave from there: from
-/// another address the peer, or the firewall before it, would not take them for answers.
+/// Remembers which local address each peer last contacted. Replies must come from that address, or
+/// the peer or its firewall would not recognize them as replies.
 struct ReplySourceAddresses {
-    /// Newest notes, and those before them: at the limit the older half is forgotten.
+    /// Two generations of entries. When the newer one fills up, the older one is dropped.
     private var recent: [PeerAddress: PeerAddress] = [:]
     private var earlier: [PeerAddress: PeerAddress] = [:]
 
@@ -331,11 +332,11 @@ struct ReplySourceAddresses {
 }
 
 extension PeerAddress {
-    /// 0.0.0.0 or ::, with any port: every address of a machine.
+    /// Whether this is 0.0.0.0 or ::, with any port.
     public var isWildcard: Bool {
         high == 0 && (low == 0 || low == 0x0000_FFFF_0000_0000)
     }
 
-    /// Of a datagram to or from here: 20 or 40 bytes of IP, 8 of UDP.
+    /// The header bytes of a datagram for this address: 20 or 40 for IP, plus 8 for UDP.
     fileprivate var headerByteCount: UInt64 { isIPv4 ? 28 : 48 }
 }

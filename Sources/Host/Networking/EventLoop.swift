@@ -3,17 +3,17 @@ public import Mailboxes
 public import Platform
 public import Primitives
 
-/// What a node's main thread waits on (epoll): its socket, its doorbell, the machine's interfaces,
+/// The epoll set that a node's main thread waits on: its socket, its doorbell, interface changes,
 /// and SIGTERM or SIGINT.
 public struct EventLoop: ~Copyable {
-    /// What happened; empty if only the deadline came.
+    /// The events that ended a wait; empty if only the deadline passed.
     public struct Events: OptionSet, Sendable {
         public let rawValue: UInt32
         public init(rawValue: UInt32) { self.rawValue = rawValue }
 
         public static let datagrams = Events(rawValue: 1 << 0)
         public static let wakeup = Events(rawValue: 1 << 1)
-        /// SIGTERM or SIGINT: leave in order.
+        /// SIGTERM or SIGINT arrived: shut down gracefully.
         public static let signal = Events(rawValue: 1 << 2)
         /// The machine's interfaces or their addresses have changed.
         public static let interfaces = Events(rawValue: 1 << 3)
@@ -33,25 +33,26 @@ public struct EventLoop: ~Copyable {
         self.poll = poll
     }
 
-    /// SIGTERM and SIGINT come as events from now on, to one loop of a process; SIGPIPE is ignored.
+    /// Delivers SIGTERM and SIGINT as events and ignores SIGPIPE. Only one loop per process may
+    /// call this.
     public mutating func watchSignals() throws(SystemError) {
         signals = try checked(bored_signals_open(), "eventfd for signals")
         try watch(signals, .signal, with: poll)
     }
 
-    /// Changes of the machine's interfaces come as events from now on.
+    /// Delivers changes to the machine's interfaces as events.
     package func watchInterfaces(_ interfaces: borrowing InterfaceWatch) throws(SystemError) {
         try watch(interfaces.descriptor.number, .interfaces, with: poll)
     }
 
-    /// Sleeps until something happens or `deadline` comes.
+    /// Sleeps until an event occurs or `deadline` passes.
     public func wait(until deadline: Instant) throws(SystemError) -> Events {
         var nanoseconds = UInt64.max
         if deadline != .never { nanoseconds = deadline.since(SystemClock.now()).nanoseconds }
         var tokens: [4 of UInt32] = [0, 0, 0, 0]
         var span = tokens.mutableSpan
         let count = try unsafe span.withUnsafeMutableBufferPointer { buffer throws(SystemError) in
-            // Four slots, and no more are asked for.
+            // The buffer has four slots, matching the count.
             try checked(
                 unsafe bored_poll_wait(poll.number, nanoseconds, buffer.baseAddress, 4),
                 "epoll_wait")
@@ -71,7 +72,7 @@ private func watch(
 }
 
 extension Doorbell {
-    /// Throws as the machine's other calls do.
+    /// Creates a doorbell, reporting failure as a `SystemError`.
     package static func open() throws(SystemError) -> Doorbell {
         do throws(Failure) { return try Doorbell() } catch {
             throw SystemError(code: error.code, call: "eventfd")

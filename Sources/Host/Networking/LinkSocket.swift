@@ -4,15 +4,15 @@ import Discovery
 import Platform
 import Primitives
 
-/// An interface that leads to several machines, and this machine's addresses there.
+/// A network interface on a shared link, such as a LAN, with this machine's addresses on it.
 struct Link: Hashable {
     let index: Int32
     let addresses: [PeerAddress]
 
-    /// Those with an address that `isUsable` allows.
+    /// The links that have an address accepted by `isUsable`.
     static func all(where isUsable: (PeerAddress) -> Bool = { _ in true }) -> [Link] {
         var links = [bored_link](repeating: bored_link(), count: Limits.localLinkCount)
-        // The capacity is passed beside the array.
+        // The array's capacity is passed with it.
         let count = unsafe bored_links(&links, CInt(links.count))
         return links.prefix(Int(max(0, count))).compactMap { link in
             let places = link.addresses
@@ -23,7 +23,7 @@ struct Link: Hashable {
     }
 }
 
-/// A socket for multicast DNS on one link, by IPv4 or IPv6.
+/// An IPv4 or IPv6 socket for multicast DNS on one link.
 final class LinkSocket {
     let descriptor: Descriptor
     let link: Link
@@ -36,30 +36,30 @@ final class LinkSocket {
         self.isIPv4 = isIPv4
     }
 
-    /// One for each family that the link has an address of. What the machine refuses is left out.
+    /// Opens one socket for each address family on the link, skipping any that fail to open.
     ///
-    /// - Parameter isMember: hears what is said to everybody; else what answers to itself alone.
+    /// - Parameter isMember: joins the multicast group; otherwise only unicast replies arrive.
     static func open(_ link: Link, isMember: Bool) -> [LinkSocket] {
         [true, false].filter { isIPv4 in link.addresses.contains { $0.isIPv4 == isIPv4 } }
             .compactMap { try? LinkSocket(link, isIPv4: $0, isMember: isMember) }
     }
 
-    /// Sends to one neighbour, or to everybody. What can't be sent is lost, as on a bad Wi-Fi.
+    /// Sends to one neighbor, or to the multicast group. A failed send counts as packet loss.
     func send(_ bytes: [UInt8], to target: PeerAddress? = nil) {
         var name = (target ?? LocalSwarm.groups[isIPv4 ? 0 : 1]).system
         var (own, size) = (bored_address(), Int32(bytes.count))
-        // One datagram; everything lives for the length of the call.
+        // One datagram; all arguments are valid for the duration of the call.
         _ = unsafe bored_udp_send(
             descriptor.number, isIPv4 ? 1 : 0, 0, bytes, size, &size, &name, &own, 1)
     }
 
-    /// Calls `body` with each message that has come.
+    /// Calls `body` with each pending message.
     func receive(_ body: (_ bytes: [UInt8], _ source: PeerAddress) -> Void) {
         let byteCount = Limits.localMessageByteCount
         var slab = [UInt8](repeating: 0, count: byteCount)
         var (size, each): (Int32, Int32) = (0, 0)
         var (source, own) = (bored_address(), bored_address())
-        // What comes faster than it is read waits for the next turn.
+        // Bound the work per turn. Any excess waits for the next one.
         for _ in 0..<Limits.localReplyCount {
             // One slot of the slab's size.
             let count = unsafe bored_udp_receive(

@@ -6,16 +6,17 @@ public import Platform
 public import Primitives
 import Synchronization
 
-/// A node on the networks that its machine is in: finds others of its swarm there, and is found.
-/// `LocalDiscovery` decides what is said and when.
+/// Advertises a node and discovers others of its swarm on the local networks, using multicast DNS.
+/// `LocalDiscovery` decides what to send and when.
 ///
-/// It has a thread of its own: everything that a home's machines say by multicast DNS comes in.
+/// It runs on its own thread, because it receives all of the network's mDNS traffic.
 public final class LocalNetwork: Sendable {
+    /// The state shared between the node and the discovery thread.
     private final class Shared: Sendable {
         let found: Mailbox<PeerAddress>
         let bell: Doorbell
         let poll: Descriptor
-        /// Tells when the machine's interfaces change.
+        /// A netlink socket that reports interface changes.
         let watch: Descriptor
         let isAlone = Atomic(true)
         let isEnding = Atomic(false)
@@ -37,11 +38,11 @@ public final class LocalNetwork: Sendable {
     private let shared: Shared
     private let thread: PlainThread
 
-    /// Begins. Throws where the machine has no more threads or descriptors.
+    /// Starts discovery. Throws if the machine is out of threads or file descriptors.
     ///
     /// - Parameters:
-    ///   - bound: where the node listens.
-    ///   - doorbell: is rung when a node was found.
+    ///   - bound: the address that the node listens on.
+    ///   - doorbell: rung when a node is discovered.
     public init(
         _ id: NodeID, swarm: SwarmKey, bound: PeerAddress, doorbell: Doorbell
     ) throws(SystemError) {
@@ -56,16 +57,16 @@ public final class LocalNetwork: Sendable {
         self.shared = shared
     }
 
-    /// Where the next node is that was found.
+    /// The address of the next discovered node, if any.
     public func next() -> PeerAddress? { shared.found.next() }
 
-    /// Whether the node has no peer: then it goes on asking.
+    /// Reports whether the node has no peers. While it has none, queries continue.
     public func note(isAlone: Bool) {
         let old = shared.isAlone.exchange(isAlone, ordering: .sequentiallyConsistent)
         if old != isAlone { shared.bell.ring() }
     }
 
-    /// Says farewell, and ends the thread.
+    /// Sends an mDNS goodbye and stops the thread.
     public func finish() {
         shared.isEnding.store(true, ordering: .sequentiallyConsistent)
         shared.bell.ring()
@@ -74,11 +75,12 @@ public final class LocalNetwork: Sendable {
 
     // MARK: the thread
 
+    /// The discovery thread's event loop, which connects `LocalDiscovery` to the mDNS sockets.
     private struct Talk {
         static let bellToken: UInt32 = 0
         static let watchToken: UInt32 = 1
         private static let firstSocketToken: UInt32 = 2
-        /// After a change others follow: an address, a route, the same for IPv6.
+        /// Changes come in bursts: an address, a route, then the same for IPv6.
         private static let settleTime = Interval.milliseconds(500)
 
         private var core: LocalDiscovery
@@ -107,7 +109,7 @@ public final class LocalNetwork: Sendable {
             send(core.farewell())
         }
 
-        /// Opens sockets for the links that there are now, if these are others than before.
+        /// Reopens the sockets if the set of links has changed.
         private mutating func look(at now: Instant) {
             nextLook = .never
             let found = Link.all { [bound] address in
@@ -117,7 +119,7 @@ public final class LocalNetwork: Sendable {
             }
             guard found != links else { return }
             links = found
-            // The old ones are closed first.
+            // Close the old sockets first.
             sockets = []
             sockets = links.flatMap { LinkSocket.open($0, isMember: true) }
             for (index, socket) in sockets.enumerated() {
@@ -137,7 +139,7 @@ public final class LocalNetwork: Sendable {
             var nanoseconds = UInt64.max
             if deadline != .never { nanoseconds = deadline.since(SystemClock.now()).nanoseconds }
             var tokens = [UInt32](repeating: 0, count: 16)
-            // The capacity is the array's.
+            // The count matches the array's capacity.
             let count = unsafe bored_poll_wait(shared.poll.number, nanoseconds, &tokens, 16)
             let now = SystemClock.now()
             for token in tokens.prefix(Int(max(0, count))) {
@@ -157,14 +159,14 @@ public final class LocalNetwork: Sendable {
     }
 }
 
-// MARK: visitors
+// MARK: clients
 
 extension LocalNetwork {
-    /// Asks for nodes of a swarm once, as a visitor does; where nobody answers, a second time if
-    /// `patience` lasts. Returns soon after the first answer.
+    /// Runs a one-shot query for a swarm's nodes on behalf of a client, and repeats it if nothing
+    /// responds and `patience` allows. Returns soon after the first response.
     public static func look(for swarm: SwarmKey, patience: Interval) -> [PeerAddress] {
-        // A firewall may let in only what is said to everybody, and neighbours say that only once a
-        // second: so the question goes out in both ways.
+        // A firewall may admit only multicast responses, but neighbors multicast at most once a
+        // second, so query for both multicast and unicast responses.
         let sockets = Link.all().flatMap { link in
             LinkSocket.open(link, isMember: true) + LinkSocket.open(link, isMember: false)
         }
@@ -184,7 +186,7 @@ extension LocalNetwork {
             }
             var tokens = [UInt32](repeating: 0, count: 16)
             let wait = min(end, found.isEmpty ? nextQuestion : end).since(now).nanoseconds
-            // The capacity is the array's.
+            // The count matches the array's capacity.
             let count = unsafe bored_poll_wait(poll.number, wait, &tokens, 16)
             now = SystemClock.now()
             for token in tokens.prefix(Int(max(0, count))) {

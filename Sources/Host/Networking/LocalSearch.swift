@@ -4,8 +4,9 @@ import Platform
 public import Primitives
 import Synchronization
 
-/// Looks for nodes on the local network whenever somebody has no peer, ever more rarely.
+/// Searches the local network for nodes, with backoff, on behalf of a caller that has no peers.
 public final class LocalSearch: Sendable {
+    /// The backoff state of the search.
     private struct Pace {
         var next = Instant.origin
         var wait = Interval.zero
@@ -17,11 +18,11 @@ public final class LocalSearch: Sendable {
 
     public init(for swarm: SwarmKey) { self.swarm = swarm }
 
-    /// Nodes that answer now; none where it is too early to ask again.
+    /// The nodes that respond now; empty if it is too early to query again.
     public func look() -> [PeerAddress] {
         let isTime = pace.withLock { pace in
             let now = SystemClock.now()
-            // There were peers meanwhile.
+            // A long gap between calls means that the caller had peers, so reset the backoff.
             if now.since(pace.lastCall) > DiscoverySettings.forgetTime { pace = Pace() }
             pace.lastCall = now
             guard pace.next <= now else { return false }

@@ -9,9 +9,10 @@ import Synchronization
 /// Records and invitations carry IPv4 addresses as literals, which DNS64 cannot translate. A DNS
 /// query can block for seconds, so it runs on a thread of its own.
 final class NAT64Discovery: Sendable {
-    /// Pauses between queries for the NAT64 prefix while the resolver does not respond.
+    /// The delays between retries while the resolver does not respond.
     private static let retrySeconds: [UInt32] = [1, 2, 4, 8, 16, 32]
 
+    /// The discovered prefix and the status of the query thread.
     private struct State {
         var prefix: NAT64Prefix?
         var isRunning = false
@@ -23,7 +24,7 @@ final class NAT64Discovery: Sendable {
 
     var prefix: NAT64Prefix? { state.withLock { $0.prefix } }
 
-    /// Looks at the machine's network, at the start and after each change.
+    /// Updates the prefix for the current network. Called at startup and after each network change.
     func refresh() {
         let isNeeded = hasOnlyIPv6Uplink()
         let starts = state.withLock { state in

@@ -10,31 +10,31 @@ extension PeerAddress {
     var system: bored_address { bored_address(high: high, low: low, port: port) }
 }
 
-/// Why a peer's address can't be found.
+/// The reason a peer's host name could not be resolved.
 public enum ResolveError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The text is neither `host:port` nor an address with a port.
     case malformed(String)
-    /// The name server does not answer: trying again may help.
+    /// The DNS server did not respond. A retry may succeed.
     case temporary(String)
-    /// There is no such name.
+    /// The name does not exist.
     case unknown(String)
 
     public var description: String {
         switch self {
-        case .malformed(let text): "'\(text)' is not an address: write host:port"
-        case .temporary(let host): "the name '\(host)' has no address at the moment"
-        case .unknown(let host): "there is no host of the name '\(host)'"
+        case .malformed(let text): "'\(text)' is not an address: expected host:port"
+        case .temporary(let host): "the host '\(host)' cannot be resolved right now"
+        case .unknown(let host): "the host '\(host)' was not found"
         }
     }
 }
 
-/// `host:port`, where the host is a name or an IP address.
+/// A peer's unresolved `host:port`, where the host is a name or an IP address.
 public struct PeerName: Hashable, Sendable {
     private let address: PeerAddress?
     private let host: String
     private let port: UInt16
 
-    /// Parses the text, without asking a name server. Throws `malformed`.
+    /// Parses the text without a DNS lookup. Throws `malformed`.
     public init(_ text: String) throws(ResolveError) {
         address = PeerAddress(text)
         if let address {
@@ -49,13 +49,13 @@ public struct PeerName: Hashable, Sendable {
         self.port = port
     }
 
-    /// All addresses of the name, each once. Blocks for seconds if no name server answers. Throws
-    /// `temporary` or `unknown`.
+    /// Resolves the name to its distinct addresses. Blocks for seconds if no DNS server responds.
+    /// Throws `temporary` or `unknown`.
     public func addresses() throws(ResolveError) -> [PeerAddress] {
         if let address { return [address] }
         var list = [bored_address](
             repeating: bored_address(), count: Limits.resolvedAddressCount)
-        // The capacity is passed beside the array; the name is a C string during the call.
+        // The array's capacity is passed with it, and the C string is valid during the call.
         let status = unsafe bored_resolve(host, port, &list, CInt(list.count))
         guard status >= 0 else {
             let isLasting = status == EAI_NONAME || status == EAI_FAIL
@@ -71,20 +71,20 @@ public struct PeerName: Hashable, Sendable {
     }
 }
 
-/// What the network says of an address where nobody answers.
+/// The result of probing an unresponsive UDP address, used to explain a failed connection.
 public enum PortState: Hashable, Sendable {
-    /// No program has this port.
+    /// No program is listening on the port.
     case closed
-    /// This machine has no way there: no network, or none of this family.
+    /// There is no route: this machine has no network, or none of this address family.
     case noRoute
-    /// Nothing comes back: the machine may be off or behind a firewall, or whoever listens there
-    /// does not want to talk to us.
+    /// No reply. The machine may be off or behind a firewall, or the listener is ignoring this
+    /// node.
     case silent
 
-    /// Asks; waits for an answer as long as a round trip on a slow line takes.
+    /// Probes the address and waits about one round trip of a slow link for a reply.
     public init(of address: PeerAddress) {
         var name = address.system
-        // The structure lives for the length of the call.
+        // The structure is valid for the duration of the call.
         switch unsafe -bored_udp_knock(&name, 300) {
         case 0: self = .silent
         case ECONNREFUSED: self = .closed

@@ -7,20 +7,22 @@ public import Platform
 public import Primitives
 import Synchronization
 
-/// Keeps a port of this machine's router open for a node, so that others reach it from outside.
+/// Maintains a port mapping on the local router (NAT-PMP, PCP or UPnP), so that a node is reachable
+/// from the internet.
 ///
-/// Only the default gateway gets requests. Its responses can take seconds, so a thread of its own
-/// waits for them.
+/// Requests go only to the default gateway. Responses can take seconds, so a dedicated thread waits
+/// for them.
 public final class PortMapper: Sendable {
     private let orders: Orders
 
-    /// What wakes the thread that asks.
+    /// The commands and events that wake the port mapping thread.
     private final class Orders: Sendable {
         let bell: Doorbell
-        /// Rung when the port was given back.
+        /// Rung once the mapping has been released.
         let farewell: Doorbell
         let changes: Descriptor
-        /// A descriptor; negative if another program has the port to itself.
+        /// The socket for router announcements; negative if another program has the port
+        /// exclusively.
         let announcements: CInt
         let isEnding = Atomic(false)
         let isHurried = Atomic(false)
@@ -39,15 +41,15 @@ public final class PortMapper: Sendable {
 
         deinit { if announcements >= 0 { close(announcements) } }
 
-        /// Sleeps until there is an order or the asker's next step, and passes news of the network
-        /// to the asker.
+        /// Sleeps until a command arrives or the client's next step is due, and forwards network
+        /// events to the client.
         func wait(for asker: inout PortMappingClient) {
             // poll(2) ignores a negative descriptor.
             var wanted = [bell.descriptor, changes.number, announcements].map {
                 pollfd(fd: $0, events: Int16(POLLIN), revents: 0)
             }
             let left = asker.nextStep.since(SystemClock.now())
-            // The array's own size is passed. A day is as good as for ever.
+            // The array's size is passed with it. A timeout of one day stands in for no timeout.
             let limit = min(left.milliseconds + 1, 86_400_000)
             guard unsafe poll(&wanted, nfds_t(wanted.count), Int32(limit)) > 0 else { return }
             if wanted[0].revents != 0 { bell.clear() }
@@ -58,13 +60,13 @@ public final class PortMapper: Sendable {
         }
     }
 
-    /// Starts asking for the port of a socket; nil where no router could lead to it: it is bound to
-    /// loopback, or to one address of IPv6.
+    /// Starts mapping a socket's port; nil if a mapping is pointless because the socket is bound to
+    /// loopback or to a specific IPv6 address.
     ///
     /// - Parameters:
-    ///   - keys: the node's, which let it reclaim its PCP mapping after a crash.
-    ///   - tell: gets the address at which the machine is reached from now on, or nil when that has
-    ///     ended. The thread that asks calls it.
+    ///   - keys: the node's keys, which let it reclaim its PCP mapping after a crash.
+    ///   - tell: called on the port mapping thread with each new external address, or with nil when
+    ///     the mapping is lost.
     public init?(
         of bound: PeerAddress, keys: NodeKeys, tell: @escaping @Sendable (PeerAddress?) -> Void
     ) throws(SystemError) {
@@ -98,18 +100,19 @@ public final class PortMapper: Sendable {
         orders.bell.ring()
     }
 
-    /// Gives the port back. A router that doesn't answer keeps it until its time is over.
+    /// Releases the mapping. If the router does not respond, the mapping lasts until it expires.
     public func finish() {
         orders.isEnding.store(true, ordering: .sequentiallyConsistent)
         orders.bell.ring()
         var wanted = pollfd(fd: orders.farewell.descriptor, events: Int16(POLLIN), revents: 0)
-        // One structure, as the count says.
+        // A single structure, matching the count.
         _ = unsafe poll(&wanted, 1, Int32(PortMappingSettings.farewellTime.milliseconds))
     }
 }
 
-/// Talks to the router as the plan says.
+/// Sends the router the requests that a `PortMappingPlan` schedules.
 private struct PortMappingClient {
+    /// A port mapping protocol.
     private enum Dialect { case natPMP, pcp, upnp }
 
     private let bound: PeerAddress
@@ -118,7 +121,7 @@ private struct PortMappingClient {
     private var told: PeerAddress?
     private var route = bored_route()
     private var nextLook: Instant
-    /// The one that the router answered last comes first.
+    /// The protocols to try, starting with the one that the router last responded to.
     private var dialects = [Dialect.natPMP, .pcp, .upnp]
     private let nonce: [UInt8]
     private var place = bored_upnp_place()
@@ -129,7 +132,7 @@ private struct PortMappingClient {
         self.tell = tell
         let now = SystemClock.now()
         plan = PortMappingPlan(port: bound.port, seed: SystemEntropy.seed(), at: now)
-        // Before the first look it is not known whom to ask.
+        // The router is unknown until the first route lookup.
         plan.rest()
         nextLook = now
     }
@@ -143,7 +146,7 @@ private struct PortMappingClient {
         plan.routerAnnounced(at: SystemClock.now())
     }
 
-    /// Routes are there a moment after the addresses.
+    /// Schedules a delayed route lookup, because routes appear shortly after addresses.
     mutating func networkChanged() { nextLook = SystemClock.now() + .seconds(1) }
 
     mutating func advance() {
@@ -160,11 +163,11 @@ private struct PortMappingClient {
         close(plan.port)
     }
 
-    /// Finds the router, and whether it stands between this machine and the others.
+    /// Finds the default gateway and determines whether this machine is behind NAT.
     private mutating func look(at now: Instant) {
         nextLook = .never
         var found = bored_route()
-        // The structure is this function's own.
+        // The structure is a local variable.
         let hasRouter = unsafe bored_route_find(&found) == 0
         guard found.router != route.router || found.own != route.own else { return }
         route = found
@@ -192,7 +195,7 @@ private struct PortMappingClient {
     private mutating func ask(by dialect: Dialect) -> PortMappingPlan.Answer {
         let seconds = UInt32(PortMappingSettings.life.seconds)
         var opening = bored_opening()
-        // The structures are this value's own.
+        // The structures belong to this value.
         let status =
             switch dialect {
             case .natPMP:
@@ -214,16 +217,16 @@ private struct PortMappingClient {
     private mutating func close(_ outer: UInt16) {
         switch dialects[0] {
         case .natPMP: _ = bored_natpmp_close(route, bound.port)
-        // The nonce has the size that the header names.
+        // The nonce has the size that the C header specifies.
         case .pcp: _ = unsafe bored_pcp_map(nonce, route, bound.port, 0, 0, nil)
-        // The structure is this value's own.
+        // The structure belongs to this value.
         case .upnp: _ = unsafe bored_upnp_close(&place, route, outer)
         }
     }
 }
 
 extension PeerAddress {
-    /// An IPv4 address as a number.
+    /// Creates an address from an IPv4 address in integer form.
     fileprivate init(_ number: UInt32, port: UInt16) {
         self.init(high: 0, low: 0x0000_FFFF_0000_0000 | UInt64(number), port: port)
     }

@@ -1,16 +1,16 @@
 public import Primitives
 
-/// How often a router is asked for a port.
+/// Timing constants for port mapping requests.
 public enum PortMappingSettings {
-    /// How long it shall keep the port open. It is asked again at half of what it grants; longer
-    /// times would only keep what a restarted router has forgotten.
+    /// The requested lifetime of a mapping. Renewal happens at half the granted lifetime. A longer
+    /// one would only delay noticing that a restarted router has lost the mapping.
     public static let life = Interval.hours(1)
-    /// A router that grants less than twice this is asked no more often.
+    /// The minimum renewal interval, however short the granted lifetime.
     static let shortestRenewal = Interval.seconds(15)
-    /// Where nobody answers: the first pause, which doubles, and the longest.
+    /// The initial and maximum delay of the exponential backoff when the router does not respond.
     static let firstPause = Interval.minutes(1)
     static let longestPause = Interval.hours(4)
-    /// Other outer ports that are tried where a neighbour has one.
+    /// How many other external ports to try if another machine has the requested one.
     static let portChoiceCount = 5
     /// The least time between a request and an early renewal. It doubles while early renewals keep
     /// coming, because peers can prompt them, and starts over after a quiet period.
@@ -19,24 +19,26 @@ public enum PortMappingSettings {
     /// All clients hear a router's announcement at once, so each waits a random part of this
     /// (RFC 6886 section 3.7).
     static let announcementSpread = Interval.seconds(5)
-    /// How long a program that ends waits for its port to be given back.
+    /// How long shutdown waits for the mapping to be released.
     static let farewellTime = Interval.seconds(2)
 }
 
-/// When a machine's router is asked for a port, and for which one; what it granted.
+/// The port mapping state machine: when to send the next request, which port to ask for, and what
+/// the router has granted.
 public struct PortMappingPlan: Sendable {
+    /// The router's response to a mapping request.
     public enum Answer: Sendable {
-        /// At this outer address, for so long; nil is for good.
+        /// The mapping's external address and lifetime. A nil lifetime is permanent.
         case granted(PeerAddress, Interval?)
-        /// Another machine of the same home has the port.
+        /// Another machine on the local network has the port.
         case portTaken
-        /// Silence, or a refusal.
+        /// The router refused or did not respond.
         case none
     }
 
-    /// Where others reach the machine.
+    /// The mapped external address, if any.
     public private(set) var address: PeerAddress?
-    /// The outer port to ask for.
+    /// The external port to request.
     public private(set) var port: UInt16
     public private(set) var nextAsk: Instant
     private var end = Instant.never
@@ -47,15 +49,15 @@ public struct PortMappingPlan: Sendable {
     private var choicesLeft = PortMappingSettings.portChoiceCount
     private var random: SeededRandom
 
-    /// - Parameter port: that of the machine's socket, which is asked for first.
+    /// - Parameter port: the local socket's port, which is requested first.
     public init(port: UInt16, seed: UInt64, at now: Instant) {
         self.port = port
         nextAsk = now
         random = SeededRandom(seed: seed)
     }
 
-    /// What came of asking. False where it is of no use and has to be given back: a router whose
-    /// own address is private stands behind another one.
+    /// Records the router's response. Returns false if the mapping is useless and must be released:
+    /// a private external address means that the router is behind another NAT.
     @discardableResult
     public mutating func take(_ answer: Answer, at now: Instant) -> Bool {
         lastAsk = now
@@ -80,20 +82,20 @@ public struct PortMappingPlan: Sendable {
         return true
     }
 
-    /// The machine is in another network: what was granted is no longer its own.
+    /// Drops the mapping and starts over, because the machine has moved to another network.
     public mutating func move(at now: Instant) {
         address = nil
         pause = PortMappingSettings.firstPause
         nextAsk = now
     }
 
-    /// There is no router that translates, until the machine moves.
+    /// Stops sending requests until the next network change, because there is no NAT.
     public mutating func rest() {
         address = nil
         nextAsk = .never
     }
 
-    /// The router may have lost the mapping: renews it early.
+    /// Schedules an early renewal, because the router may have lost the mapping.
     public mutating func hurry(at now: Instant) {
         guard nextAsk != .never else { return }
         let intervals = PortMappingSettings.hurryIntervals
@@ -116,7 +118,7 @@ public struct PortMappingPlan: Sendable {
         hurry(at: now + random.interval(.zero, PortMappingSettings.announcementSpread))
     }
 
-    /// Nothing was granted. What was before lasts until its end.
+    /// Backs off after a failed request. An existing mapping remains valid until it expires.
     private mutating func miss(at now: Instant) {
         if end <= now { address = nil }
         nextAsk = now + pause
