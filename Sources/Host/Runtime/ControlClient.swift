@@ -6,27 +6,28 @@ public import Platform
 public import Primitives
 public import Store
 
-/// A running node as its owner's programs see it: the folder of its data, and the socket in it.
+/// A client for the control socket in a running node's data directory.
 ///
-/// The folder may be another user's, who let this one's group in: whoever can connect may ask.
+/// The directory may belong to another user who granted access to this user's group. Anyone who can
+/// connect may send requests.
 public struct ControlClient: Sendable {
     public let path: String
 
-    /// Where the node lives that is installed as a service.
+    /// The client for the node that is installed as a system service.
     public static let service = ControlClient(path: "/var/lib/bored")
 
     public init(path: String) { self.path = path }
 
-    /// Sends a line to the running node; its answer, or nil if there is none.
+    /// Sends a request to the running node and returns its response; nil if there is none.
     func ask(_ request: ControlRequest) -> [UInt8]? {
-        // C strings for the length of the call.
+        // The C strings are valid for the duration of the call.
         let number = unsafe bored_local_connect(path, ControlSocket.name)
         let own = number >= 0 ? try? Descriptor(number, "connect") : nil
         guard let descriptor = own ?? LocalName.connect(to: path + "/" + ControlSocket.name) else {
             return nil
         }
         let bytes = Array((request.line + "\n").utf8)
-        // The arrays' own sizes are passed.
+        // Each array's size is passed with it.
         guard
             unsafe send(descriptor.number, bytes, bytes.count, CInt(MSG_NOSIGNAL))
                 == bytes.count
@@ -42,28 +43,29 @@ public struct ControlClient: Sendable {
         return answer
     }
 
-    /// Why this user may not ask the node of this folder, and what to do; nil where that isn't so,
-    /// and where there is no such folder.
+    /// Explains why this user may not control the node, and how to get access. Nil if the user has
+    /// access or the directory does not exist.
     public var refusal: String? {
-        // Everybody may read the models of a service, and only some may speak to its node.
-        // C strings for the length of the calls.
+        // Anyone may read the service's models, but only some users may control its node. The C
+        // strings are valid for the duration of the calls.
         let isShut = unsafe access(path, X_OK) != 0 && errno == EACCES
         let isSilent = unsafe access(path + "/" + ControlSocket.name, W_OK) != 0 && errno == EACCES
         guard isShut || isSilent, let owner = Files.owner(of: path) else { return nil }
         let (user, group) = (UserAccount.current, UserGroup(id: owner.group))
-        let who = "The service's node obeys only members of the group \(group.name)"
-        // Whoever is logged in has the groups from before.
+        let who = "Only members of the group \(group.name) can control the service's node"
+        // A login session keeps the groups that it started with.
         return group.has(user)
-            ? "\(who), and \(user.name) has become one since this login: log out and in again."
-            : "\(who): sudo adduser \(user.name) \(group.name), then log out and in again."
+            ? "\(who). \(user.name) was added after this login, so log out and back in."
+            : "\(who). Run sudo adduser \(user.name) \(group.name), then log out and back in."
     }
 
-    /// Where peers reach a node of this machine that has this port of all its addresses.
+    /// The addresses at which peers can reach a local node that listens on this port on all
+    /// interfaces.
     public static func addresses(port: UInt16) -> [PeerAddress] {
         reachableAddresses(of: PeerAddress(high: 0, low: 0, port: port))
     }
 
-    /// How to reach the node; nil if none runs, or not for this user.
+    /// How to reach the node; nil if it is not running or this user has no access.
     public func runningNode() -> RunningNode? {
         guard askPresence() != nil,
             let bytes = try? Files.read(path + "/node.json", limit: 4_096)
@@ -71,17 +73,18 @@ public struct ControlClient: Sendable {
         return RunningNode(json: bytes)
     }
 
-    /// The presence report; nil if no node runs, or not for this user.
+    /// The presence report; nil if the node is not running or this user has no access.
     public func askPresence() -> PresenceReport? {
         ask(.presence).flatMap { PresenceReport(json: $0) }
     }
 
-    /// The counters; nil if no node runs, or not for this user.
+    /// The counters; nil if the node is not running or this user has no access.
     public func askCounters() -> [ModuleCounters]? {
         ask(.counters).flatMap { CounterText.modules(json: $0) }
     }
 
-    /// Has the node write its pause itself, as `DataDirectory.pause` does; false if none runs.
+    /// Asks the node to write its own pause file, as `DataDirectory.pause` does. Returns false if
+    /// it is not running.
     public func pause(until end: UInt64?) throws(DataError) -> Bool {
         try isDone(.pause(until: end))
     }
@@ -105,12 +108,12 @@ extension DataDirectory {
     /// The counters of the running node; nil if none runs.
     public func askCounters() -> [ModuleCounters]? { node.askCounters() }
 
-    /// Makes the running node look at the pause file now; false if none runs.
+    /// Makes the running node reread the pause file now. Returns false if none is running.
     public func nudge() -> Bool { node.ask(.look) != nil }
 }
 
 extension ModelStore {
-    /// With the models of another node of this machine, as far as this user may read them.
+    /// Opens a store that also offers another local node's models, where this user can read them.
     public convenience init(in directory: DataDirectory, beside node: ControlClient) {
         let lender = node.path == directory.path ? nil : ModelStore(path: node.path + "/models")
         self.init(path: directory.path + "/models", lender: lender)

@@ -5,24 +5,25 @@ import Platform
 import Primitives
 import Store
 
-/// A node's Unix socket, for programs of its owner: it takes lines, and answers some of them.
+/// A node's local control interface: a line-based protocol on a Unix socket.
 ///
-/// A vehicle's broker writes signals; `bored presence`, `bored counters`, `bored pause` and `bored
-/// resume` ask questions (`ControlRequest`). The number of clients and the length of lines are
-/// limited. A client that sends a longer line or does not read its answer is disconnected.
+/// A vehicle's broker writes signals to it, and `bored presence`, `bored counters`, `bored pause`
+/// and `bored resume` send requests (`ControlRequest`). The number of clients and the line length
+/// are limited. A client that sends a longer line or does not read its response is disconnected.
 struct ControlSocket: ~Copyable {
     static let name = "presence.sock"
 
+    /// A client connection and its incomplete input line.
     private final class Client {
         let descriptor: Descriptor
         var pending: [UInt8] = []
         init(_ descriptor: consuming Descriptor) { self.descriptor = descriptor }
     }
 
-    /// Nil without a directory to listen in: `wait` then only waits.
+    /// Nil if there is no directory to listen in. `wait` then only sleeps.
     private let listener: Descriptor?
     private let listenerNumber: CInt
-    /// Whether any user can connect, because a name stands for the socket.
+    /// Whether any user can connect, because the listener is an abstract socket.
     private let isOpenToAll: Bool
     private let poll: Descriptor
     private let bell: Doorbell
@@ -31,9 +32,9 @@ struct ControlSocket: ~Copyable {
     private static let listenerToken: UInt32 = 0
     private static let bellToken: UInt32 = 1
 
-    /// Listens in the directory. Ringing `bell` ends a wait.
+    /// Listens in the directory. Ringing `bell` interrupts a wait.
     ///
-    /// - Parameter group: may connect beside this user, where the file system has sockets.
+    /// - Parameter group: a group that may also connect, if the file system supports sockets.
     init(
         in directory: DataDirectory?, group: UserGroup? = nil, bell: Doorbell
     ) throws(SystemError) {
@@ -55,11 +56,11 @@ struct ControlSocket: ~Copyable {
         self.bell = bell
     }
 
-    /// A socket in the folder, or a name that stands for it where the file system has no sockets.
-    /// Without either the node runs all the same, and finds a pause by its file.
+    /// Listens on a socket in the directory, or on an abstract socket if the file system does not
+    /// support sockets. If both fail, the node still runs and detects a pause from the pause file.
     private static func listen(in folder: String?) -> Listener {
         guard let folder else { return Listener() }
-        // C strings for the length of the call.
+        // The C strings are valid for the duration of the call.
         let number = unsafe bored_local_listen(folder, name)
         if number >= 0, let descriptor = try? Descriptor(number, "listen") {
             return Listener(number: number, descriptor: descriptor)
@@ -70,6 +71,7 @@ struct ControlSocket: ~Copyable {
         return Listener(number: descriptor.number, descriptor: descriptor, isName: true)
     }
 
+    /// A listening socket, if one could be opened. `isName` marks an abstract socket.
     private struct Listener: ~Copyable {
         var number: CInt = -1
         var descriptor: Descriptor?
@@ -80,7 +82,7 @@ struct ControlSocket: ~Copyable {
     mutating func wait(until deadline: Instant, _ body: ([UInt8]) -> String?) {
         let nanoseconds = deadline.since(SystemClock.now()).nanoseconds
         var tokens = [UInt32](repeating: 0, count: 16)
-        // The capacity is the array's.
+        // The count matches the array's capacity.
         let count = unsafe bored_poll_wait(poll.number, nanoseconds, &tokens, 16)
         for token in tokens.prefix(Int(max(0, count))) {
             switch token {
@@ -109,7 +111,7 @@ struct ControlSocket: ~Copyable {
     /// Reads and answers a client's lines; false if it is to be disconnected.
     private mutating func serve(_ client: Client, _ body: ([UInt8]) -> String?) -> Bool {
         var buffer = [UInt8](repeating: 0, count: Limits.signalLineByteCount)
-        // The buffer's own size is passed.
+        // The buffer's size is passed with it.
         let count = unsafe read(client.descriptor.number, &buffer, buffer.count)
         guard count > 0 else { return count < 0 && (errno == EAGAIN || errno == EINTR) }
         client.pending += buffer.prefix(count)
@@ -118,7 +120,7 @@ struct ControlSocket: ~Copyable {
             client.pending.removeSubrange(...end)
             guard let answer = body(line) else { continue }
             let bytes = Array((answer + "\n").utf8)
-            // The array's own size is passed.
+            // The array's size is passed with it.
             let written = unsafe send(
                 client.descriptor.number, bytes, bytes.count, CInt(MSG_NOSIGNAL))
             guard written == bytes.count else { return false }
@@ -127,13 +129,13 @@ struct ControlSocket: ~Copyable {
     }
 }
 
-/// What programs of the owner ask a node, one line each; every other line is a vehicle's signal.
+/// A one-line request on the control socket. Any other line is treated as a vehicle signal.
 enum ControlRequest: Hashable {
     case presence
     case counters
-    /// Look at the pause file now.
+    /// Rereads the pause file now.
     case look
-    /// Until so many seconds since 1970, or until `resume`.
+    /// Pauses until a time in seconds since 1970, or until `resume` if nil.
     case pause(until: UInt64?)
     case resume
 

@@ -6,8 +6,9 @@ import Networking
 public import Primitives
 import Synchronization
 
-/// A copy of the loop's counters for the thread that serves the owner's socket.
+/// A snapshot of the event loop's counters for the thread that serves the control socket.
 public final class CounterBoard: Sendable {
+    /// The most recent snapshot, and when the next one is due.
     private struct Latest {
         var node: NodeMetrics?
         var reach: Reach?
@@ -21,7 +22,7 @@ public final class CounterBoard: Sendable {
 
     public init() {}
 
-    /// Copies the counters, at most once in `RuntimeSettings.metricsInterval`.
+    /// Refreshes the snapshot, at most once per `RuntimeSettings.metricsInterval`.
     func update(
         _ node: borrowing Node, _ socket: DatagramSocket.Counters, _ engine: StageEngine,
         at now: Instant
@@ -35,16 +36,16 @@ public final class CounterBoard: Sendable {
         }
     }
 
-    /// How others reach the node.
+    /// How reachable the node is from the internet.
     var reach: Reach? { latest.withLock { $0.reach } }
 
     /// Whether no peer on the internet responds to the node.
     var isCutOff: Bool { latest.withLock { $0.isCutOff } }
 
-    /// Positions that went through the layers loaded here.
+    /// The number of tokens that the local layers have processed.
     var positions: UInt64 { latest.withLock { $0.engine.rowsRun } }
 
-    /// The socket's, those of each module, and the engine's; empty before the loop's first turn.
+    /// The counters of the socket, each module and the engine; empty before the loop's first turn.
     var modules: [ModuleCounters] {
         let latest = latest.withLock { $0 }
         guard let node = latest.node else { return [] }
@@ -53,7 +54,7 @@ public final class CounterBoard: Sendable {
     }
 }
 
-/// Counters as one line of JSON: `{"sessions":{"packetsReceived":12,...},...}`.
+/// Encodes and decodes counters as one line of JSON: `{"sessions":{"packetsReceived":12,...},...}`.
 public enum CounterText {
     public static func json(_ modules: [ModuleCounters]) -> String {
         let members = modules.map { module in
@@ -63,7 +64,7 @@ public enum CounterText {
         return "{\(members.joined(separator: ","))}"
     }
 
-    /// Nil if it is no such line.
+    /// Parses a line produced by `json`; nil if it is malformed.
     static func modules(json bytes: [UInt8]) -> [ModuleCounters]? {
         guard let value = try? JSONValue(parsing: bytes),
             let members = value.object

@@ -15,26 +15,26 @@ public import Tensors
 import Transformers
 public import Wire
 
-/// Settings of a node and of the machine's resources for it.
+/// A node's settings, plus the machine resources that its event loop may use.
 public struct NodeLoopSettings: Sendable {
     public var node: NodeSettings
-    /// Where to listen; port 0 takes any.
+    /// The address to listen on. Port 0 picks a free port.
     public var listen: PeerAddress
     public var threadCount: Int
     public var kernels: Kernels
-    /// Memory for the KV caches of all requests together.
+    /// The memory limit for the KV caches of all requests combined.
     public var cacheByteLimit: Int
-    /// How long pages of an ended request are kept for the client's next one.
+    /// How long a finished request's pages stay in the prefix cache for the client's next request.
     public var cacheKeepTime = Limits.cacheKeepTimeDefault
     /// When to work for others; nil for a client, which never does.
     public var presence: PresenceSettings?
-    /// Has the owner's pause, the day's traffic, and what is known of peers.
+    /// The data directory, which stores the pause, the day's traffic and peer reputations.
     public var directory: DataDirectory?
-    /// Tells the owner what they should know, whichever request has brought it to light.
+    /// Reports a warning to the user, whichever request caused it.
     public var warn: @Sendable (String) -> Void = { _ in }
-    /// Computes only on cores that no other program wants.
+    /// Whether to compute only on cores that no other program needs.
     public var isBackground: Bool
-    /// Asks the home's router to open a port for the node.
+    /// Whether to request a port mapping from the local router.
     public var asksRouter = false
 
     public init(node: NodeSettings, listen: PeerAddress) {
@@ -49,17 +49,17 @@ public struct NodeLoopSettings: Sendable {
     }
 }
 
-/// Runs a node (`Node`, a value without I/O) on a real socket. The thread that owns the loop serves
-/// the socket; a second thread runs layers, and a third one reads and writes the disk.
+/// Runs a `Node`, which performs no I/O itself, on a real socket. The thread that owns the loop
+/// serves the socket, a second thread runs layers, and a third does disk I/O.
 ///
-/// The owner calls `turn` again and again, and gets the effects that the loop does not perform
-/// itself: results of requests, and notes for the log.
+/// The caller invokes `turn` repeatedly and receives the effects that the loop does not perform
+/// itself: request results and log messages.
 public struct NodeLoop: ~Copyable {
     public internal(set) var node: Node
     public let address: PeerAddress
     var socket: DatagramSocket
     private var events: EventLoop
-    /// Nil where the socket has one address, or the kernel tells nothing.
+    /// Nil if the socket is bound to a single address, or netlink is unavailable.
     private var interfaces: InterfaceWatch?
     var outbox = Outbox()
     var openedCaches = OpenedCaches()
@@ -69,22 +69,24 @@ public struct NodeLoop: ~Copyable {
     public let engine: StageEngine
     let store: ModelStore?
     private let directory: DataDirectory?
-    /// Each holder that was asked tells of a model; its owner hears of it once.
+    /// The last model found in the mesh. Every queried holder reports it, but the user is told only
+    /// once.
     private var lastFound: Digest?
     private let warn: @Sendable (String) -> Void
     private let watch: PresenceWatch?
     private let routerPort: PortMapper?
     private let board: CounterBoard
     private let dailyByteLimit: UInt64?
-    /// Not where the owner has said that nothing but a pause stops the node.
+    /// Whether the daily traffic limit silences the socket. False in `always` mode, where only a
+    /// pause stops the node.
     private let fallsSilent: Bool
     private var toldPieceBudget = Int.min
-    /// Effects of this turn that the owner of the loop gets.
+    /// The effects of this turn that are returned to the caller.
     private var remaining: [NodeEffect] = []
-    /// Whether SIGTERM or SIGINT has come.
+    /// Whether SIGTERM or SIGINT has arrived.
     public private(set) var isSignalled = false
 
-    /// Results of other threads.
+    /// A result that another thread posts to the loop.
     enum LoopAnswer: Sendable {
         case loaded(model: Digest, LayerRange, layerMicroseconds: Int?)
         case lost(model: Digest)
@@ -94,8 +96,8 @@ public struct NodeLoop: ~Copyable {
         case routerPort(PeerAddress?)
     }
 
-    /// Binds the socket and starts the threads. Throws if the port is taken, or the machine has no
-    /// more threads or descriptors.
+    /// Binds the socket and starts the threads. Throws if the port is in use, or the machine is out
+    /// of threads or file descriptors.
     public init(keys: NodeKeys, settings: NodeLoopSettings, store: ModelStore?) throws(SystemError)
     {
         let socket = try DatagramSocket(binding: settings.listen)
@@ -128,7 +130,7 @@ public struct NodeLoop: ~Copyable {
             try PresenceWatch(
                 settings: presence, directory: settings.directory, board: board
             ) { news in
-                // The engine first, directly: it must not wait for the loop.
+                // Notify the engine first and directly: it must not wait for the loop.
                 if case .verdict(let verdict) = news {
                     let end = SystemClock.now() + RuntimeSettings.reclaimAbandonTime
                     engine.abandon(at: verdict == .idle ? nil : end)
@@ -168,10 +170,10 @@ public struct NodeLoop: ~Copyable {
     /// Wakes `turn` from any thread.
     public var doorbell: Doorbell { events.doorbell }
 
-    /// SIGTERM and SIGINT end the loop in order instead of killing the process.
+    /// Makes SIGTERM and SIGINT stop the loop gracefully instead of killing the process.
     public mutating func watchSignals() throws(SystemError) { try events.watchSignals() }
 
-    /// Whether SIGTERM or SIGINT has come since the last time.
+    /// Whether SIGTERM or SIGINT has arrived since the last call.
     public mutating func takeSignal() -> Bool {
         defer { isSignalled = false }
         return isSignalled
@@ -187,8 +189,8 @@ public struct NodeLoop: ~Copyable {
         return result
     }
 
-    /// Sleeps until something happens or `limit` comes, lets the node handle it, and returns the
-    /// remaining effects.
+    /// Sleeps until an event occurs or `limit` passes, lets the node handle it, and returns the
+    /// effects left for the caller.
     public mutating func turn(until limit: Instant) throws(SystemError) -> [NodeEffect] {
         perform()
         if !remaining.isEmpty { return takeRemaining() }
@@ -203,8 +205,8 @@ public struct NodeLoop: ~Copyable {
         lookAtInterfaces(hasNews: happened.contains(.interfaces), at: now)
         if node.nextDeadline <= now { node.fire(at: now, into: &outbox) }
         perform()
-        // Acknowledgements are sent last, so that the steps that came start first. If there are
-        // remaining effects, the owner handles them even before that.
+        // Send acknowledgments last, so that newly arrived steps start first. If effects remain,
+        // the caller handles them before anything is sent.
         if remaining.isEmpty { socket.send(&outbox) }
         watch?.note(
             isWorking: node.isWorkingForOthers, trafficByteCount: socket.trafficByteCount)
@@ -214,7 +216,7 @@ public struct NodeLoop: ~Copyable {
         return takeRemaining()
     }
 
-    /// Tells the node where it is, if its machine is in another network.
+    /// Passes the new addresses to the node if the machine's network has changed.
     private mutating func lookAtInterfaces(hasNews: Bool, at now: Instant) {
         if hasNews { interfaces?.wake(at: now) }
         guard let addresses = interfaces?.look(at: now) else { return }
@@ -222,8 +224,8 @@ public struct NodeLoop: ~Copyable {
         node.networkChanged(to: addresses, at: now, into: &outbox)
     }
 
-    /// Tells the node how many bytes it may spend on fetching pieces today: what is left of the
-    /// daily limit, less a reserve for steps and gossip. At the limit the socket falls silent.
+    /// Tells the node how many bytes it may still spend on fetching pieces today: the rest of the
+    /// daily limit, minus a reserve for steps and gossip. At the limit the socket goes silent.
     private mutating func tellPieceBudget(at now: Instant) {
         guard let limit = dailyByteLimit, let watch else { return }
         if fallsSilent {
@@ -255,7 +257,7 @@ public struct NodeLoop: ~Copyable {
         }
     }
 
-    /// Performs the node's effects, and keeps the remaining ones for the owner of the loop.
+    /// Performs the node's effects, and keeps the rest for the caller.
     private mutating func perform() {
         while let effect = node.nextEffect() {
             if !start(effect) { remaining.append(effect) }
@@ -267,7 +269,7 @@ public struct NodeLoop: ~Copyable {
         return remaining
     }
 
-    /// Makes room for what the next input may cause: in the outbox and in the node's effects.
+    /// Drains the outbox and the node's effects if the next input could overflow them.
     mutating func makeRoom() {
         if outbox.room < outbox.capacity / 2 { socket.send(&outbox) }
         if node.isCrowded { perform() }
@@ -276,8 +278,8 @@ public struct NodeLoop: ~Copyable {
     /// Posts a result into the loop; never blocks.
     func post(_ answer: LoopAnswer) { answers.post(answer) }
 
-    /// Leaves the mesh: migrates stages to other nodes, tells the peers, and waits a moment for
-    /// their acknowledgements. `tell` gets the remaining effects meanwhile.
+    /// Leaves the mesh: migrates stages to other nodes, notifies the peers, and waits briefly for
+    /// their acknowledgments. `tell` receives the remaining effects in the meantime.
     public mutating func leave(_ tell: (NodeEffect) -> Void = { _ in }) throws(SystemError) {
         let migrated = SystemClock.now() + RuntimeSettings.leaveMigrationTime
         if node.stageCount > 0 {
@@ -291,7 +293,7 @@ public struct NodeLoop: ~Copyable {
         while SystemClock.now() < end { _ = try turn(until: end) }
     }
 
-    /// Ends the other threads.
+    /// Stops the other threads.
     public consuming func finish() {
         routerPort?.finish()
         watch?.finish()
@@ -300,7 +302,7 @@ public struct NodeLoop: ~Copyable {
     }
 }
 
-/// Results of the disk thread.
+/// The result of a job on the disk thread.
 enum DiskAnswer: Sendable {
     case chunk(ReadToken, [UInt8]?)
     case chunkList(ReadToken, [Digest]?)
@@ -311,7 +313,7 @@ enum DiskAnswer: Sendable {
 
 /// Performing effects: starting jobs of the disk and compute threads.
 extension NodeLoop {
-    /// Starts an effect; false if it is for the owner of the loop.
+    /// Starts an effect. Returns false if the caller of `turn` has to handle it.
     mutating func start(_ effect: NodeEffect) -> Bool {
         switch effect {
         case .load(let model, let layers): load(model, layers)
@@ -328,7 +330,7 @@ extension NodeLoop {
                 answers.post(.disk(.chunkList(token, store?.chunkDigests(of: piece))))
             }
         case .storeManifest(let manifest): storeManifest(manifest)
-        // A chunk that can't be written is missing when the piece is checked, and fetched again.
+        // A chunk that fails to be written shows up as missing later, and is fetched again.
         case .storeChunkList(let piece, let digests):
             disk.submit { [store] in _ = try? store?.begin(piece, chunkDigests: digests) }
         case .storeChunk(let piece, let index, let bytes):
@@ -342,7 +344,7 @@ extension NodeLoop {
         case .removePiece(let piece):
             let isTaken = disk.submit { [store] in try? store?.remove(piece) }
             if !isTaken { try? store?.remove(piece) }
-        // These are written at once: a prompt's process ends a moment later.
+        // Write these synchronously: a client process may exit right afterwards.
         case .keepReputation(let reputation): try? directory?.keep(reputation)
         case .keepRevocations(let list): try? directory?.keep(list)
         case .keepEvidence(let evidence): keep(evidence)
@@ -351,7 +353,7 @@ extension NodeLoop {
             guard exchange(&lastFound, with: model.digest) != model.digest else { return false }
             warn(
                 "\(model.name) is from the mesh: digest \(model.digest), published by the key "
-                    + "\(signed.publisher.short); the name means this model from now on")
+                    + "\(signed.publisher.short); the name now refers to this model")
             return false
         case .keepSeeds, .manifestMissing, .pieceReady, .pieceFailed,
             .requestOpened,
@@ -364,13 +366,13 @@ extension NodeLoop {
 
     private func keep(_ evidence: Evidence) {
         var sentence =
-            "node \(evidence.record.id.short) has signed a wrong result, and is left out for a week"
+            "node \(evidence.record.id.short) signed a wrong result and is banned for a week"
         do throws(DataError) {
             if let file = try directory?.keep(evidence) {
-                sentence += "; bored audit \(file) shows it"
+                sentence += "; to verify, run bored audit \(file)"
             }
         } catch {
-            sentence += "; the evidence is not kept: \(error)"
+            sentence += "; the evidence could not be saved: \(error)"
         }
         warn(sentence)
     }
@@ -424,8 +426,8 @@ extension NodeLoop {
         }
     }
 
-    /// Gives a thread a job. If its queue is full, the node gets the result of a failed job at
-    /// once.
+    /// Submits a job to a thread. If the queue is full, the node immediately gets `answer` as the
+    /// job's failure result.
     private mutating func submit(
         _ thread: WorkerThread, otherwise answer: LoopAnswer,
         _ job: @escaping @Sendable (Mailbox<LoopAnswer>) -> Void
@@ -475,7 +477,7 @@ extension NodeLoop {
 }
 
 extension ModelStore {
-    /// Which chunks of each piece of a model are on the disk.
+    /// Which chunks of each of a model's pieces are on disk.
     public func statuses(of manifest: ModelManifest) -> [PieceStatus] {
         manifest.pieces.map { piece in
             if isComplete(piece) { return .complete }
@@ -490,8 +492,8 @@ extension ModelStore {
 
 /// Passing the results of other threads to the node.
 extension NodeLoop {
-    /// Passes on all results. What the node writes is sent together, so that the next stage gets
-    /// the steps of one batch together.
+    /// Passes all pending results to the node and sends its output in one go, so that the steps of
+    /// a batch reach the next stage together.
     mutating func takeAnswers() {
         guard let first = answers.next() else { return }
         give(first)
@@ -502,7 +504,7 @@ extension NodeLoop {
         socket.send(&outbox)
     }
 
-    /// Passes one result to the node; what the node writes waits in the outbox.
+    /// Passes one result to the node. Its output stays in the outbox.
     mutating func give(_ answer: LoopAnswer) {
         let now = SystemClock.now()
         switch answer {
@@ -554,22 +556,22 @@ extension NodeLoop {
     }
 }
 
-/// The requests for which the engine has, or will have, a KV cache to free.
+/// Tracks the requests for which the engine has, or is about to have, a KV cache to free.
 public struct OpenedCaches {
     private var ids: Set<RequestID> = []
-    /// Unanswered openings: a request may be opened again before the first answer.
+    /// The pending opens per request. A request may be reopened before the first open completes.
     private var pending: [RequestID: Int] = [:]
 
     public init() {}
 
-    /// The engine was told to open it.
+    /// Records that the engine was asked to open a request's cache.
     public mutating func ask(_ id: RequestID) {
         ids.insert(id)
         pending[id, default: 0] += 1
     }
 
-    /// The engine has answered an opening. False where a later one is still to be answered: this
-    /// cache is about to be closed, and would take the steps with it that came meanwhile.
+    /// Records the result of an open. Returns false if a later open is still pending: this cache is
+    /// then about to be closed, and any steps submitted to it would be lost.
     @discardableResult
     public mutating func answer(_ id: RequestID, isOpen: Bool) -> Bool {
         let count = (pending[id] ?? 1) - 1
@@ -578,7 +580,7 @@ public struct OpenedCaches {
         return count == 0
     }
 
-    /// Removes it; whether there was a cache to free.
+    /// Forgets a request, and returns whether it had a cache to free.
     public mutating func close(_ id: RequestID) -> Bool { ids.remove(id) != nil }
 
     /// The number of requests, open or being opened.

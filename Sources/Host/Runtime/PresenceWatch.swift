@@ -12,21 +12,23 @@ public import Store
 import Synchronization
 public import Wire
 
-/// The thread that decides whether the machine is idle: it reads the sensors, serves the owner's
-/// socket, and tells when the answer changes.
+/// The idle detection thread. It reads the sensors, serves the control socket, and reports changes
+/// in presence.
 ///
-/// It is a thread of its own so that neither a busy event loop nor a slow driver in `/sys` delays
-/// it.
+/// It has its own thread, so that a busy event loop cannot delay it and a slow driver in `/sys`
+/// cannot delay the loop.
 public final class PresenceWatch: Sendable {
     private let shared: Shared
     private let thread: PlainThread
-    /// The first changes, from before the thread started.
+    /// The initial state, read before the thread started.
     public let first: [PresenceChange]
 
+    /// Reads the sensors once and starts the thread.
+    ///
     /// - Parameters:
-    ///   - directory: has the pause, the day's traffic and the socket.
+    ///   - directory: holds the pause file, the day's traffic and the control socket.
     ///   - board: the loop's counters, for `bored counters`.
-    ///   - tell: called with every change, on the watch's own thread.
+    ///   - tell: called with every change, on the presence thread.
     public init(
         settings: PresenceSettings, directory: DataDirectory?, board: CounterBoard,
         tell: @escaping @Sendable (PresenceChange) -> Void
@@ -43,10 +45,10 @@ public final class PresenceWatch: Sendable {
         shared.trafficByteCount.store(trafficByteCount, ordering: .relaxed)
     }
 
-    /// What the node sent and received today, up to the last reading.
+    /// The bytes that the node has sent and received today, as of the last reading.
     public var todayByteCount: UInt64 { shared.todayByteCount.load(ordering: .relaxed) }
 
-    /// The same, less the socket's own count at that reading: it changes at midnight alone.
+    /// `todayByteCount` minus the socket's own count at that reading. It changes only at midnight.
     public var trafficOffset: Int { shared.trafficOffset.load(ordering: .relaxed) }
 
     /// Ends the thread and saves the day's traffic. Called at most once.
@@ -56,7 +58,7 @@ public final class PresenceWatch: Sendable {
         thread.join()
     }
 
-    /// The state of the thread, and what other threads tell it without blocking.
+    /// The thread's state, and the values that other threads exchange with it without blocking.
     private final class Shared: Sendable {
         let isWorking = Atomic(false)
         let trafficByteCount = Atomic<UInt64>(0)
@@ -64,7 +66,7 @@ public final class PresenceWatch: Sendable {
         let todayByteCount = Atomic<UInt64>(0)
         let isEnding = Atomic(false)
         let bell: Doorbell
-        /// Only the thread uses it; the lock is there for the compiler.
+        /// Used only by the presence thread. The lock is there to satisfy the compiler.
         private let monitor: Mutex<PresenceMonitor>
 
         init(
@@ -101,13 +103,13 @@ public final class PresenceWatch: Sendable {
     }
 }
 
-/// A change that the node is told.
+/// A change in presence, or in whether to conserve bandwidth, that is reported to the node.
 public enum PresenceChange: Hashable, Sendable {
     case verdict(Presence)
     case line(isSpared: Bool)
 }
 
-/// Sensors, policy, traffic count and socket: what the thread works with.
+/// The presence thread's state: sensors, policy, traffic counter and control socket.
 struct PresenceMonitor: ~Copyable {
     private var sensors: PresenceSensors
     private(set) var core: PresenceCore
@@ -144,7 +146,7 @@ struct PresenceMonitor: ~Copyable {
         return changes
     }
 
-    /// Serves the socket until the sensors are due, or a line has come.
+    /// Serves the socket until the next sensor reading is due or a line arrives.
     mutating func wait(isWorking: Bool) {
         let now = SystemClock.now()
         let pace =
@@ -174,14 +176,14 @@ struct PresenceMonitor: ~Copyable {
         }
     }
 
-    /// An empty object, or one with the reason why it could not be done.
+    /// Runs `body` and returns `{}`, or a JSON object with the error.
     private static func answer(_ body: () throws -> Void) -> String {
         do { try body() } catch { return "{\"error\":\(JSONText.quoted("\(error)"))}" }
         return "{}"
     }
 }
 
-/// Counts the bytes sent and received in one local day, also over restarts.
+/// Counts the bytes sent and received per local day, across restarts.
 struct TrafficCounter {
     private let directory: DataDirectory?
     private var day: Int
@@ -226,7 +228,7 @@ struct TrafficCounter {
 
 /// What `bored presence` shows; the running node sends it as one line of JSON.
 public struct PresenceReport: Hashable, Sendable {
-    /// One condition of the policy, as `Judgement` has it.
+    /// One condition of the policy: the text form of a `Judgement`.
     public struct Reason: Hashable, Sendable {
         public var name: String
         public var outcome: String
@@ -234,9 +236,9 @@ public struct PresenceReport: Hashable, Sendable {
         public var remedy: String
     }
 
-    /// `idle`, or the reason why not.
+    /// `idle`, or the reason the machine is not idle.
     public var presence: String
-    /// For how long.
+    /// How long the node has been in this state.
     public var seconds: Int
     public var signals: [SignalReading]
     public var reasons: [Reason]
@@ -252,14 +254,14 @@ public struct PresenceReport: Hashable, Sendable {
         }
     }
 
-    /// The name of the signal that says how others reach the node.
+    /// The name of the signal that describes the node's reachability.
     public static let reachSignal = "calls from outside"
 
     /// Present while none of the node's bootstrap peers on the internet responds.
     public static let cutOffSignal = SignalReading(
         name: "bootstrap peers", value: "no response", source: "peers")
 
-    /// How others reach the node is no reason to rest, but its owner wants to know.
+    /// Adds reachability as an informational signal. It never suspends the node.
     mutating func add(_ reach: Reach?) {
         guard let reach, let sentence = reach.sentence else { return }
         let text = [sentence, reach.remedy].compactMap { $0 }.joined(separator: ". ")
@@ -273,7 +275,7 @@ public struct PresenceReport: Hashable, Sendable {
     {
         var sensors = PresenceSensors(settings: settings, directory: directory)
         var policy = settings.policy
-        // One measurement decides.
+        // Let a single load measurement decide.
         policy.loadPatience = .zero
         var core = PresenceCore(policy: policy, at: SystemClock.now())
         let end = SystemClock.now() + .milliseconds(1_100)
@@ -310,7 +312,7 @@ public struct PresenceReport: Hashable, Sendable {
             .joined(separator: ",") + "}"
     }
 
-    /// Nil if it is no such line.
+    /// Parses a line produced by `json`; nil if it is malformed.
     init?(json bytes: [UInt8]) {
         guard let value = try? JSONValue(parsing: bytes),
             let presence = value["presence"]?.string, let seconds = value["seconds"]?.integer,

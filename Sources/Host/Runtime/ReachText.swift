@@ -1,24 +1,23 @@
 public import Identity
 
-/// How others reach a node, for its owner to read.
+/// User-facing descriptions of a node's reachability.
 extension Reach {
-    /// Nil as long as nobody outside of its own network shows how.
+    /// Describes the reachability; nil until a peer outside the local network has revealed it.
     public var sentence: String? {
         if isOpen {
             return ipv4 == .open
-                ? "anybody can call this node" : "anybody with IPv6 can call this node"
+                ? "publicly reachable: any peer can call this node directly"
+                : "publicly reachable over IPv6: any peer with IPv6 can call this node directly"
         }
         guard isHidden else { return nil }
         if ipv4 == .hard || ipv6 == .hard {
-            return "the router gives each peer another port: others come through a relay, or are "
-                + "called from here"
+            return "behind symmetric NAT: peers connect through a relay, or this node dials them"
         }
-        return "the router or a firewall drops calls of strangers: others come by way of a common "
-            + "peer"
+        return "behind NAT or a firewall: peers connect through a relay first"
     }
 
-    /// What the owner could change; nil where all is well.
+    /// Suggests how to become publicly reachable; nil if no change is needed.
     public var remedy: String? {
-        isHidden ? "To be called by anybody, forward the node's UDP port in the router." : nil
+        isHidden ? "To accept direct connections, forward the node's UDP port on the router." : nil
     }
 }

@@ -1,18 +1,18 @@
 public import Primitives
 
-/// Timing of the event loop and of the presence thread.
+/// Timing constants for the event loop and the presence thread.
 public enum RuntimeSettings {
-    /// Batches received in a row before timers have their turn.
+    /// How many batches of datagrams are received before timers get a turn.
     static let datagramBatchesPerTurn = 4
-    /// How long the stages of a node that is told to end may migrate before it goes.
+    /// How long a node that is shutting down waits for its stages to migrate.
     static let leaveMigrationTime = Interval.seconds(3)
-    /// After the owner came back the step that runs is abandoned after this time.
+    /// How long a running step may continue after the machine's owner returns.
     static let reclaimAbandonTime = Interval.milliseconds(120)
-    /// How often sensors are read while the machine works for others, and while it does not.
+    /// How often sensors are read while the node is working for others, and while it is not.
     static let presenceLookInterval = Interval.milliseconds(100)
     static let presenceLookIntervalAtRest = Interval.milliseconds(500)
-    /// The counters that the owner can ask for are updated this often.
+    /// How often the counters reported on the control socket are refreshed.
     public static let metricsInterval = Interval.milliseconds(250)
-    /// The day's traffic is written down this often, where it has changed.
+    /// How often the day's traffic is saved, if it has changed.
     static let trafficKeepSeconds: UInt64 = 10
 }
