@@ -1,12 +1,12 @@
 public import Primitives
 
-/// What a node's work cost since it started. `bored counters` shows them by these names.
+/// A node's work and energy use since it started. `bored counters` shows them under these names.
 public struct EnergyCounters: NamedCounters, Hashable {
-    /// Positions that went through this node's layers, for others and for its owner.
+    /// The tokens that this node's layers have processed, for peers and for its owner.
     public var positions: UInt64 = 0
-    /// Time at full load that they took.
+    /// The time that they took, expressed as time at full load.
     public var busyMilliseconds: UInt64 = 0
-    /// 0 where nobody knows: the machine doesn't tell, and its owner didn't either.
+    /// The energy used; 0 if the machine has no counters and the owner gave no wattage.
     public var millijoules: UInt64 = 0
 
     public init() {}
@@ -19,10 +19,11 @@ public struct EnergyCounters: NamedCounters, Hashable {
         ]
     }
 
-    /// Their name among the modules of `bored counters`.
+    /// The module name under which `bored counters` lists these counters.
     public static let module = "energy"
 
-    /// Those of a node, with `watts` for one that measured no energy.
+    /// Extracts the energy counters from a node's modules. If it measured no energy, `watts` is
+    /// used to estimate it.
     public init(in modules: [ModuleCounters], watts: Double? = nil) {
         for count in modules.first(where: { $0.name == Self.module })?.counts ?? [] {
             switch count.name {
@@ -35,13 +36,13 @@ public struct EnergyCounters: NamedCounters, Hashable {
         if millijoules == 0, let watts { millijoules = UInt64(Double(busyMilliseconds) * watts) }
     }
 
-    /// Positions for each joule; nil where nothing was measured.
+    /// Tokens per joule; nil if nothing was measured.
     public var positionsPerJoule: Double? {
         guard millijoules > 0, positions > 0 else { return nil }
         return Double(positions) * 1_000 / Double(millijoules)
     }
 
-    /// What the electricity for a million positions costs.
+    /// The electricity cost of a million tokens.
     public func price(ofMillionAt kilowattHourPrice: Double) -> Double? {
         positionsPerJoule.map { 1_000_000 / $0 / Self.joulesPerKilowattHour * kilowattHourPrice }
     }
@@ -49,13 +50,13 @@ public struct EnergyCounters: NamedCounters, Hashable {
     private static let joulesPerKilowattHour = 3_600_000.0
 }
 
-/// What a machine says of its energy at one moment.
+/// A sample of a machine's energy counters and of the node's work at one moment.
 public struct EnergyReading: Hashable, Sendable {
-    /// The energy counter of one processor package (RAPL), in microjoules.
+    /// The energy counter of one CPU package (RAPL), in microjoules.
     public struct Package: Hashable, Sendable {
         public var name: String
         public var microjoules: UInt64
-        /// The counter goes on at 0 after this.
+        /// The value after which the counter wraps to 0.
         public var highest: UInt64
 
         public init(name: String, microjoules: UInt64, highest: UInt64) {
@@ -66,11 +67,11 @@ public struct EnergyReading: Hashable, Sendable {
     }
 
     public var at: Instant
-    /// All positions since the node's start.
+    /// The tokens processed since the node started.
     public var positions: UInt64
-    /// Processor time of the node's process, of all its threads together.
+    /// The CPU time of the node's process, summed over its threads.
     public var processorTime: Interval
-    /// Empty where the machine doesn't tell.
+    /// Empty if the machine has no readable energy counters.
     public var packages: [Package]
 
     public init(
@@ -83,23 +84,23 @@ public struct EnergyReading: Hashable, Sendable {
     }
 }
 
-/// Sums up the energy of a node's work from readings a second or so apart.
+/// Accumulates the energy of a node's work from readings taken about a second apart.
 ///
-/// Only time in which the node worked counts. With energy counters, that is everything that the
-/// processors used meanwhile; without, the time at full load times the owner's figure. A time
-/// of which the energy can't be told, because the machine slept or nobody looked for long, counts
-/// neither as work nor as energy, so that the ratio stays right.
+/// Only intervals in which the node worked count. With energy counters, their energy is all that
+/// the CPUs used; without, it is the time at full load multiplied by the configured wattage. An
+/// interval of unknown energy, because the machine slept or the readings were far apart, counts as
+/// neither work nor energy, which keeps the ratio correct.
 public struct EnergyMeter: Sendable {
     public private(set) var counters = EnergyCounters()
     private var last: EnergyReading?
-    /// The power of the machine at full load; nil where the owner gave none.
+    /// The machine's power draw at full load; nil if not configured.
     private let watts: Double?
     private let threadCount: Int
-    // Rests of less than a unit.
+    // Running totals, at a finer resolution than the counters.
     private var microjoules = 0.0
     private var busy = Interval.zero
 
-    /// - Parameter threadCount: threads that the node computes with: all of them busy is full load.
+    /// - Parameter threadCount: the number of compute threads. Full load means that all are busy.
     public init(watts: Double?, threadCount: Int) {
         self.watts = watts
         self.threadCount = max(1, threadCount)
@@ -112,8 +113,8 @@ public struct EnergyMeter: Sendable {
         guard time > .zero, time <= SensorSettings.energyReadingGap else { return }
         let positions = reading.positions - last.positions
         let processorTime = reading.processorTime - last.processorTime
-        // A long prompt takes many readings before its positions are counted. A node at rest
-        // needs less of a processor.
+        // A long prompt spans many readings before its tokens are counted, so CPU time also counts
+        // as work. A node without work stays below 5% of a core.
         guard positions > 0 || processorTime > time / 20 else { return }
         let fullLoad = min(time, processorTime / threadCount)
         if reading.packages.isEmpty {
@@ -128,7 +129,7 @@ public struct EnergyMeter: Sendable {
         counters.millijoules = UInt64(microjoules / 1_000)
     }
 
-    /// Microjoules that all packages used between two readings; nil where that can't be told.
+    /// The microjoules that all packages used between two readings; nil if unknown.
     private static func used(
         from last: EnergyReading, to reading: EnergyReading, in time: Interval
     ) -> UInt64? {
@@ -140,7 +141,7 @@ public struct EnergyMeter: Sendable {
                 guard now.highest >= before.microjoules else { return nil }
                 used = now.highest - before.microjoules + now.microjoules
             }
-            // A counter that began anew looks as if it had gone all the way round.
+            // A counter that was reset looks as if it had wrapped around.
             guard Double(used) <= Limits.packageWatts * time.seconds * 1e6 else { return nil }
             sum += used
         }

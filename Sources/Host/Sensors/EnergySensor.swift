@@ -2,20 +2,19 @@ import Glibc
 import Platform
 public import Primitives
 
-/// Reads what this machine says of its energy: RAPL's counters in `/sys/class/powercap` and the
-/// processor time of this process.
+/// Measures a node's energy use from the RAPL counters in `/sys/class/powercap` and this process's
+/// CPU time.
 ///
-/// On most systems only root may read the counters, because their exact course tells something of
-/// what other programs compute.
+/// On most systems only root can read the counters, because power readings are a side channel.
 public struct EnergySensor: Sendable {
     private let root: String
     private var meter: EnergyMeter
     private var nextReading = Instant.origin
 
     /// - Parameters:
-    ///   - watts: the machine's power at full load, for one that has no counters to read.
-    ///   - threadCount: threads that the process computes with.
-    ///   - root: stands before `/proc` and `/sys`; empty on a real machine.
+    ///   - watts: the machine's power draw at full load, used if no counters are readable.
+    ///   - threadCount: the number of compute threads.
+    ///   - root: a prefix for `/proc` and `/sys`; empty on a real machine.
     public init(watts: Double?, threadCount: Int, root: String = "") {
         self.root = root
         meter = EnergyMeter(watts: watts, threadCount: threadCount)
@@ -23,9 +22,9 @@ public struct EnergySensor: Sendable {
 
     public var counters: EnergyCounters { meter.counters }
 
-    /// Takes a reading if it is time for one.
+    /// Takes a reading if one is due.
     ///
-    /// - Parameter positions: all that this process has computed since its start.
+    /// - Parameter positions: the tokens that this process has processed since it started.
     public mutating func read(positions: UInt64, at now: Instant) {
         guard nextReading <= now else { return }
         nextReading = now + SensorSettings.energyReadingInterval
@@ -35,8 +34,8 @@ public struct EnergySensor: Sendable {
                 packages: packages()))
     }
 
-    /// The packages whose counters can be read. Parts of a package have folders of their own, with
-    /// one more number, and are in its sum already.
+    /// The CPU packages with readable counters. Subzones, whose directory names have one more
+    /// number, are skipped because the package total includes them.
     private func packages() -> [EnergyReading.Package] {
         let folder = root + "/sys/class/powercap"
         var packages: [EnergyReading.Package] = []
@@ -56,7 +55,7 @@ public struct EnergySensor: Sendable {
 
     private func number(_ path: String) -> UInt64? { Files.text(path).flatMap { UInt64($0) } }
 
-    /// User and system time of all threads, those that have ended too (proc_pid_stat(5)).
+    /// The user and system time of all threads, including finished ones (proc_pid_stat(5)).
     private func processorTime() -> Interval {
         guard let text = Files.text(root + "/proc/self/stat"), let end = text.lastIndex(of: ")")
         else { return .zero }

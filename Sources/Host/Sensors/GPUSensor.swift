@@ -1,33 +1,35 @@
 import Platform
 public import Primitives
 
-/// Whoever lends a graphics card tells presence what its owner does with it.
+/// A source of GPU readings, through which idle detection sees the owner's use of the GPU.
 public protocol GPUSensor: Sendable {
-    /// Nil where no card tells anything. The load is that of other programs. Never waits.
+    /// The current reading, whose load covers only other programs; nil if no GPU reports anything.
+    /// Never blocks.
     func read(at now: Instant) -> GPUReading?
 }
 
-/// What the graphics cards of this machine tell: the most of any, and the memory of the largest.
+/// A combined reading of this machine's GPUs: the highest load and temperature of any, and the
+/// memory of the largest.
 public struct GPUReading: Hashable, Sendable {
     public var source: String
     public var loadPercent: Int?
-    /// Of what decodes films.
+    /// The video decoder's load.
     public var videoPercent: Int?
     public var celsius: Int?
-    /// 0 where it is unknown.
+    /// The total GPU memory; 0 if unknown.
     public var byteCount = 0
     public var freeByteCount = 0
 
     public init(source: String) { self.source = source }
 
-    /// From `/sys/class/drm`: AMD's cards tell all of it, others their temperature at most.
+    /// Reads `/sys/class/drm`. AMD GPUs report every field, others at most their temperature.
     public init?(root: String) {
         let folder = root + "/sys/class/drm"
         self.init(source: folder)
-        // Not their connectors, such as card0-DP-1.
+        // Skip connectors such as card0-DP-1.
         for name in Files.list(folder) where name.hasPrefix("card") && !name.contains("-") {
             let device = "\(folder)/\(name)/device"
-            // A question would wake a laptop's card that sleeps.
+            // Reading a sensor would wake a laptop's suspended GPU.
             guard Files.text(device + "/power/runtime_status") != "suspended" else { continue }
             func number(_ file: String, upTo most: Int = .max) -> Int? {
                 Files.text("\(device)/\(file)").flatMap { Int($0) }.flatMap {
@@ -56,9 +58,10 @@ public struct GPUReading: Hashable, Sendable {
         return both
     }
 
-    /// The owner's use as one number. A film takes little of a card, and counts as all of it.
+    /// The owner's GPU use as a percentage. Video playback needs little GPU time but counts as
+    /// 100%.
     var usePercent: Int? { videoPercent ?? 0 > 0 ? 100 : loadPercent }
 }
 
-/// Of what is known.
+/// The larger of two optional values, ignoring nil.
 func greater(_ one: Int?, _ other: Int?) -> Int? { one.map { max($0, other ?? $0) } ?? other }

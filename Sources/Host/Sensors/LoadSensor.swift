@@ -2,10 +2,10 @@ import Glibc
 import Platform
 import Primitives
 
-/// The processor load of other programs: `/proc/stat` without this process, and without processes
-/// at a positive nice value, whose owner said that they may wait. Nodes compute at nice 19.
+/// Measures the CPU load of other programs from `/proc/stat`. It excludes this process, and
+/// processes with a positive nice value, which are meant to wait. Nodes compute at nice 19.
 struct LoadSensor: ~Copyable {
-    /// Clock ticks since the machine started.
+    /// CPU time in clock ticks since boot.
     private struct Sample {
         var at: Instant
         var foreground: Int
@@ -17,7 +17,8 @@ struct LoadSensor: ~Copyable {
 
     init(root: String) { self.root = root }
 
-    /// Percent of all cores over the last second; nil in the first second, or if it can't be read.
+    /// The load over the last second as a percentage of all cores; nil during the first second or
+    /// if it cannot be read.
     mutating func read(at now: Instant) -> Int? {
         guard let bytes = try? File(root + "/proc/stat", O_RDONLY).read(at: 0, count: 512),
             let sample = Self.parse(bytes, at: now, own: ownForeground())
@@ -31,7 +32,7 @@ struct LoadSensor: ~Copyable {
         return min(100, (busy * 100 + (sample.all - first.all) / 2) / (sample.all - first.all))
     }
 
-    /// `cpu  user nice system idle iowait irq softirq steal ...` (proc_stat(5)).
+    /// Parses `cpu  user nice system idle iowait irq softirq steal ...` (proc_stat(5)).
     private static func parse(_ bytes: [UInt8], at now: Instant, own: Int) -> Sample? {
         let line = String(decoding: bytes.prefix { $0 != 0x0A }, as: UTF8.self)
         let fields = line.split(separator: " ")
@@ -44,8 +45,8 @@ struct LoadSensor: ~Copyable {
         return Sample(at: now, foreground: busy - own, all: ticks.reduce(0, &+))
     }
 
-    /// This process's part of that: the user time of threads that are not nice, and all system
-    /// time.
+    /// This process's share of the busy ticks: all its system time, plus the user time of threads
+    /// that are not niced.
     private func ownForeground() -> Int {
         let folder = root + "/proc/self/task"
         var ticks = 0

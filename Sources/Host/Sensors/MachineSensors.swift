@@ -3,7 +3,7 @@ import Platform
 /// Sensors that change slowly: power, temperature, network, user. Impossible values are skipped.
 struct MachineSensors {
     let root: String
-    /// Interfaces that their owner calls metered.
+    /// The interfaces that the owner has marked as metered.
     let meteredInterfaces: [String]
 
     /// A value and the file it was read from.
@@ -14,15 +14,16 @@ struct MachineSensors {
 
     // MARK: power
 
+    /// The combined readings of all batteries and power supplies.
     struct Power {
         var percent: Reading<Int>?
         var isCharging: Reading<Bool>?
-        /// Whether every battery takes no more.
+        /// Whether every battery is full or at its charge limit.
         var isFull: Reading<Bool>?
         var celsius: Reading<Int>?
     }
 
-    /// What one battery says of itself.
+    /// The charging status of one battery.
     private struct Battery {
         var isCharging: Reading<Bool>?
         var isFull: Reading<Bool>?
@@ -36,22 +37,22 @@ struct MachineSensors {
         var batteries: [Battery] = []
         for name in Files.list(folder) {
             let supply = folder + "/" + name
-            // A battery of a mouse or a headset.
+            // Skip the batteries of peripherals such as mice and headsets.
             guard Files.text(supply + "/scope") != "Device", let type = Files.text(supply + "/type")
             else { continue }
             if type == "Battery" || type == "UPS" {
-                // An empty bay.
+                // Skip an empty battery bay.
                 if Files.text(supply + "/present") == "0" { continue }
                 batteries.append(battery(supply))
                 read(supply, into: &power)
             } else if let online = number(supply + "/online"), online > 0 || type == "Mains" {
-                // A USB socket into which nothing is plugged says nothing of the mains.
+                // An unplugged USB port says nothing about mains power, so it is ignored.
                 mains.append(Reading(value: online > 0, source: supply + "/online"))
             }
         }
         let charging = batteries.compactMap(\.isCharging)
         power.isCharging = mains.first { $0.value } ?? charging.first { $0.value }
-        // A machine without a battery is fed, or it would not run.
+        // A machine without a battery must be on external power, so it never reports false.
         if power.isCharging == nil, !batteries.isEmpty {
             power.isCharging = mains.first ?? charging.first
         }
@@ -62,7 +63,8 @@ struct MachineSensors {
         return power
     }
 
-    /// Charge and temperature of one battery; of several the emptiest and the warmest count.
+    /// Reads one battery's charge and temperature, keeping the lowest charge and highest
+    /// temperature seen.
     private func read(_ supply: String, into power: inout Power) {
         if let percent = number(supply + "/capacity"), (0...100).contains(percent),
             percent < power.percent?.value ?? 101
@@ -86,7 +88,7 @@ struct MachineSensors {
         }
         switch Files.text(source) {
         case "Full": return says(true, isFull: true)
-        // On mains power, at a charge limit; older firmware knows no word for that.
+        // On mains power at a charge limit. Older firmware reports this as "Unknown".
         case "Not charging", "Unknown": return says(nil, isFull: true)
         case "Discharging": return says(false, isFull: false)
         case "Charging":
@@ -104,7 +106,7 @@ struct MachineSensors {
         var hottest: Reading<Int>?
         for name in Files.list(folder) where name.hasPrefix("thermal_zone") {
             let source = "\(folder)/\(name)/temp"
-            // Thousandths of a degree; a value out of these bounds is a broken sensor's.
+            // Thousandths of a degree. A value outside this range comes from a broken sensor.
             guard let milli = number(source), (-40_000...150_000).contains(milli),
                 milli / 1_000 > hottest?.value ?? -41
             else { continue }
@@ -148,7 +150,7 @@ struct MachineSensors {
 
     // MARK: the user
 
-    /// Seconds since somebody last used a terminal or console of this machine.
+    /// The seconds since the last input on any terminal or console of this machine.
     func userIdle(wallSeconds: UInt64) -> Reading<Int>? {
         var latest: Reading<Int>?
         let terminals = Files.list(root + "/dev/pts").filter { Int($0) != nil }

@@ -4,25 +4,25 @@ public import Presence
 public import Primitives
 public import Store
 
-/// When a node may work for others, and which sensors tell.
+/// The policy for when a node may work for others, and the configuration of its sensors.
 public struct PresenceSettings: Sendable {
     public var policy: PresencePolicy
-    /// Network interfaces that are metered, beside cellular modems.
+    /// The network interfaces to treat as metered, in addition to cellular modems.
     public var meteredInterfaces: [String]
     /// A file with a vehicle's signals, read again when it changes.
     public var signalFile: String?
-    /// Stands before `/proc`, `/sys` and `/dev`; empty on a real machine.
+    /// A prefix for `/proc`, `/sys` and `/dev`; empty on a real machine.
     public var root: String
-    /// The machine's power at full load, for one that doesn't measure its energy.
+    /// The machine's power draw at full load, used if it has no energy counters.
     public var watts: Double?
-    /// Threads that the node computes with.
+    /// The number of compute threads.
     public var threadCount = 1
-    /// Members of this group may pause the node and ask how it is, as its owner may.
+    /// A group whose members may pause the node and query its status, like its owner.
     public var group: UserGroup?
-    /// Of a node that lends a graphics card.
+    /// The GPU sensor, if the node uses a GPU.
     public var card: (any GPUSensor)?
 
-    /// The load of other programs up to which the node works.
+    /// The highest load from other programs at which the node still works.
     public var loadPercentMaximum: Int? { policy.foreignLoadPercentMaximum }
 
     public init(
@@ -36,7 +36,7 @@ public struct PresenceSettings: Sendable {
     }
 }
 
-/// All sensors of this machine.
+/// Reads all of this machine's sensors and combines them into `Signals` for idle detection.
 public struct PresenceSensors: ~Copyable {
     let settings: PresenceSettings
     private let directory: DataDirectory?
@@ -48,10 +48,10 @@ public struct PresenceSensors: ~Copyable {
     private var processorPercent: Int?
     private var card: GPUReading?
     public private(set) var signals = Signals()
-    /// A vehicle's signals, from the file or the owner's socket.
+    /// A vehicle's signals, from the signal file or the control socket.
     public package(set) var vehicle = VehicleSignals()
 
-    /// Sensors that change slowly, and are read less often: some drivers take long.
+    /// Readings that change slowly. They are taken less often, because some drivers are slow.
     private struct SlowReadings {
         var power = MachineSensors.Power()
         var zone: MachineSensors.Reading<Int>?
@@ -69,7 +69,7 @@ public struct PresenceSensors: ~Copyable {
 
     /// Reads the sensors.
     ///
-    /// - Parameter trafficByteCount: what the node sent and received today.
+    /// - Parameter trafficByteCount: the bytes that the node has sent and received today.
     public mutating func read(at now: Instant, wall: WallTime, trafficByteCount: UInt64) -> Signals
     {
         if nextSlowLook <= now {
@@ -107,12 +107,12 @@ public struct PresenceSensors: ~Copyable {
             let bytes = try? file.read(at: start, count: limit)
         else { return }
         var lines = bytes.split(separator: 0x0A)[...]
-        // The first line is cut.
+        // The first line is incomplete.
         if start > 0 { lines = lines.dropFirst() }
         for line in lines { SignalLine.read(Array(line), into: &vehicle) }
     }
 
-    // MARK: for people
+    // MARK: display
 
     /// Every signal with its value and source; `-` if there is none.
     public var readings: [SignalReading] {

@@ -2,8 +2,8 @@ import JSON
 public import Presence
 import Primitives
 
-/// Reads the lines of a vehicle's broker: `name value`, or JSON as Kuksa and VISS write it. Other
-/// lines are counted and dropped.
+/// Parses signals from a vehicle's broker: `name value` lines, or JSON in the Kuksa and VISS
+/// formats. Other lines are counted and dropped.
 public enum SignalLine {
     /// Adds the signals of one line to `vehicle`.
     public static func read(_ bytes: [UInt8], into vehicle: inout VehicleSignals) {
@@ -27,7 +27,7 @@ public enum SignalLine {
         }
     }
 
-    /// `Vehicle.Speed 30.0`, `Vehicle.Speed: 30.0`, `Vehicle.Speed=30.0`.
+    /// Parses `Vehicle.Speed 30.0`, `Vehicle.Speed: 30.0` or `Vehicle.Speed=30.0`.
     private static func plain(_ text: Substring, into vehicle: inout VehicleSignals) {
         let name = text.prefix { !$0.isWhitespace && $0 != ":" && $0 != "=" }
         var rest = text.dropFirst(name.count).trimmingSpaces
@@ -42,7 +42,7 @@ public enum SignalLine {
         vehicle.take(String(name), .text(String(rest)))
     }
 
-    /// False if no part of the value is a signal.
+    /// Extracts the signals in a JSON value. Returns false if there are none.
     private static func walk(
         _ value: JSONValue, depth: Int, into vehicle: inout VehicleSignals
     ) -> Bool {
@@ -72,7 +72,7 @@ public enum SignalLine {
         return found
     }
 
-    /// A value, or that of a data point with a time stamp.
+    /// Converts a scalar, or the value of a timestamped data point.
     private static func scalar(_ value: JSONValue) -> VehicleValue? {
         switch value {
         case .bool(let flag): .bool(flag)

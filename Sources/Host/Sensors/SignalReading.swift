@@ -1,4 +1,4 @@
-/// One signal as people see it.
+/// One signal's name, value and source, formatted for display.
 public struct SignalReading: Hashable, Sendable {
     public var name: String
     public var value: String
