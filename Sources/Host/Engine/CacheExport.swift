@@ -2,10 +2,11 @@ public import Pipelines
 import Primitives
 import Transformers
 
-/// A part of a request's KV cache, for another node with the same layers.
+/// A slice of a request's KV cache, serialized for another node that has the same layers.
 public struct CacheExport: Hashable, Sendable {
     public var positions: Range<Int>
-    /// 4 bytes for each number of a key row, for each layer and position: `RequestKVCache.bytes`.
+    /// The keys and values as `RequestKVCache.bytes` encodes them: 4 bytes per element of a key
+    /// row, for each layer and position.
     public var bytes: [UInt8]
 
     public init(positions: Range<Int>, bytes: [UInt8]) {
@@ -14,9 +15,9 @@ public struct CacheExport: Hashable, Sendable {
     }
 }
 
-/// Migrating a request to another node: its KV cache as bytes, in parts that fit into messages.
+/// Request migration: exports and imports a KV cache in parts that fit into messages.
 extension StageEngine {
-    /// The cached positions of a request and the bytes of each; nil if it is not open.
+    /// The number of a request's cached positions and the size of each; nil if it is not open.
     public func cacheSize(of id: RequestID) -> (positionCount: Int, positionByteCount: Int)? {
         withCache(of: id) { ($0.positionCount, $0.positionByteCount) }
     }
@@ -33,8 +34,9 @@ extension StageEngine {
         return export ?? nil
     }
 
-    /// As many of the positions `from..<end` as fit into one message, at least one; nil if they are
-    /// not cached. Places from the request's capacity on are parts of its states.
+    /// Exports as many of the positions `from..<end` as fit into one message, at least one; nil if
+    /// they are not cached. Indexes at or beyond the cache's capacity address the parts of its
+    /// recurrent state.
     public func exportPart(_ id: RequestID, from: Int, upTo end: Int) -> CacheExport? {
         let states = withCache(of: id) { state -> CacheExport? in
             let part = from - state.capacity
@@ -51,8 +53,8 @@ extension StageEngine {
         return export(id, positions: from..<min(end, from + count))
     }
 
-    /// Appends what `exportPart` gave from `position` on; returns the new end, or nil if it doesn't
-    /// fit.
+    /// Appends the output of `exportPart` at `position`. Returns the new end, or nil if the bytes
+    /// do not fit.
     public func take(_ bytes: [UInt8], at position: Int, for id: RequestID) -> Int? {
         let isState = withCache(of: id) { state -> Bool? in
             guard position >= state.capacity else { return nil }
@@ -66,8 +68,8 @@ extension StageEngine {
         return take(CacheExport(positions: position..<end, bytes: bytes), for: id) ? end : nil
     }
 
-    /// Appends keys and values to the cache of an open request. Returns false, and changes nothing,
-    /// if they don't begin at its end, are cut short or don't fit.
+    /// Appends keys and values to an open request's cache. Returns false and changes nothing if
+    /// they do not start at its end, are truncated or do not fit.
     public func take(_ export: CacheExport, for id: RequestID) -> Bool {
         withCache(of: id) { state in
             state.positionCount == export.positions.lowerBound

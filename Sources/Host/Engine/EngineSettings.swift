@@ -1,10 +1,11 @@
-/// How a stage forms batches.
+/// Constants that control how a stage forms batches.
 enum EngineSettings {
-    /// Rows of one batch at a stage: those of short steps first; long ones go in chunks that fill
-    /// the batch up to the second number, and have at least the third. What is left waits.
+    /// Batch sizes in tokens. Short steps go first, up to `batchRowCount`. Long steps are added in
+    /// chunks of at least `batchChunkRowCount` until the batch reaches `batchFillRowCount`. The
+    /// rest waits.
     static let batchRowCount = 96
     static let batchFillRowCount = 72
     static let batchChunkRowCount = 16
-    /// Batches that may run before a waiting step; then it is the first of the next one.
+    /// How many batches may skip a waiting step before it leads the next one.
     static let batchPatienceCount = 4
 }

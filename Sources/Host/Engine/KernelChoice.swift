@@ -3,8 +3,8 @@ import Primitives
 public import Tensors
 
 extension Kernels {
-    /// The best of this machine. Processors with AVX-512 and no VNNI slow down for wide
-    /// instructions, and some read memory more slowly by them: there both widths are tried.
+    /// The fastest kernels for this machine. CPUs with AVX-512 but no VNNI throttle on wide
+    /// instructions, and some read memory more slowly with them, so on those both widths are timed.
     public static func best(device: (any ComputeDevice)? = nil) -> Kernels {
         let level = KernelLevel.detected
         guard level == .avx512bw else { return Kernels(level: level, device: device) }
@@ -13,10 +13,10 @@ extension Kernels {
 
     private static let measuredLevels = quickestLevels(of: [.avx2, .avx512bw])
 
-    /// By `ProductKind`, the level that is quickest here. It takes some 50 ms.
+    /// The fastest of `levels` for each `ProductKind`. Measuring takes about 50 ms.
     public static func quickestLevels(of levels: [KernelLevel]) -> [KernelLevel] {
         let (inputCount, partCount) = (2_048, 3 * levels.count)
-        // Each product has weights of its own, which no cache holds any more.
+        // Give each matmul its own weights, so that they are not in a CPU cache.
         let partByteCount = 4 << 20
         let bytes = WeightBytes(byteCount: 2 * partCount * partByteCount) { span in
             for offset in stride(from: 0, to: span.byteCount, by: 4_096) {

@@ -6,7 +6,8 @@ public import Tensors
 import Transformers
 public import Wire
 
-/// Some layers of a model, run in this process for one text, as a stage of a chain would run them.
+/// A range of a model's layers that runs in this process for one sequence, exactly as a stage of a
+/// chain would run it.
 public struct LocalStage: Sendable {
     private static let request = RequestID(entry: NodeID(.zero), number: 0)
 
@@ -14,7 +15,7 @@ public struct LocalStage: Sendable {
     private let model: ModelManifest
     private let layers: LayerRange
 
-    /// Throws where the store lacks one of the layers.
+    /// Loads the layers. Throws if one of them is missing from the store.
     public init(
         _ layers: LayerRange, of model: ModelManifest, in store: ModelStore, kernels: Kernels,
         pool: ThreadPool
@@ -29,7 +30,7 @@ public struct LocalStage: Sendable {
             pieces: pieces)
     }
 
-    /// Begins a text, in place of the one before.
+    /// Starts a new sequence, discarding the previous one.
     public func begin(positionLimit: Int, activations: ActivationFormat) throws(StageRefusal) {
         engine.close(Self.request)
         try engine.open(
@@ -37,7 +38,8 @@ public struct LocalStage: Sendable {
             positionLimit: positionLimit, allowsPrefixCache: false, activations: activations)
     }
 
-    /// The step's output; nil where it does not fit the text so far, or the memory.
+    /// Runs a step and returns its output; nil if it does not continue the sequence or does not fit
+    /// in memory.
     public func run(_ step: Step) -> [UInt8]? {
         var step = step
         step.request = Self.request

@@ -4,15 +4,15 @@ import Platform
 import Primitives
 import Transformers
 
-/// Reusing cached pages: a request need not compute rows that another one of the same client had.
+/// The prefix cache: a request skips tokens that another request of the same client has computed.
 extension StageEngine {
-    /// Completes steps as far as their rows are cached.
+    /// Advances steps over their cached tokens, and returns the results of those that are complete.
     func shareRows(_ state: inout State) -> [StageResult] {
         let caches = state.caches
         let complete = state.queue.advance { entry in
             guard let cache = caches[entry.step.request], entry.earlierRowCount == 0 else { return }
-            // Recurrent layers may need the rows later, and hashes are no rows. Drafted rows run
-            // together: only then can some of them be taken back.
+            // Recurrent layers may need the activations later, which a hashed step lacks. Draft
+            // tokens must run together, or they could not be rolled back individually.
             let isShared =
                 !cache.kvCache.hasStates || !entry.step.isHashed && entry.step.resultCount <= 1
             while isShared, entry.leftCount > 0 {
@@ -35,7 +35,7 @@ extension StageEngine {
             }
             if entry.leftCount > 0, !entry.step.isHashed { cache.catchUp(before: &entry) }
         }
-        // They took no time, so they would mislead the scheduler's estimates.
+        // These steps took no time, so they would skew the scheduler's estimates.
         for entry in complete { state.scheduler.remove(entry.step.request) }
         return complete.map(answer)
     }
@@ -55,8 +55,8 @@ extension StageEngine {
         }
     }
 
-    /// Keeps the states of recurrent layers where a later request may go on from them: at the end
-    /// of a prompt, where it parted from an earlier one, and in between where a text is long.
+    /// Snapshots recurrent state at points where a later request may resume: at the end of a
+    /// prompt, where the prompt diverged from an earlier one, and at intervals in long sequences.
     func keepStates(_ parts: [StepQueue.Part], _ state: inout State) {
         guard keepTime > .zero else { return }
         for part in parts {
@@ -76,7 +76,7 @@ extension StageEngine {
         }
     }
 
-    /// Drops expired pages, and says when the next ones expire.
+    /// Evicts expired pages, and returns when to check again.
     func forget(_ state: inout State) -> ComputeRound {
         guard let next = state.pool.nextForgetting else { return .rest }
         let now = SystemClock.now()
@@ -93,23 +93,24 @@ extension StageEngine.RequestCache {
         let output = recent.output(of: rows)
         kvCache.publish(
             page: page, digests: Array(prefix.digests[rows]),
-            // Only the last row of a prompt's step is ever asked for at the last stage.
+            // The last stage is only ever asked for the final token of a prompt step.
             output: Array(isLast ? output.suffix(rowByteCount) : output))
     }
 
-    /// Keeps a copy of the states behind the last position.
+    /// Snapshots the recurrent state after the last position.
     func keepStates(until moment: Instant) {
         guard kvCache.hasStates else { return }
         kvCache.keepStates(prefix.digests.prefix(kvCache.positionCount), until: moment)
     }
 
-    /// Notes rows that were not run, as long as the states of recurrent layers lack them.
+    /// Saves the activations of skipped tokens for as long as the recurrent state lacks them.
     func noteLateRows(_ rows: ArraySlice<UInt8>) {
         lateRows += rows
         lateRows.removeFirst(lateRows.count - kvCache.lateRowCount * rowByteCount)
     }
 
-    /// Has the rows that the states lack run before a step's own: no states were kept behind them.
+    /// Schedules the tokens missing from the recurrent state to run before the step's own, because
+    /// no snapshot covers them.
     func catchUp(before entry: inout StepQueue.Entry) {
         let rowCount = kvCache.lateRowCount
         guard rowCount > 0 else { return }
@@ -119,7 +120,7 @@ extension StageEngine.RequestCache {
         kvCache.truncate(to: kvCache.positionCount - rowCount)
     }
 
-    /// The request ends: its last page, partly filled, is published too.
+    /// Publishes the last, partly filled page when the request ends.
     func publishEnd() {
         let (page, rowCount) = kvCache.positionCount.quotientAndRemainder(
             dividingBy: kvCache.pagePositionCount)
@@ -129,7 +130,7 @@ extension StageEngine.RequestCache {
 }
 
 extension StageEngine.State {
-    /// Remembers until when pages of an ended request are kept.
+    /// Records when the cached pages of a finished request expire.
     mutating func keep(_ origin: Digest, until: Instant) {
         if keptOrigins.count >= Limits.keptEntryCount { keptOrigins = OrderedTable() }
         keptOrigins[origin] = until
@@ -141,8 +142,8 @@ extension StageEngine.State {
         return pool.figures.knownPageCount > 0
     }
 
-    /// Removes steps that came as hashes and whose results are not all cached: the client has to
-    /// send the rows themselves.
+    /// Removes hashed steps whose results are not fully cached. The client has to resend them with
+    /// the activations.
     mutating func takeUnknown() -> [StageResult] {
         queue.takeHashed().map { step in
             let cache = caches[step.request]
@@ -155,17 +156,17 @@ extension StageEngine.State {
     }
 }
 
-/// The rows of a request so far, as prefix hashes: the keys of the prefix cache. Requests of one
-/// client to the same layers share pages as long as their rows are equal.
+/// The prefix hashes of a request's activations, which are the keys of the prefix cache. Requests
+/// from one client to the same layers share pages as far as their activations are equal.
 struct RowPrefix {
-    /// Hash of what all requests of one client to the same layers have in common.
+    /// The hash shared by all requests from one client to the same layers.
     let origin: Digest
     private var hashes: PrefixHashes
-    /// By position: a hash of all rows up to that one. Empty if the cache came from another node.
+    /// For each position, the hash of all activations up to it. Empty for a migrated cache.
     private(set) var digests: [Digest] = []
 
-    /// - Parameter isLong: whether the rotary factors for long texts are used: equal rows have
-    ///   other results then.
+    /// - Parameter isLong: whether the long-context RoPE factors apply, which give different
+    ///   results for the same activations.
     init(
         _ request: RequestID, model: Digest, layers: LayerRange, activations: ActivationFormat,
         isLong: Bool
@@ -176,32 +177,32 @@ struct RowPrefix {
         origin = isLong ? Digest.of(end, 1, for: .prefix) : end
     }
 
-    /// The hashes of a step's rows, which replace those from its position on.
+    /// Hashes a step's activations, replacing the hashes from its position on, and returns them.
     mutating func add(_ step: Step) -> [Digest] {
         guard step.position <= digests.count else { return [] }
         truncate(to: step.position)
         hashes.add(step)
         for hash in hashes.digests[step.position...] {
-            // With the client's origin: nobody finds pages by the hashes of another client's rows.
+            // Mix in the origin, so that no client can look up pages with another client's hashes.
             digests.append(Digest.of(origin.bytes + hash.bytes, for: .prefix))
         }
         return Array(digests[step.position...])
     }
 
-    /// Removes the rows from `position` on.
+    /// Removes the hashes from `position` on.
     mutating func truncate(to position: Int) {
         hashes.truncate(to: position)
         digests.removeLast(max(0, digests.count - position))
     }
 }
 
-/// The outputs of a request's last rows: as many as a page that several steps fill, and some more,
-/// since a step may overwrite rows of the one before.
+/// The outputs of a request's most recent tokens. It holds a page's worth, because several steps
+/// may fill one page, plus a margin, because a step may overwrite tokens of the previous one.
 struct RecentOutput {
     private let rowByteCount: Int
     private let rowCountMaximum: Int
     private var bytes: [UInt8] = []
-    /// Position after the last row.
+    /// The position after the last token.
     private var end = 0
 
     init(rowByteCount: Int, pageSize: Int) {
@@ -209,7 +210,8 @@ struct RecentOutput {
         rowCountMaximum = pageSize + Limits.shortStepRowCount
     }
 
-    /// Adds the outputs of the last of these rows: a step may want none for its first rows.
+    /// Appends the outputs for `rows`. They may cover only the end of the range, because a step
+    /// need not request outputs for its first tokens.
     mutating func note(_ output: some Collection<UInt8>, of rows: Range<Int>) {
         truncate(to: rows.lowerBound)
         if end != rows.lowerBound || output.count != rows.count * rowByteCount { bytes = [] }
@@ -217,21 +219,21 @@ struct RecentOutput {
         end = rows.upperBound
     }
 
-    /// Drops rows that no unfinished page needs.
+    /// Drops the outputs that no unfinished page needs.
     mutating func trim() {
         let surplus = bytes.count / max(1, rowByteCount) - rowCountMaximum
-        // Several at a time, because the rest has to move.
+        // Drop several at a time, because the rest has to be moved.
         if surplus >= Limits.shortStepRowCount { bytes.removeFirst(surplus * rowByteCount) }
     }
 
-    /// Removes the rows from `position` on.
+    /// Removes the outputs from `position` on.
     mutating func truncate(to position: Int) {
         guard position < end else { return }
         bytes.removeLast(min(bytes.count, (end - position) * rowByteCount))
         end = position
     }
 
-    /// The outputs of the last of these rows, as far as they are known.
+    /// The known outputs for `rows`, which may cover only the end of the range.
     func output(of rows: Range<Int>) -> ArraySlice<UInt8> {
         let upper = bytes.count - (end - rows.upperBound) * rowByteCount
         guard rows.upperBound <= end, upper > 0 else { return [] }

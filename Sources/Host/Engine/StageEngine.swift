@@ -6,7 +6,7 @@ import Synchronization
 public import Tensors
 public import Transformers
 
-/// Why a stage refuses a request.
+/// The reason a stage refuses a request.
 public enum StageRefusal: Error, Hashable, Sendable, CustomStringConvertible {
     case layersNotLoaded
     case tooManyPositions(limit: Int)
@@ -14,7 +14,7 @@ public enum StageRefusal: Error, Hashable, Sendable, CustomStringConvertible {
     /// The compute thread's queue is full.
     case busy
 
-    /// The reason that the client is told.
+    /// The reason that is reported to the client.
     public var reason: RefusalReason {
         switch self {
         case .layersNotLoaded: .layersNotHeld
@@ -25,19 +25,19 @@ public enum StageRefusal: Error, Hashable, Sendable, CustomStringConvertible {
 
     public var description: String {
         switch self {
-        case .layersNotLoaded: "the layers are not loaded here"
-        case .tooManyPositions(let limit): "a request may reach \(limit) positions here"
+        case .layersNotLoaded: "the layers are not loaded on this node"
+        case .tooManyPositions(let limit): "this node limits a request to \(limit) tokens"
         case .memory(let refusal): "\(refusal)"
-        case .busy: "too much waits to be computed here"
+        case .busy: "this node's compute queue is full"
         }
     }
 }
 
-/// What the engine did.
+/// Counters for the batches and tokens that the engine has processed.
 public struct EngineCounters: NamedCounters, Hashable {
     public var batchesRun: UInt64 = 0
     public var rowsRun: UInt64 = 0
-    /// Rows whose results were cached, and not run again.
+    /// Tokens served from the prefix cache.
     public var rowsShared: UInt64 = 0
     /// Batches that were delayed so that steps of other requests could join them.
     public var batchesHeld: UInt64 = 0
@@ -57,18 +57,18 @@ public struct EngineCounters: NamedCounters, Hashable {
     }
 }
 
-/// Runs the layers that this node has loaded, for all requests that it serves: holds the weights
-/// and the KV caches, and puts waiting steps together into batches.
+/// Runs this node's loaded layers for all the requests that it serves. It owns the weights and KV
+/// caches, and combines waiting steps into batches (continuous batching).
 ///
-/// One compute thread calls `open`, `close`, `load` and `runRound`; any thread may call `submit`
+/// One compute thread calls `open`, `close`, `load` and `runRound`. Any thread may call `submit`
 /// and `abandon`.
 public final class StageEngine: Sendable {
-    /// One model's layers that are loaded here.
+    /// The loaded layers of one model.
     struct LoadedLayers {
         var layers: LayerRange
         var weights: [LayerWeights]
         var forward: Forward
-        /// That the weights lie in.
+        /// The mapped files that hold the weights.
         var files: [MappedFile]
     }
 
@@ -82,15 +82,16 @@ public final class StageEngine: Sendable {
         let kvCache: RequestKVCache
         var prefix: RowPrefix
         var recent: RecentOutput
-        /// The last rows, as they came, that the states of recurrent layers lack.
+        /// The input activations of the most recent tokens that the recurrent state still lacks.
         var lateRows: [UInt8] = []
-        /// Whether the prompt's states are kept, or need not be.
+        /// Whether the recurrent state at the end of the prompt has been saved, or does not need to
+        /// be.
         var hasKeptPrompt = false
         /// Whether this is the last stage: its output goes to the client.
         var isLast = false
         /// Whether its pages may be kept for the client's next request.
         var allowsPrefixCache = true
-        /// Its place among all requests: where memory is short, earlier ones go on.
+        /// The order in which the request was opened. Earlier requests win when memory is short.
         let number: UInt64
         var place: Place
 
@@ -115,7 +116,7 @@ public final class StageEngine: Sendable {
             weights = Array(loaded.weights[first..<first + kvCache.layers.count])
         }
 
-        /// Of one row of hidden states.
+        /// The size of one token's hidden state.
         var rowByteCount: Int { forward.shape.rowSize * 4 }
     }
 
@@ -130,6 +131,7 @@ public final class StageEngine: Sendable {
         }
     }
 
+    /// The engine's mutable state: loaded models, open requests and waiting steps.
     struct State {
         var models = OrderedTable<Digest, LoadedLayers>()
         var caches = OrderedTable<RequestID, RequestCache>()
@@ -138,16 +140,16 @@ public final class StageEngine: Sendable {
         var workspaces = OrderedTable<Digest, Workspace>()
         let pool: KeyValuePool
         var queue = StepQueue()
-        /// Steps behind another one of their request, which is in the queue; in order of arrival.
+        /// Steps that wait for an earlier step of their request in the queue, in order of arrival.
         var following: [Step] = []
-        /// Until when pages of ended requests are kept, by `RowPrefix.origin`.
+        /// When the cached pages of finished requests expire, keyed by `RowPrefix.origin`.
         var keptOrigins = OrderedTable<Digest, Instant>()
-        /// Requests that gave way to new ones; the next round tells of them.
+        /// Requests evicted for new ones, to be reported in the next round.
         var displaced: [RequestID] = []
-        /// Whose files could not be read any more.
+        /// Models whose files have become unreadable.
         var lostModels: [Digest] = []
         var scheduler = BatchScheduler()
-        /// Until when the next batch is delayed.
+        /// The time until which the next batch is delayed.
         var heldUntil: Instant?
         var counters = EngineCounters()
 
@@ -156,18 +158,18 @@ public final class StageEngine: Sendable {
 
     public let kernels: Kernels
     public let pool: ThreadPool
-    /// How long pages of an ended request are kept for the client's next one.
+    /// How long a finished request's pages stay in the prefix cache for the client's next request.
     let keepTime: Interval
     let state: Mutex<State>
-    /// Steps for the next round. Apart from `state`, which is locked while a batch runs.
+    /// Steps for the next round. Separate from `state`, which is locked while a batch runs.
     let incoming = Mutex<[(step: Step, cameAt: Instant)]>([])
-    /// The counters after the last round. Apart from `state`, which is locked while a batch runs.
+    /// The counters as of the last round. Separate from `state`, which is locked during a batch.
     let shownCounters = Mutex(EngineCounters())
 
     /// - Parameters:
-    ///   - cacheByteLimit: memory for all KV caches together; requests beyond it are refused.
-    ///   - keepTime: how long pages of an ended request are kept for the client's next one, unless
-    ///     their memory is needed before.
+    ///   - cacheByteLimit: the memory for all KV caches combined. Requests beyond it are refused.
+    ///   - keepTime: how long a finished request's pages stay in the prefix cache, unless their
+    ///     memory is needed sooner.
     public init(
         kernels: Kernels, pool: ThreadPool, cacheByteLimit: Int,
         keepTime: Interval = Limits.cacheKeepTimeDefault
@@ -178,11 +180,11 @@ public final class StageEngine: Sendable {
         state = Mutex(State(cacheByteLimit: cacheByteLimit))
     }
 
-    /// Loads layers in place of the model's earlier ones. Running requests keep the weights they
-    /// began with.
+    /// Loads a model's layers, replacing any loaded earlier. Running requests keep the weights that
+    /// they started with.
     ///
-    /// - Returns: microseconds that one layer takes for one position; estimated from a memory speed
-    ///   of 4 GB/s if the machine's owner interrupts the measurement.
+    /// - Returns: the microseconds per layer and token. If the machine's owner interrupts the
+    ///   measurement, it is estimated from a memory bandwidth of 4 GB/s.
     public func load(
         _ model: Digest, shape: ModelShape, layers: LayerRange, pieces: [WeightBytes]
     ) throws(ModelError) -> Int {
@@ -207,8 +209,8 @@ public final class StageEngine: Sendable {
         }
     }
 
-    /// Microseconds that one layer takes for one position, the best of three tries; nil if all of
-    /// them were abandoned.
+    /// Measures the microseconds per layer and token, best of three; nil if all three runs were
+    /// abandoned.
     private func measure(_ loaded: LoadedLayers, _ workspace: Workspace) -> Int? {
         var best: UInt64?
         for _ in 0..<3 {
@@ -235,15 +237,15 @@ public final class StageEngine: Sendable {
         bored_memory_return()
     }
 
-    /// Models whose layers were given up since the last call, because their disk has failed.
+    /// The models unloaded since the last call because their disk failed.
     package func takeLostModels() -> [Digest] {
         state.withLock { exchange(&$0.lostModels, with: []) }
     }
 
-    /// The counters after the last round. Any thread may ask; never blocks for long.
+    /// The counters as of the last round. Safe on any thread; never blocks for long.
     public var counters: EngineCounters { shownCounters.withLock { $0 } }
 
-    /// Memory of the KV caches.
+    /// The memory usage of the KV caches.
     public var cacheFigures: KeyValuePool.Figures { state.withLock { $0.pool.figures } }
 
     func withCache<Result: Sendable>(
@@ -258,7 +260,7 @@ public final class StageEngine: Sendable {
 
 /// Opening and closing requests.
 extension StageEngine {
-    /// In how many parts the states of a request's recurrent layers travel.
+    /// The number of parts in which a request's recurrent state is migrated.
     public func statePartCount(of id: RequestID) -> Int {
         withCache(of: id) { $0.statePartCount } ?? 0
     }
@@ -275,9 +277,10 @@ extension StageEngine {
             activations: offer.activations, party: offer.party)
     }
 
-    /// As above. Without `allowsPrefixCache` nothing is kept after the request's end.
+    /// Allocates a request's KV cache. Without `allowsPrefixCache`, nothing is kept once it ends.
     ///
-    /// - Parameter resumePosition: positions that come again: the request has them already.
+    /// - Parameter resumePosition: how many positions a resumed request already has and will
+    ///   resend.
     @discardableResult
     public func open(
         _ id: RequestID, model: Digest, layers: LayerRange, hiddenSize: Int, positionLimit: Int,
@@ -310,7 +313,7 @@ extension StageEngine {
                 state.caches[id] = cache
                 state.displaced.removeAll { $0 == id }
                 state.shareBatches()
-                // Recurrent layers may need the rows themselves.
+                // Recurrent layers may need the activations, not just their hashes.
                 return !memory.hasStates
                     && state.keepsPages(of: cache.prefix.origin, at: SystemClock.now())
             } catch {
@@ -344,18 +347,19 @@ extension StageEngine {
 
 /// Running steps in batches.
 extension StageEngine {
-    /// Queues a step; one of the next rounds tells its result. Steps of one request run in order.
+    /// Queues a step, whose result a later round reports. The steps of one request run in order.
     /// May be called from any thread; never blocks for long.
     public func submit(_ step: Step, cameAt: Instant = SystemClock.now()) {
         incoming.withLock { $0.append((step, cameAt)) }
     }
 
-    /// The machine's owner is back: from `moment` on, a running batch ends within milliseconds and
-    /// steps are answered without an output, with caches as they were before each step; nil takes
-    /// that back. May be called from any thread; never blocks.
+    /// Abandons work from `moment` on, because the machine's owner is back; nil resumes it. A
+    /// running batch stops within milliseconds, and steps complete without output, with their
+    /// caches rolled back. May be called from any thread; never blocks.
     public func abandon(at moment: Instant?) { pool.abandon(at: moment ?? .never) }
 
-    /// Runs one batch of the waiting steps, unless it is better delayed, and tells the results.
+    /// Runs one batch of the waiting steps, unless the scheduler delays it, and reports the
+    /// results.
     public func runRound(_ tell: (StageResult) -> Void) -> ComputeRound {
         let arrived = incoming.withLock { steps in
             defer { steps = [] }
@@ -396,7 +400,7 @@ extension StageEngine {
         return state.scheduler.plan(group, place, at: SystemClock.now())
     }
 
-    /// Submits a step and runs rounds until it is done: for tests and measurements.
+    /// Submits a step and runs rounds until it is done. Meant for tests and benchmarks.
     public func run(_ step: Step) -> (output: [UInt8], microseconds: UInt32)? {
         submit(step)
         var result: (output: [UInt8], microseconds: UInt32)?
@@ -414,7 +418,7 @@ extension StageEngine {
         return result
     }
 
-    /// Queues steps that no other step of their request precedes; answers those that can't be run.
+    /// Queues each step that is next in its request, and returns results for those that cannot run.
     private func accept(
         _ arrived: [(step: Step, cameAt: Instant)], _ state: inout State
     ) -> [StageResult] {
@@ -438,7 +442,7 @@ extension StageEngine {
         return answers
     }
 
-    /// Queues a step; returns an answer if it can't be run.
+    /// Queues a step, or returns a failure result if it cannot run.
     private func accept(
         _ step: Step, cameAt: Instant, _ state: inout State
     ) -> StageResult? {
@@ -447,7 +451,7 @@ extension StageEngine {
             step.position + step.rowCount <= cache.kvCache.capacity,
             step.isHashed || step.rows.count == step.rowCount * cache.forward.shape.rowSize * 4
         else { return .computed(step, output: nil, microseconds: 0) }
-        // It overwrites rows of rejected drafts.
+        // The step may overwrite rejected draft tokens.
         guard state.takeBack(step.request, to: step.position) else {
             return .cacheDropped(step.request)
         }
@@ -486,7 +490,7 @@ extension StageEngine {
                     cache: cache.kvCache, rowCount: part.rowCount,
                     outputRowCount: entry.nextOutputCount(part.rowCount)))
         }
-        // The one with the longest tables serves all: what they share is the same.
+        // The longest RoPE tables serve all requests, because the tables agree where they overlap.
         let forward = caches.map(\.forward).max {
             $0.positionCountMaximum < $1.positionCountMaximum
         }
@@ -517,7 +521,7 @@ extension StageEngine {
         return complete.map(answer)
     }
 
-    /// Answers all waiting steps without an output, and takes back the rows that were run of them.
+    /// Completes all waiting steps without output, and rolls back the tokens they had already run.
     private func giveUp(_ state: inout State) -> [StageResult] {
         let begun = state.queue.removeAll().map { entry in
             _ = state.takeBack(entry.step.request, to: entry.step.position)
@@ -532,8 +536,8 @@ extension StageEngine {
 }
 
 extension StageEngine.State {
-    /// The layers' arithmetic with tables for so many positions. Those for long texts take much
-    /// memory: requests share them, and they are gone with the last one.
+    /// A forward pass whose RoPE tables cover `positionCount`. Tables for long contexts are large,
+    /// so requests share them, and they are freed with the last such request.
     func forward(
         of model: Digest, _ loaded: StageEngine.LoadedLayers, positionCount: Int
     ) -> Forward {
@@ -548,7 +552,7 @@ extension StageEngine.State {
             positionCountMaximum: count)
     }
 
-    /// Memory for a new request, for which others may have to give way.
+    /// Allocates a KV cache for a new request, evicting other requests if necessary.
     mutating func openMemory(
         for party: Party, shape: ModelShape, layers: LayerRange, capacity: Int, firstCount: Int
     ) throws(KeyValueRefusal) -> RequestKVCache {
@@ -557,7 +561,7 @@ extension StageEngine.State {
                 return try pool.open(
                     shape: shape, layers: layers, capacity: capacity, firstCount: firstCount)
             } catch {
-                // Nobody gives way to what would have to give way itself.
+                // Do not evict for a request so large that it would be evicted itself.
                 guard error.neededByteCount <= pool.byteLimit / (party.isPublic ? 2 : 1),
                     let id = request(yieldingTo: party, wanting: 1)
                 else { throw error }
@@ -574,8 +578,9 @@ extension StageEngine.State {
         return (index ?? hoard(beside: party)).map { caches.keys[$0] }
     }
 
-    /// A stranger's request that has more than half of the memory while others want some. At home a
-    /// long text keeps what it has, and the owner's next prompt waits for it.
+    /// Finds an untrusted peer's request that holds more than half of the memory while others need
+    /// some. A long request from the local network keeps its memory, and the owner's next prompt
+    /// waits for it.
     private func hoard(beside party: Party) -> Int? {
         guard caches.values.contains(where: { $0.place.party.network != party.network }) else {
             return nil
@@ -589,18 +594,18 @@ extension StageEngine.State {
         queue.share(among: Set(caches.values.map(\.place.party.network)).count)
     }
 
-    /// Reserves memory for the rows of a step. Where there is too little, unused requests give
-    /// theirs, then those of a party that has more, then those that began last, be it the step's
-    /// own: earlier ones go on, and so all of them end.
+    /// Reserves memory for a step's tokens. If there is too little, it evicts idle requests first,
+    /// then those of a party that holds more, then the newest, which may be the step's own. Earlier
+    /// requests keep making progress, so every request eventually ends.
     ///
-    /// - Returns: the requests that are gone.
+    /// - Returns: the evicted requests.
     mutating func makeRoom(for step: Step) -> [RequestID] {
         let end = step.position + step.rowCount
         guard let cache = caches[step.request], end <= cache.kvCache.capacity else { return [] }
         cache.place.use(at: SystemClock.now())
         var dropped: [RequestID] = []
         while !cache.kvCache.promise(positionCount: end) {
-            // Who has several requests pays for one with another.
+            // A party with several requests evicts one of its own.
             let party = cache.place.party
             let own = caches.values.indices.filter { caches.values[$0].place.party == party }
             let places = own.count > 1 ? own : Array(caches.values.indices)
@@ -614,8 +619,8 @@ extension StageEngine.State {
         return dropped
     }
 
-    /// Drops a request's rows from `position` on. Where its layers can't go back so far, the
-    /// request loses its place, and false is returned.
+    /// Rolls a request back to `position`. If its layers cannot go back that far, evicts the
+    /// request and returns false.
     mutating func takeBack(_ id: RequestID, to position: Int) -> Bool {
         guard let cache = caches[id] else { return true }
         let end = min(cache.kvCache.positionCount, position)
@@ -634,7 +639,8 @@ extension StageEngine.State {
         return true
     }
 
-    /// Weights have turned into zeros: nothing that was computed with them leaves the engine.
+    /// Drops a model whose mapped weights have turned into zeros, along with its requests, so that
+    /// nothing computed from those weights leaves the engine.
     mutating func lose(_ model: Digest) -> [StageResult] {
         let ids = caches.keys.filter { caches[$0]?.model == model }
         for id in ids { drop(id) }

@@ -1,33 +1,34 @@
 import Pipelines
 import Primitives
 
-/// Steps that wait at a stage, and the choice of rows for the next batch.
+/// The steps waiting at a stage, and the policy that selects tokens for the next batch.
 ///
-/// Short steps come first, so that nobody's next token waits for another's long prompt; long steps
-/// are run in chunks; a step that was passed over for some batches leads the next one.
-/// Several prompters get equal shares of each batch, however many requests each of them has.
+/// Short steps go first, so that no client's next token waits for another's long prompt. Long steps
+/// run in chunks, and a step that several batches have skipped leads the next one. Clients get
+/// equal shares of each batch, however many requests each has.
 struct StepQueue: Sendable {
+    /// A waiting step and its progress.
     struct Entry: Sendable {
         var step: Step
         var group: StepGroup
-        /// Of the party that asked.
+        /// The network of the requesting party.
         var network: UInt64
-        /// By row: a hash of all rows of the request up to that one; empty if unknown.
+        /// For each token, the hash of the request's activations up to it; empty if unknown.
         var digests: [Digest] = []
-        /// Rows that are done.
+        /// The number of tokens already processed.
         var rowCount = 0
-        /// Their output.
+        /// The output of the processed tokens.
         var output: [UInt8] = []
         var microseconds: UInt64 = 0
-        /// Rows of earlier steps that have to run before its own, without an output, and their
-        /// number.
+        /// The activations and count of earlier steps' tokens that must run first, without output.
         var earlierRows: ArraySlice<UInt8> = []
         var earlierRowCount = 0
-        /// Batches that ran without it since its last part.
+        /// The number of batches that have skipped this step since it last ran.
         var passedCount = 0
 
         var leftCount: Int { step.rowCount - rowCount }
-        /// The places of these rows in the step's output, which has its last rows alone.
+        /// Maps a range of tokens to indexes in the step's output, which covers only its last
+        /// tokens.
         func outputPlace(of rows: Range<Int>) -> Range<Int> {
             let skipped = step.rowCount - step.outputCount
             return max(0, rows.lowerBound - skipped)..<max(0, rows.upperBound - skipped)
@@ -36,18 +37,18 @@ struct StepQueue: Sendable {
             earlierRowCount == 0 && step.rowCount <= Limits.shortStepRowCount
         }
 
-        /// The bytes of the rows that run next.
+        /// The activations of the next `count` tokens to run.
         func nextRows(_ count: Int, rowByteCount: Int) -> ArraySlice<UInt8> {
             guard earlierRowCount == 0 else { return earlierRows.prefix(count * rowByteCount) }
             return step.rows[rowCount * rowByteCount..<(rowCount + count) * rowByteCount]
         }
 
-        /// How many of the rows that run next have an output.
+        /// How many of the next `count` tokens produce output.
         func nextOutputCount(_ count: Int) -> Int {
             earlierRowCount > 0 ? 0 : outputPlace(of: rowCount..<rowCount + count).count
         }
 
-        /// So many rows were run.
+        /// Records that `count` tokens were run.
         mutating func advance(by count: Int, output: [UInt8]) {
             guard earlierRowCount > 0 else {
                 rowCount += count
@@ -59,19 +60,19 @@ struct StepQueue: Sendable {
         }
     }
 
-    /// Rows of one entry for the next batch.
+    /// The tokens that one entry contributes to the next batch.
     struct Part: Hashable, Sendable {
-        /// Where the entry stands in `entries`.
+        /// The entry's index in `entries`.
         var index: Int
         var rowCount: Int
-        /// Whether they are rows of earlier steps.
+        /// Whether the tokens come from earlier steps.
         var isEarlier = false
     }
 
-    /// In order of arrival.
+    /// The waiting steps, in order of arrival.
     private(set) var entries: [Entry] = []
 
-    /// Short steps of one network in a batch, and as many long ones.
+    /// The maximum number of short steps, and of long steps, per network in a batch.
     private var stepShare = Int.max
 
     mutating func add(_ step: Step, group: StepGroup, network: UInt64, digests: [Digest]) {
@@ -99,14 +100,14 @@ struct StepQueue: Sendable {
         return takeComplete()
     }
 
-    /// Removes and returns the entries whose rows are all done.
+    /// Removes and returns the entries whose tokens have all been processed.
     mutating func takeComplete() -> [Entry] {
         let complete = entries.filter { $0.leftCount == 0 }
         if !complete.isEmpty { entries.removeAll { $0.leftCount == 0 } }
         return complete
     }
 
-    /// Removes and returns the steps that came as hashes: without rows they can't be run.
+    /// Removes and returns the steps that arrived as hashes, which cannot run without activations.
     mutating func takeHashed() -> [Step] {
         let hashed = entries.filter(\.step.isHashed)
         if !hashed.isEmpty { entries.removeAll(where: \.step.isHashed) }
@@ -121,9 +122,9 @@ struct StepQueue: Sendable {
         return entries
     }
 
-    /// The parts of the next batch, all of one group and each of another request.
+    /// The parts of the next batch, all from one group and each from a different request.
     ///
-    /// - Parameter shortLimit: how many short steps it has at most.
+    /// - Parameter shortLimit: the maximum number of short steps.
     func nextBatch(shortLimit: Int = .max) -> [Part] {
         let admitted = admitted
         guard let lead = lead(among: admitted) else { return [] }
@@ -143,7 +144,7 @@ struct StepQueue: Sendable {
                             EngineSettings.batchChunkRowCount),
                         EngineSettings.batchRowCount - rowCount)
                 let next = part(index, room: room)
-                // A short step is never divided.
+                // A short step is never split.
                 guard next.rowCount > 0,
                     !isShort || next.rowCount == entry.leftCount && shortCount < shortLimit
                 else { continue }
@@ -184,7 +185,7 @@ struct StepQueue: Sendable {
         for (part, output) in zip(parts, outputs) {
             entries[part.index].advance(by: part.rowCount, output: output)
             entries[part.index].passedCount = 0
-            // Each step is charged for its share of the batch's rows.
+            // Each step is charged for its share of the batch's tokens.
             entries[part.index].microseconds +=
                 microseconds * UInt64(part.rowCount) / UInt64(rowCount)
         }
