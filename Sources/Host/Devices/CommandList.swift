@@ -1,25 +1,27 @@
 import CDevice
 import Tensors
 
-/// Commands on their way to a device. They are sent together, since each exchange with its process
-/// takes as long as a small kernel, and in turns so short that the owner's screen gets its own.
+/// Batches commands for a device. Each round trip to the device process costs as much as a small
+/// kernel, so commands are sent together, but in batches short enough to keep the owner's display
+/// responsive.
 @safe struct CommandList {
     private let process: DeviceProcess
     private let pool: any ParallelFor
     private var count = 0
-    /// Of the shared area.
+    /// The bytes of the shared memory area in use.
     private var byteCount = 0
     private var seconds = 0.0
-    /// Who waits for bytes from the device, and where in the area they will be.
+    /// The callbacks that wait for data from the device, each with its offset in the shared area.
     private var readers: [(place: Int, take: (UnsafeRawPointer) -> Void)] = unsafe []
 
-    /// - Parameter pool: says when the work is abandoned.
+    /// - Parameter pool: signals when the work is abandoned.
     init(_ process: DeviceProcess, pool: any ParallelFor) {
         self.process = process
         self.pool = pool
     }
 
-    /// Bytes that `fill` writes go to `offset` in a slot; no more than the area holds.
+    /// Uploads the bytes that `fill` writes to `offset` in a slot. They must fit in the shared
+    /// area.
     mutating func write(
         byteCount: Int, to slot: Int = 0, at offset: Int, fill: (UnsafeMutableRawPointer) -> Void
     ) throws(DeviceError) {
@@ -27,7 +29,8 @@ import Tensors
         unsafe fill(process.area + place)
     }
 
-    /// `take` gets bytes of the rows, once the commands so far have run.
+    /// Downloads bytes from working memory, and passes them to `take` once earlier commands have
+    /// run.
     mutating func read(
         byteCount: Int, at offset: Int, take: @escaping (UnsafeRawPointer) -> Void
     ) throws(DeviceError) {
@@ -35,12 +38,12 @@ import Tensors
         unsafe readers.append((place, take))
     }
 
-    /// A kernel, for `width` by `height` items at least.
+    /// Launches a kernel on at least `width` by `height` work-items.
     ///
     /// - Parameters:
-    ///   - numbers: as its text in `CDevice/kernels` lists them.
-    ///   - together: items of a group.
-    ///   - seconds: what it is expected to take.
+    ///   - numbers: the arguments, as listed in the kernel's source in `CDevice/kernels`.
+    ///   - together: the work-group size.
+    ///   - seconds: the expected run time.
     mutating func launch(
         _ kernel: Int, slots: (Int, Int) = (0, 0), _ numbers: [Int], width: Int, height: Int = 1,
         together: Int = 64, seconds: Double = 0
@@ -60,7 +63,7 @@ import Tensors
         add(command)
     }
 
-    /// Runs what has gathered.
+    /// Runs the queued commands.
     mutating func flush() throws(DeviceError) {
         guard !pool.isAbandoned else { throw .abandoned }
         guard count > 0 else { return }
@@ -95,7 +98,7 @@ import Tensors
     }
 
     private mutating func add(_ command: bored_device_command) {
-        // `makeRoom` has seen to it that there is a place.
+        // `makeRoom` has ensured that there is a free entry.
         unsafe process.commands[count] = command
         count += 1
     }

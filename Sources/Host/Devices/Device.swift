@@ -4,15 +4,16 @@ import Primitives
 import Synchronization
 public import Tensors
 
-/// What a device can do at most.
+/// A device's measured peak memory bandwidth and arithmetic throughput.
 public struct DeviceLimits: Hashable, Sendable {
     public let bytesPerSecond: Double
     public let multiplyAddsPerSecond: Double
 }
 
-/// An OpenCL device that computes layers. All that it has are copies, so when it crashes or hangs
-/// the processor does the same work, and no text is lost.
+/// An OpenCL device that computes layers. It holds only copies of weights and caches, so if it
+/// crashes or hangs, the CPU takes over and no request is lost.
 public final class Device: ComputeDevice {
+    /// The device process and its memory, locked for as long as work runs.
     private struct State {
         /// Nil after a failure, until `restartAt`.
         var process: DeviceProcess?
@@ -23,7 +24,7 @@ public final class Device: ComputeDevice {
         var pause = DeviceSettings.restartPauses.lowerBound
     }
 
-    /// What other threads read and tell, without waiting for the work.
+    /// State that other threads read and write without waiting for the running work.
     private struct Shared {
         var workedAt = Instant.origin
         var isPaused = false
@@ -36,15 +37,16 @@ public final class Device: ComputeDevice {
     public let description: DeviceDescription
     private let state = Mutex(State())
     private let shared = Mutex(Shared())
-    /// Nil while it is tried.
+    /// The self-test results; nil while the self-test runs.
     private let trial = Mutex<DeviceSelfTest?>(nil)
     private let takesAll: Bool
     private let level: KernelLevel
     private let warn: @Sendable (String) -> Void
 
-    /// Starts a device, and throws unless it proves to compute the processor's bits.
+    /// Starts a device. Throws unless the self-test shows its results to be bit-identical to the
+    /// CPU's.
     ///
-    /// - Parameter takesAll: also the work at which the processor is quicker.
+    /// - Parameter takesAll: also offloads work at which the CPU is faster.
     public init(
         _ description: DeviceDescription, byteLimit: Int, takesAll: Bool, beside level: KernelLevel,
         pool: some ParallelFor, warn: @escaping @Sendable (String) -> Void
@@ -56,7 +58,7 @@ public final class Device: ComputeDevice {
                 program: description.program, number: description.number)
             do throws(DeviceError) { try process.run(.init(bored_device_prepare)) } catch {
                 throw DeviceError(
-                    "\(error) at its start \(process.text)".trimmingSpaces.description)
+                    "\(error) during startup \(process.text)".trimmingSpaces.description)
             }
             (state.process, state.isPrepared) = (process, true)
         }
@@ -72,21 +74,21 @@ public final class Device: ComputeDevice {
     }
 
     public var speeds: [DeviceSpeed] { trial.withLock { $0?.speeds ?? [] } }
-    /// Single products and whole blocks that it has computed.
+    /// The number of individual matmuls and of whole blocks that the device has computed.
     public var productCount: Int { shared.withLock { $0.productCount } }
     public var blockCount: Int { shared.withLock { $0.blockCount } }
-    /// Of the weights and caches that it has.
+    /// The size of the weights and KV caches on the device.
     public var byteCount: Int { shared.withLock { $0.byteCount } }
     public var processID: Int32? { state.withLock { $0.process?.id } }
     var workedAt: Instant { shared.withLock { $0.workedAt } }
 
-    /// Meanwhile it leaves all work to the processor.
+    /// While set, the device leaves all work to the CPU.
     var isPaused: Bool {
         get { shared.withLock { $0.isPaused } }
         set { shared.withLock { $0.isPaused = newValue } }
     }
 
-    /// Keeps no more than so many bytes, from now or from the end of its present work on.
+    /// Limits the device's memory use, immediately or once its current work ends.
     func limitMemory(to byteLimit: Int) {
         shared.withLock { $0.wantedByteLimit = byteLimit }
         state.withLockIfAvailable { state in attempt(&state) { _, _ in } }
@@ -130,7 +132,8 @@ public final class Device: ComputeDevice {
         }
     }
 
-    /// Measures what no kernel can surpass: some seconds on a processor, less on a card.
+    /// Measures the peak rates that no kernel can exceed. Takes a few seconds on a CPU device, less
+    /// on a GPU.
     public func probe() throws(DeviceError) -> DeviceLimits {
         let (byteCount, itemCount) = (description.isGraphicsCard ? 512 << 20 : 128 << 20, 1 << 18)
         let roundCount = description.isGraphicsCard ? 1_024 : 32
@@ -153,18 +156,19 @@ public final class Device: ComputeDevice {
             }
             return 1
         }
-        guard seconds.allSatisfy(\.isFinite) else { throw DeviceError("has failed in a probe") }
+        guard seconds.allSatisfy(\.isFinite) else { throw DeviceError("failed during a benchmark") }
         return DeviceLimits(
             bytesPerSecond: Double(byteCount) / seconds[0],
             multiplyAddsPerSecond: Double(64 * roundCount * itemCount) / seconds[1])
     }
 
-    /// How much `body` has done; 0 where the device can't work now, or has failed at it.
+    /// Runs `body` on the device and returns the amount of work done; 0 if the device is
+    /// unavailable or fails.
     private func work(
         _ pool: any ParallelFor, _ body: (inout State, DeviceWork) throws(DeviceError) -> Int
     ) -> Int {
         guard !isPaused else { return 0 }
-        // Nobody waits for another thread's work.
+        // Never wait for another thread's work.
         return state.withLockIfAvailable { state in
             var count = 0
             attempt(&state, mayStart: true) { state, process throws(DeviceError) in
@@ -177,7 +181,7 @@ public final class Device: ComputeDevice {
         } ?? 0
     }
 
-    /// Calls `body` where the device is ready, and lets it rest where that fails.
+    /// Calls `body` if the device is ready, and takes the device offline for a while on failure.
     private func attempt(
         _ state: inout State, mayStart: Bool = false,
         _ body: (inout State, DeviceProcess) throws(DeviceError) -> Void
@@ -195,7 +199,7 @@ public final class Device: ComputeDevice {
         shared.withLock { $0.byteCount = byteCount }
     }
 
-    /// Nil while the device rests or compiles its kernels; that is not waited for.
+    /// The device process; nil while it is offline or compiling its kernels. Does not wait.
     private func ready(_ state: inout State) throws(DeviceError) -> DeviceProcess? {
         if state.process == nil, state.restartAt <= SystemClock.now() {
             state.process = try DeviceProcess(
@@ -211,7 +215,8 @@ public final class Device: ComputeDevice {
 
     private func rest(_ state: inout State, after error: DeviceError) {
         warn(
-            "\(description.name) \(error): the processor computes for \(Int(state.pause.seconds)) s"
+            "\(description.name) \(error): falling back to the CPU for "
+                + "\(Int(state.pause.seconds)) s"
         )
         (state.process, state.isPrepared) = (nil, false)
         state.memory = DeviceMemory(byteLimit: state.byteLimit)

@@ -1,18 +1,20 @@
 import CDevice
 import Tensors
 
-/// Blocks of layers on a device: first it takes as many as it has room for, then their operations
-/// become commands. The rows cross the bus once each way, and so do new keys and values.
+/// Runs blocks of layers on a device. It first admits as many blocks as fit in device memory, then
+/// translates their operations into commands. Activations cross the bus once in each direction, as
+/// do new keys and values.
 struct DeviceBlocks {
     private let work: DeviceWork
     private let step: DeviceStep
-    /// Rounds what comes back for the processor's caches.
+    /// The SIMD target that rounds the returned keys and values for the CPU's KV caches.
     private let level: KernelLevel
     private var operations: [DeviceOperation] = []
-    /// What the operations use, in the order in which they do.
+    /// The memory slots that the operations use, in order of use.
     private var slots: [Int] = []
     private var capacities: [Int] = []
-    /// Floats of each buffer; then of rounded rows, of angles, and of a scratch for attention.
+    /// The size in floats of each buffer, followed by those of the quantized activations, the RoPE
+    /// angles and the attention scratch space.
     private var sizes = Array(repeating: 0, count: DeviceRows.Buffer.allCases.count + 3)
     private var places: [Int] = []
     private(set) var count = 0
@@ -27,9 +29,9 @@ struct DeviceBlocks {
         sizes[DeviceRows.Buffer.hidden.rawValue] = step.rowCount * step.width
     }
 
-    // MARK: taking blocks
+    // MARK: admitting blocks
 
-    /// False where the device has no room for it; nothing more may be added then.
+    /// Admits a block. Returns false if it does not fit, after which no more may be added.
     mutating func add(
         _ block: [DeviceOperation], _ memory: inout DeviceMemory
     ) throws(DeviceError) -> Bool {
@@ -98,15 +100,15 @@ struct DeviceBlocks {
         sizes[buffer] = max(sizes[buffer], count)
     }
 
-    // MARK: running them
+    // MARK: running blocks
 
-    /// The step's rows change only where all has gone well.
+    /// Runs the admitted blocks. The step's activations change only on success.
     mutating func run(_ memory: inout DeviceMemory) throws(DeviceError) {
         places = sizes.reduce(into: [0]) { $0.append($0[$0.count - 1] + ($1 + 63) / 64 * 64) }
         try memory.reserveWork(byteCount: 4 * places[sizes.count], in: work.process)
         var commands = CommandList(work.process, pool: work.pool)
         let (step, byteCount) = (step, 4 * step.rowCount * step.width)
-        // The buffer `hidden` comes first, and the step has as many bytes.
+        // The `hidden` buffer is at offset 0 and has the same size as the step's activations.
         unsafe try commands.write(byteCount: byteCount, at: 0) {
             unsafe $0.copyMemory(from: step.rows, byteCount: byteCount)
         }
@@ -122,7 +124,7 @@ struct DeviceBlocks {
         }
     }
 
-    /// A kernel's two numbers for rows: their place and their stride.
+    /// The two kernel arguments that locate a buffer's rows: offset and stride.
     private func numbers(_ rows: DeviceRows, from row: Int = 0) -> [Int] {
         [places[rows.buffer.rawValue] + rows.offset + row * rows.stride, rows.stride]
     }
@@ -163,7 +165,7 @@ struct DeviceBlocks {
                 bored_device_activate, numbers(rows) + numbers(results) + own, width: rows.width,
                 height: height)
         case .rotate(let rows, let headSize, let wanted, let style):
-            // Most layers turn by the same ones.
+            // Most layers use the same RoPE angles, so upload them only when they change.
             if wanted != angles {
                 angles = wanted
                 unsafe try commands.write(byteCount: 4 * wanted.count, at: 4 * places[Self.angles])
@@ -223,7 +225,7 @@ struct DeviceBlocks {
         unsafe try commands.read(byteCount: 4 * count, at: 4 * numbers(new)[0]) { [level] area in
             for part in attention.parts {
                 for row in part.rows {
-                    // Within what was read.
+                    // In bounds: the row lies within the downloaded bytes.
                     let keys = unsafe area.assumingMemoryBound(to: Float.self) + row * new.stride
                     unsafe part.cache.write(
                         row: row - part.rows.lowerBound, keys: keys, values: keys + new.width / 2,
@@ -233,8 +235,8 @@ struct DeviceBlocks {
         }
     }
 
-    /// Brings the copy the positions that the cache got elsewhere: from the processor, from
-    /// another request, or from another node.
+    /// Uploads the positions that the mirror lacks because they were computed elsewhere: on the
+    /// CPU, by another request or on another node.
     private func catchUp(
         _ cache: CacheLayer, _ copy: (slot: Int, capacity: Int), _ commands: inout CommandList
     ) throws(DeviceError) {
@@ -245,7 +247,7 @@ struct DeviceBlocks {
             unsafe try commands.write(
                 byteCount: 4 * positions.count * width, at: 4 * places[Self.scratch]
             ) { area in
-                // A position has `width` numbers.
+                // Each position has `width` values.
                 var next = unsafe area.assumingMemoryBound(to: Float.self)
                 for position in positions {
                     unsafe cache.visit(position) { half in
@@ -269,7 +271,8 @@ struct DeviceBlocks {
             width: heads.count * heads.keySize, height: positions.count)
     }
 
-    /// So many heads at a time that their scores fit the scratch, and the command is short.
+    /// Launches attention for only as many heads at a time as keeps their scores within the scratch
+    /// space and each command short.
     private func attend(
         _ attention: DeviceAttention, _ part: DeviceAttention.Part, slots: (Int, Int),
         _ capacity: Int, _ commands: inout CommandList

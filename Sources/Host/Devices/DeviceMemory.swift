@@ -1,15 +1,17 @@
 import CDevice
 import Tensors
 
-/// The weights and caches that a device has. Each goes there at its first use, and stays as long as
-/// its owner lives; what finds no room is left to the processor.
+/// Tracks the weights and KV caches resident on a device. Each is uploaded on first use and stays
+/// as long as its owner lives. Whatever does not fit is left to the CPU.
 struct DeviceMemory {
+    /// Identifies weights or a KV cache by their address in host memory.
     private struct Place: Hashable {
         let address: Int
-        /// Of weights; 0 for a cache, which grows.
+        /// The size of the weights; 0 for a KV cache, whose size changes.
         let byteCount: Int
     }
 
+    /// An allocation on the device, with a weak reference to its owner on the host.
     private struct Resident {
         let slot: Int
         let byteCount: Int
@@ -19,16 +21,18 @@ struct DeviceMemory {
     private(set) var byteLimit: Int
     private(set) var byteCount = 0
     private var weightByteCount = 0
-    /// Of slot 0. As the processor's buffers of a batch, it comes on top of the limit.
+    /// The size of the working memory in slot 0. Like the CPU's batch buffers, it does not count
+    /// toward the limit.
     private var workByteCount = 0
     private var residents: [Place: Resident] = [:]
     private var freeSlots: [Int] = []
-    /// Set when something found no room, until the next sweep: looking for more is not free.
+    /// Set when an allocation did not fit, until the next sweep. It avoids repeating a costly
+    /// sweep.
     private var isCrowded = false
 
     init(byteLimit: Int) { self.byteLimit = byteLimit }
 
-    /// Nil where there is no room.
+    /// The slot that holds a matrix, uploading it if needed; nil if there is no room.
     mutating func slot(of matrix: PanelMatrix, _ work: DeviceWork) throws(DeviceError) -> Int? {
         unsafe try slot(
             at: matrix.base, byteCount: matrix.panelCount * matrix.panelByteCount, of: matrix.bytes,
@@ -39,7 +43,8 @@ struct DeviceMemory {
         unsafe try slot(at: vector.base, byteCount: 4 * vector.count, of: vector.bytes, work)
     }
 
-    /// The copy of a cache, with room for so many positions. One that has to grow begins empty.
+    /// The slot of a KV cache's mirror, with room for `positionCount` positions. A mirror that has
+    /// to grow starts out empty.
     mutating func slot(
         of cache: CacheLayer, positionCount: Int, _ work: DeviceWork
     ) throws(DeviceError) -> (slot: Int, capacity: Int)? {
@@ -52,7 +57,7 @@ struct DeviceMemory {
             return (known.slot, known.byteCount / positionByteCount)
         }
         mirror.positionCount = 0
-        // Half as much again, in whole blocks of keys.
+        // Allocate 50% extra, rounded up to whole blocks of keys.
         let width = PanelMatrix.panelWidth
         let wanted = max(DeviceSettings.firstPositionCount, positionCount * 3 / 2)
         let capacity = min(cache.capacity, (wanted + width - 1) / width * width)
@@ -76,7 +81,8 @@ struct DeviceMemory {
         try process.run(.init(bored_device_allocate))
     }
 
-    /// Sets another limit. Where more is there, the latest go first: the first layers stay whole.
+    /// Changes the memory limit. Any excess is evicted newest first, so the first layers stay
+    /// whole.
     mutating func limit(to byteLimit: Int, in process: DeviceProcess) throws(DeviceError) {
         (self.byteLimit, isCrowded) = (max(0, byteLimit), false)
         for (place, _) in residents.sorted(by: { $0.value.slot > $1.value.slot })
@@ -99,7 +105,7 @@ struct DeviceMemory {
             for offset in stride(from: 0, to: byteCount, by: DeviceSettings.copyByteCount) {
                 let size = min(DeviceSettings.copyByteCount, byteCount - offset)
                 unsafe try commands.write(byteCount: size, to: slot, at: offset) {
-                    // Inside the weights.
+                    // In bounds: the range lies within the weights.
                     unsafe $0.copyMemory(from: base + offset, byteCount: size)
                 }
             }
@@ -109,7 +115,7 @@ struct DeviceMemory {
             guard error.status != nil || error == .abandoned else { throw error }
             try remove(place, in: work.process)
             guard error != .abandoned else { throw error }
-            // Some drivers say only now that other programs have the rest of the memory.
+            // Some drivers report only on the first write that other programs hold the memory.
             byteLimit = self.byteCount
             return nil
         }
@@ -140,7 +146,7 @@ struct DeviceMemory {
         return slot
     }
 
-    /// Weights leave an eighth to caches.
+    /// Whether an allocation fits. Weights must leave an eighth of the limit for KV caches.
     private func hasRoom(for place: Place, _ size: Int) -> Bool {
         byteCount + size <= byteLimit && residents.count + 1 < bored_device_slot_count
             && (place.byteCount == 0 || weightByteCount + size <= byteLimit - byteLimit / 8)

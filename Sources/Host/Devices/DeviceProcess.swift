@@ -3,13 +3,13 @@ import Glibc
 import Platform
 import Primitives
 
-/// Why a device is not used, as the end of a sentence about it.
+/// The reason a device is unusable, phrased to follow the device's name in a sentence.
 public struct DeviceError: Error, Hashable, Sendable, CustomStringConvertible {
     public let description: String
-    /// OpenCL's, where the device has answered.
+    /// The OpenCL status code, if the device returned one.
     var status: Int32?
 
-    /// The owner is back: no fault of the device.
+    /// The work was abandoned because the owner is back. This is not a device failure.
     static let abandoned = DeviceError("was told to stop")
 
     init(_ description: String, status: Int32? = nil) {
@@ -18,17 +18,17 @@ public struct DeviceError: Error, Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// An OpenCL device of this machine.
+/// The name and properties of one of this machine's OpenCL devices.
 public struct DeviceDescription: Hashable, Sendable {
-    /// The `bored` that is started for it.
+    /// The path of the `bored` executable that is launched as the device process.
     let program: String
     public let number: Int
     public let name: String
     public let memoryByteCount: Int
-    /// Otherwise it is the processor in another guise, or an accelerator.
+    /// False for a CPU exposed through OpenCL, or for an accelerator.
     public let isGraphicsCard: Bool
 
-    /// None where there is no libOpenCL, or no driver that answers.
+    /// Enumerates the devices; empty if libOpenCL is missing or no driver responds.
     public static func all(program: String) -> [DeviceDescription] {
         var found: [DeviceDescription] = []
         while found.count < DeviceSettings.deviceCount,
@@ -44,12 +44,12 @@ public struct DeviceDescription: Hashable, Sendable {
         return found
     }
 
-    /// What the process of a device does; its exit code.
+    /// The main function of a device process. Returns its exit code.
     public static func serve(number: Int) -> Int32 { bored_device_serve(Int32(number)) }
 }
 
-/// The process that speaks to one device. It ends with this object, which its owner keeps behind
-/// a lock.
+/// The child process that drives one device. It exits when this object is released. Callers must
+/// guard the object with a lock.
 @safe final class DeviceProcess: @unchecked Sendable {
     static let areaByteCount = Int(bored_device_area_size)
 
@@ -58,9 +58,9 @@ public struct DeviceDescription: Hashable, Sendable {
 
     init(program: String, number: Int) throws(DeviceError) {
         var started = unsafe bored_device()
-        // The structure is this object's own, here and below.
+        // Here and below, the structure belongs to this object.
         guard unsafe bored_device_start(program, Int32(number), &started) == 0 else {
-            throw DeviceError("gets no process (error \(errno))")
+            throw DeviceError("could not be started (errno \(errno))")
         }
         unsafe device = started
     }
@@ -68,11 +68,11 @@ public struct DeviceDescription: Hashable, Sendable {
     deinit { unsafe bored_device_end(&device) }
 
     var id: Int32 { unsafe device.process }
-    /// What goes to the device and what has come back, and the commands for it.
+    /// The shared memory for data to and from the device, and the command buffer.
     var area: UnsafeMutableRawPointer { unsafe UnsafeMutableRawPointer(device.area) }
     var commands: UnsafeMutablePointer<bored_device_command> { unsafe device.commands }
 
-    /// The first line of what has come back.
+    /// The first line of text that the device process wrote to the shared area.
     var text: String {
         let bytes = unsafe Array(UnsafeRawBufferPointer(start: area, count: 256))
         return String(String(decoding: bytes.prefix { $0 >= 32 }, as: UTF8.self).trimmingSpaces)
@@ -80,17 +80,17 @@ public struct DeviceDescription: Hashable, Sendable {
 
     func send(_ order: bored_device_order) throws(DeviceError) {
         guard unsafe bored_device_send(&device, order) == 0 else {
-            throw DeviceError("has crashed")
+            throw DeviceError("crashed")
         }
     }
 
-    /// Nil where it has not come yet.
+    /// Waits for a reply; nil if none arrives in time.
     func reply(withinMilliseconds time: Int32) throws(DeviceError) -> bored_device_reply? {
         var reply = bored_device_reply()
         let count = unsafe bored_device_wait(&device, time, &reply)
-        guard count >= 0 else { throw DeviceError("has crashed") }
+        guard count >= 0 else { throw DeviceError("crashed") }
         guard reply.status == 0 else {
-            throw DeviceError("answers with OpenCL's error \(reply.status)", status: reply.status)
+            throw DeviceError("returned OpenCL error \(reply.status)", status: reply.status)
         }
         return count > 0 ? reply : nil
     }
@@ -106,7 +106,7 @@ public struct DeviceDescription: Hashable, Sendable {
                 return reply
             }
         } while SystemClock.now() < end && !isAbandoned()
-        throw DeviceError("does not answer")
+        throw DeviceError("is not responding")
     }
 }
 

@@ -2,8 +2,8 @@ import Primitives
 import Tensors
 import Transformers
 
-/// The part of a device's self-test that is no product: functions, norms and attention, each
-/// against the processor, to the bit.
+/// The part of a device's self-test that covers everything but matmuls. It checks that activation
+/// functions, norms and attention are bit-identical to the CPU.
 struct DeviceProof {
     let device: Device
     let level: KernelLevel
@@ -14,7 +14,8 @@ struct DeviceProof {
         try checkLayers()
     }
 
-    /// Rows of each size from subnormal to huge: divisions and roots round differently there.
+    /// Tests magnitudes from subnormal to huge, where division and square roots may round
+    /// differently.
     private func checkFunctions() throws(DeviceError) {
         let (rowCount, width) = (100, 200)
         var random = SeededRandom(seed: 2)
@@ -49,7 +50,7 @@ struct DeviceProof {
         try compare(.norm(rows, to: rows, weight: weight, bias: bias, epsilon: 1e-5), "norms")
     }
 
-    /// Two small layers that have most of what attention can have: a prompt, then a token.
+    /// Runs a prompt and then one token through two small layers that use most attention features.
     private func checkLayers() throws(DeviceError) {
         var attention = ModelShape.Attention(headCount: 4, keyValueHeadCount: 2, headSize: 16)
         (attention.softCap, attention.normsHeads, attention.hasInputBias) = (2, true, true)
@@ -77,9 +78,9 @@ struct DeviceProof {
     private func require(
         _ hasRun: Bool, _ results: [Float], _ expected: [Float], in what: String
     ) throws(DeviceError) {
-        guard hasRun else { throw DeviceError("has failed in its self-test") }
+        guard hasRun else { throw DeviceError("failed its self-test") }
         guard results.map(\.bitPattern) == expected.map(\.bitPattern) else {
-            throw DeviceError("computes other bits than the processor in \(what)")
+            throw DeviceError("is not bit-identical to the CPU in \(what)")
         }
     }
 }

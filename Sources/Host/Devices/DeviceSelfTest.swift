@@ -2,7 +2,7 @@ import Platform
 import Primitives
 public import Tensors
 
-/// Multiply-adds in a second, for one kind of product.
+/// The multiply-adds per second of the device and the CPU for one kind of matmul.
 public struct DeviceSpeed: Hashable, Sendable {
     public let format: WeightFormat
     public let rowCount: Int
@@ -10,16 +10,18 @@ public struct DeviceSpeed: Hashable, Sendable {
     public let processor: Double
 }
 
-/// What a device shows at its start: that every kernel gives the processor's bits, and how fast.
+/// A device's startup test. It checks that every kernel is bit-identical to the CPU, and measures
+/// speeds to decide which work to offload.
 struct DeviceSelfTest: Sendable {
-    /// For Float16 and for 4 bits: a single row, then a prompt's rows.
+    /// The speeds for Float16 and then 4-bit weights, each for a single token and then for a
+    /// prompt.
     private(set) var speeds: [DeviceSpeed] = []
-    /// What the smallest product takes.
+    /// The duration of the smallest matmul, taken as the fixed cost of using the device.
     private var overheadSeconds = Double.infinity
 
     init(of device: Device, beside level: KernelLevel, pool: some ParallelFor) throws(DeviceError) {
         var random = SeededRandom(seed: 1)
-        /// Seconds on the device and on the processor, the best of some tries.
+        /// Compares the results, and returns the best time in seconds on the device and on the CPU.
         func compare(
             _ matrix: PanelMatrix, rowCount: Int, scale: Float = 1
         ) throws(DeviceError) -> [Double] {
@@ -37,24 +39,24 @@ struct DeviceSelfTest: Sendable {
                 results.insert(y.array().map(\.bitPattern))
             }
             guard device.productCount == before + 2 else {
-                throw DeviceError("has failed in its self-test")
+                throw DeviceError("failed its self-test")
             }
             guard results.count == 1 else {
                 let what = scale < 1 ? "very small numbers" : "\(matrix.format.name) weights"
-                throw DeviceError("computes other bits than the processor with \(what)")
+                throw DeviceError("is not bit-identical to the CPU with \(what)")
             }
             return seconds
         }
         for format in WeightFormat.allCases {
             let matrix = PanelMatrix.random(format, outputCount: 70, inputCount: 768)
-            // Some cards take subnormal numbers for zero.
+            // Some GPUs flush subnormal numbers to zero.
             for (rowCount, scale): (Int, Float) in [(1, 1), (11, 1), (1, 0x1p-99), (3, 0x1p-130)] {
                 overheadSeconds = min(
                     overheadSeconds, try compare(matrix, rowCount: rowCount, scale: scale)[0])
             }
         }
         try DeviceProof(device: device, level: level, pool: pool).check()
-        // A card is only busy with thousands of outputs.
+        // It takes thousands of outputs to saturate a GPU.
         let outputCount = device.description.isGraphicsCard ? 8_192 : 512
         for format in [WeightFormat.float16, .q4K] {
             let matrix = PanelMatrix.random(format, outputCount: outputCount, inputCount: 4_096)
@@ -69,14 +71,15 @@ struct DeviceSelfTest: Sendable {
         }
     }
 
-    /// A product takes as long as its weights need to be read, or its arithmetic.
+    /// Estimates a matmul's duration as the longer of reading its weights and doing its arithmetic.
     func seconds(_ speed: (DeviceSpeed) -> Double, _ matrix: PanelMatrix, rowCount: Int) -> Double {
         let first = matrix.format == .float16 ? 0 : 2
         return Double(matrix.outputCount * matrix.inputCount)
             * max(1 / speed(speeds[first]), Double(rowCount) / speed(speeds[first + 1]))
     }
 
-    /// Attention reads each half for one multiply-add, as a single row's product does.
+    /// Estimates attention's duration. Like a single-token matmul, it does one multiply-add per
+    /// Float16 read.
     func attentionSeconds(work: Int) -> Double { Double(work) / speeds[0].device }
 
     func isQuicker(at matrices: [PanelMatrix], rowCount: Int) -> Bool {
@@ -89,14 +92,14 @@ struct DeviceSelfTest: Sendable {
 }
 
 extension PanelMatrix {
-    /// Any bits, but for scales: those are finite and below 2.
+    /// A matrix of random bits, except that its scales are finite and below 2.
     public static func random(_ format: WeightFormat, outputCount: Int, inputCount: Int)
         -> PanelMatrix
     {
         var random = SeededRandom(seed: UInt64(outputCount))
         let byteCount = outputCount * format.rowByteCount(inputCount: inputCount)
         var rows = (0..<byteCount).map { _ in UInt8(truncatingIfNeeded: random.next()) }
-        // The bytes of a block that have the highest bit of an exponent.
+        // The offsets of the bytes in a block that hold the top bit of an exponent.
         let (places, mask): ([Int], UInt8) =
             switch format {
             case .float16, .q8, .q4: ([1], 0xBF)

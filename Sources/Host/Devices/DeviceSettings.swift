@@ -1,34 +1,40 @@
 import Primitives
 
-/// The paces of work on a device.
+/// Timing and sizing constants for work on a device.
 enum DeviceSettings {
-    /// One command takes about so long at most, so that the owner's screen never stutters.
+    /// The approximate upper limit on a command's duration, so that the owner's display never
+    /// stutters.
     static let commandSeconds = 0.004
-    /// What a small kernel and a copy are taken to cost, and the bytes of weights in one copy.
+    /// The assumed cost of a small kernel, the assumed bus bandwidth, and the size of one weight
+    /// upload.
     static let launchSeconds = 0.000_01
     static let busBytesPerSecond = 4e9
     static let copyByteCount = 4 << 20
-    /// Positions that the copy of a cache has room for at first.
+    /// The initial capacity of a KV cache's mirror, in positions.
     static let firstPositionCount = 256
-    /// Floats for the scores of attention, and for keys and values on their way to a copy.
+    /// The size in floats of the scratch space for attention scores and for uploading keys and
+    /// values.
     static let attentionScratchCount = 1 << 21
-    /// How often a card's sensors are read.
+    /// How often a GPU's sensors are read.
     static let sensorInterval = Interval.milliseconds(200)
-    /// A card's load is a mean over a second at most, and is read a moment later. So after this
-    /// time without work it has nothing of the device's own; one that is busy pauses so often.
+    /// A GPU reports its load averaged over up to a second, and slightly late. After `quietTime`
+    /// without work, the load therefore includes none of the node's own. A busy device pauses every
+    /// `quietInterval` to take such a reading.
     static let quietTime = Interval.milliseconds(1_300)
     static let quietInterval = Interval.seconds(20)
-    /// Memory that the owner has needed is left alone for so long.
+    /// How long to wait before reclaiming GPU memory that was released for the owner.
     static let yieldTime = Interval.minutes(1)
-    /// A device that says nothing for so long hangs: while it compiles or is tried, and at work.
+    /// How long a silent device is given before it counts as hung: during compilation and the
+    /// self-test, and during normal work.
     static let startPatience = Interval.seconds(120)
     static let workPatience = Interval.seconds(5)
-    /// How often a wait looks whether the owner is back; a device that is still busy then is ended.
+    /// How often a wait checks whether the owner is back. A device that is still busy then is
+    /// killed.
     static let lookMilliseconds: Int32 = 50
-    /// The pause before a device is started again, doubled each time.
+    /// The range of the delay before a failed device is restarted, which doubles each time.
     static let restartPauses = Interval.seconds(1)...Interval.minutes(10)
-    /// Devices that are looked at.
+    /// The maximum number of devices to enumerate.
     static let deviceCount = 16
-    /// Rows of the product that stands for a prompt's.
+    /// The number of tokens in the matmul that represents prompt processing.
     static let promptRowCount = 32
 }

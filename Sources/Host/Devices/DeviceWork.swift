@@ -2,23 +2,23 @@ import CDevice
 import Primitives
 import Tensors
 
-/// One call's work on a device: what it needs, and how a matrix product is cut into commands.
+/// The context for one call's work on a device. It also splits matmuls into commands.
 struct DeviceWork {
     let process: DeviceProcess
     let pool: any ParallelFor
-    /// Nil while the device is tried.
+    /// The self-test results; nil while the self-test runs.
     let trial: DeviceSelfTest?
 
-    /// Rows in the device's working memory, counted in floats.
+    /// The location of activations in the device's working memory, in floats.
     struct Rows {
         var place: Int
         var stride: Int
     }
 
-    /// Of a row that is rounded to 8 bits: 48 bytes for each 32 numbers.
+    /// The size in floats of a row quantized to 8 bits: 48 bytes per 32 values.
     static func roundedWidth(of width: Int) -> Int { width / 32 * 12 }
 
-    /// Rows that are on the device, as floats or rounded, times a matrix.
+    /// Multiplies a matrix by activations that are already on the device, as floats or quantized.
     func multiply(
         _ matrix: PanelMatrix, in slot: Int, by rows: Rows, rowCount: Int, to results: Rows,
         _ commands: inout CommandList
@@ -41,8 +41,8 @@ struct DeviceWork {
         }
     }
 
-    /// A product whose rows come from the processor, and whose results go back. False where the
-    /// device has no room for it.
+    /// Runs one matmul: uploads its inputs from the CPU and downloads the results. Returns false if
+    /// the device has no room for it.
     func run(_ product: DeviceProduct, _ memory: inout DeviceMemory) throws(DeviceError) -> Bool {
         let (matrix, size) = (product.matrix, product.rowByteCount)
         let resultSize = 4 * matrix.outputCount
@@ -54,7 +54,7 @@ struct DeviceWork {
         var commands = CommandList(process, pool: pool)
         for first in stride(from: 0, to: product.rowCount, by: step) {
             let count = min(step, product.rowCount - first)
-            // As many bytes as were asked for, here and below.
+            // Here and below, the copies cover exactly the requested byte count.
             unsafe try commands.write(byteCount: count * size, at: 0) { area in
                 for row in 0..<count {
                     unsafe (area + row * size).copyMemory(

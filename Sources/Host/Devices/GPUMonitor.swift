@@ -3,22 +3,24 @@ public import Primitives
 public import Sensors
 import Synchronization
 
-/// Tells a node's presence what its owner does with the graphics cards, and takes the device out of
-/// their way.
+/// Reports the owner's GPU use to idle detection, and makes the device yield compute time and
+/// memory to the owner.
 ///
-/// A card tells how busy it is, and not for whom. So its load counts only while the device has had
-/// no work for a moment, and one that works all the time is made to pause now and then.
+/// A GPU reports its load but not which program causes it. The load therefore counts only once the
+/// device has had no work for a moment, and a device that is always busy is paused periodically.
 public final class GPUMonitor: GPUSensor {
+    /// The latest readings and the times of the last adjustments.
     private struct State {
-        /// Asks NVIDIA's library, which can hang as any driver; nil where there is none.
+        /// The process that queries NVML, which can hang like any driver; nil if NVML is
+        /// unavailable.
         var process: DeviceProcess?
         var nvidia: GPUReading?
-        /// The last load that was surely the owner's, and when it was read.
+        /// The last load known to be the owner's alone, and when it was read.
         var ownerPercent: Int?
         var lookedAt: Instant?
         var readAt = Instant.origin
         var reading: GPUReading?
-        /// When the device's memory was last fitted to what the owner needs.
+        /// When the device's memory limit was last adjusted to the owner's needs.
         var yieldedAt: Instant?
     }
 
@@ -27,7 +29,7 @@ public final class GPUMonitor: GPUSensor {
     private let loadPercentMaximum: Int?
     private let state = Mutex(State())
 
-    /// - Parameter presence: where the sensors are, and which load is too much.
+    /// - Parameter presence: supplies the location of the sensors and the load threshold.
     public init(_ device: Device, presence: PresenceSettings) {
         self.device = device
         root = presence.root
@@ -51,7 +53,7 @@ public final class GPUMonitor: GPUSensor {
         }
     }
 
-    /// Takes the answer to the last question, if it has come, and asks again.
+    /// Collects the reply to the previous NVML query, if it has arrived, and sends the next query.
     private func askNVIDIA(_ state: inout State) {
         do throws(DeviceError) {
             guard let reply = try state.process?.reply(withinMilliseconds: 0) else { return }
@@ -69,7 +71,7 @@ public final class GPUMonitor: GPUSensor {
         }
     }
 
-    /// The reading without the device's own load.
+    /// Returns the reading with the device's own load excluded.
     private func judge(_ whole: GPUReading, _ state: inout State, at now: Instant) -> GPUReading {
         yieldMemory(whole, &state, at: now)
         guard let load = whole.loadPercent, let most = loadPercentMaximum else { return whole }
@@ -77,14 +79,14 @@ public final class GPUMonitor: GPUSensor {
         if isQuiet || state.lookedAt == nil { state.lookedAt = now }
         if isQuiet { state.ownerPercent = load }
         let isLookDue = now.since(state.lookedAt ?? now) >= DeviceSettings.quietInterval
-        // Until it is clear whether the load lasts, the processor goes on alone.
+        // Use only the CPU until it is clear whether the load persists.
         device.isPaused = isLookDue || state.ownerPercent ?? 0 > most
         var reading = whole
         reading.loadPercent = state.ownerPercent
         return reading
     }
 
-    /// A sixteenth of the card stays free: where it is less, the device makes it an eighth.
+    /// Keeps GPU memory free for the owner: below a sixteenth, the device frees up to an eighth.
     private func yieldMemory(_ reading: GPUReading, _ state: inout State, at now: Instant) {
         let (whole, free) = (reading.byteCount, reading.freeByteCount)
         let waited = now.since(state.yieldedAt ?? .origin)
