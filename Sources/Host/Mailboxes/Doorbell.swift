@@ -2,14 +2,14 @@ import CLinux
 import Glibc
 import Synchronization
 
-/// Wakes a thread that waits for descriptors from any other one, through an eventfd that is written
-/// only once until the thread wakes.
+/// Lets any thread wake one that is polling file descriptors. It uses an eventfd, which is written
+/// at most once per wakeup.
 public final class Doorbell: Sendable {
-    /// Can be read while the bell is rung: by epoll, poll and libevent alike.
+    /// Readable while the bell is rung. Works with epoll, poll and libevent.
     public let descriptor: CInt
     private let isRung = Atomic(false)
 
-    /// The process has no more descriptors.
+    /// The eventfd could not be created, because the process is out of file descriptors.
     public struct Failure: Error {
         /// The errno.
         public var code: CInt
@@ -28,7 +28,7 @@ public final class Doorbell: Sendable {
         if wasSilent { bored_event_ring(descriptor) }
     }
 
-    /// Silences it. The caller looks into every mailbox afterwards, so that no ring is missed.
+    /// Resets the bell. The caller must check every mailbox afterwards, so that no ring is missed.
     public func clear() {
         bored_event_clear(descriptor)
         isRung.store(false, ordering: .sequentiallyConsistent)

@@ -1,8 +1,9 @@
 import Primitives
 import Synchronization
 
-/// A bounded queue to one thread, which every other one may add to.
+/// A bounded multi-producer, single-consumer queue for passing values between threads.
 public final class Mailbox<Element: Sendable>: Sendable {
+    /// The queued elements and the closed flag, guarded by one lock.
     private struct Queue: ~Copyable {
         var ring: Ring<Element>
         var isClosed = false
@@ -12,20 +13,20 @@ public final class Mailbox<Element: Sendable>: Sendable {
     private let wake: @Sendable () -> Void
 
     /// - Parameters:
-    ///   - capacity: how many elements wait at most; more are refused.
-    ///   - wake: wakes the thread that reads, in whatever way it waits.
+    ///   - capacity: the maximum number of queued elements. Further ones are rejected.
+    ///   - wake: wakes the consumer thread, however it waits.
     public init(capacity: Int, wake: @escaping @Sendable () -> Void = {}) {
         queue = Mutex(Queue(ring: Ring(capacity: capacity)))
         self.wake = wake
     }
 
-    /// A mailbox for a thread that waits for descriptors.
+    /// Creates a mailbox for a thread that polls file descriptors.
     public convenience init(capacity: Int, doorbell: Doorbell) {
         self.init(capacity: capacity) { doorbell.ring() }
     }
 
-    /// Adds an element; false if the mailbox is closed, or would have less than `reserve` places
-    /// left for what is required.
+    /// Adds an element. Returns false if the mailbox is closed, or if fewer than `reserve` slots
+    /// would remain for `require`.
     @discardableResult
     public func post(_ element: Element, leaving reserve: Int = 0) -> Bool {
         let isAdded = queue.withLock { queue in
@@ -36,8 +37,8 @@ public final class Mailbox<Element: Sendable>: Sendable {
         return isAdded
     }
 
-    /// Adds an element that must not be lost, unless the mailbox is closed. Its capacity has to be
-    /// chosen so that it is never full then.
+    /// Adds an element that must not be lost, unless the mailbox is closed. Traps if the mailbox is
+    /// full, so the capacity must rule that out.
     public func require(_ element: Element) {
         let isAdded = queue.withLock { queue in
             guard !queue.isClosed else { return false }
@@ -51,7 +52,8 @@ public final class Mailbox<Element: Sendable>: Sendable {
     /// The oldest element, or nil.
     public func next() -> Element? { queue.withLock { $0.ring.popFirst() } }
 
-    /// What waits now, the oldest first: what comes meanwhile is left for the next time.
+    /// Removes and returns all queued elements, oldest first. Later arrivals wait for the next
+    /// call.
     public func takeAll() -> [Element] {
         queue.withLock { queue in
             var all: [Element] = []
