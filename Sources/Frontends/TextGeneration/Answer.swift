@@ -5,8 +5,9 @@ import Tokenizers
 public import Transformers
 public import Wire
 
-/// An answer, and how it was computed.
+/// A generated response, with details of how it was computed.
 public struct Answer: Sendable {
+    /// The reason that generation ended.
     public enum Finish: String, Sendable {
         case stop
         case length
@@ -20,10 +21,11 @@ public struct Answer: Sendable {
     public var likelihoods: [LogProbabilities] = []
     public var promptIDs: [Int]
     public var finish = Finish.length
-    /// It ended by its length before its time: no node has memory for more positions.
+    /// Whether the response hit a length limit early, because no node had memory for more tokens.
     public var isCutShort = false
     public var seed: UInt64
-    /// How its tokens were chosen: what the request left open is as the model's makers advise.
+    /// The effective sampling settings: the request's, with the model's recommendations as
+    /// defaults.
     public var sampling = SamplingSettings.greedy
     public var activations = ActivationFormat.f32
     public var model: ModelManifest
@@ -38,30 +40,30 @@ public struct Answer: Sendable {
     }
 }
 
-/// Times and counts of an answer.
+/// Timing and token statistics for a response.
 public struct AnswerStats: Hashable, Sendable {
-    /// From the request to the first token, opening the chain included.
+    /// The time to first token, including opening the chain.
     public var firstTokenMicroseconds: UInt64 = 0
-    /// From the first token to the last.
+    /// The time from the first token to the last.
     public var decodeMicroseconds: UInt64 = 0
     /// Tokens that `decodeMicroseconds` covers: all but the first.
     public var decodedTokenCount = 0
-    /// The chain's round trips for decoded tokens, summed up.
+    /// The total round-trip time through the chain for decoded tokens.
     public var chainMicroseconds: UInt64 = 0
-    /// The time that stages report to have computed in it.
+    /// The part of `chainMicroseconds` that the stages report as compute time.
     public var computeMicroseconds: UInt64 = 0
-    /// When each token arrived, since the request; over a mesh only.
+    /// Each token's arrival time since the request started. Recorded only on a mesh.
     public var tokenMicroseconds: [UInt64] = []
     /// How often lost stages were replaced.
     public var repairCount = 0
-    /// Drafted tokens, and those of them that were accepted.
+    /// The number of draft tokens, and how many of them were accepted.
     public var draftedCount = 0
     public var acceptedDraftCount = 0
     /// Stages whose signed receipt arrived.
     public var receiptCount = 0
     /// The hops that were measured, in the order of the chain. Older stages report none.
     public var hops: [HopReport] = []
-    /// About how long the chain's slowest uplink took for the prompt.
+    /// The estimated time that the chain's slowest uplink took to send the prompt.
     public var uploadTime = Interval.zero
     public var check = CheckOutcome.trusted
 
@@ -79,7 +81,7 @@ public struct AnswerStats: Hashable, Sendable {
 }
 
 extension Answer {
-    /// Takes over the results of a generation.
+    /// Copies in the results of a finished generation.
     mutating func take(_ generation: Generation, _ writer: AnswerText) {
         ids = Array(generation.answerIDs)
         text = writer.text
@@ -92,8 +94,9 @@ extension Answer {
     }
 }
 
-/// Turns token ids into text that can be shown: whole characters, up to the first stop string.
+/// Decodes token IDs into streamable text: whole characters, up to the first stop string.
 struct AnswerText {
+    /// A heap box for the stop conditions.
     private final class Box {
         var stops: any TextStops
 
@@ -101,8 +104,8 @@ struct AnswerText {
     }
 
     private var decoder: StreamingDecoder
-    /// In a box: the compiler can't keep a member of unknown size apart from its neighbours, which
-    /// change while tokens are chosen.
+    /// Boxed because the compiler cannot prove exclusive access to a property of unknown size while
+    /// its neighbors are mutated during sampling.
     private let box: Box
     private let tell: (String) -> Void
     private(set) var text = ""
@@ -119,7 +122,7 @@ struct AnswerText {
         _ model: TextModel, promptIDs: [Int], stopStrings: [String],
         tell: @escaping (String) -> Void
     ) {
-        // The prompt's first text says enough: prompts are long.
+        // Decode only up to the prompt's first text, because prompts can be long.
         var reader = StreamingDecoder(model.tokenizer, startsText: true, skipSpecial: true)
         let hasText =
             promptIDs.contains { !reader.append($0).isEmpty } || !reader.finish().isEmpty
@@ -128,7 +131,7 @@ struct AnswerText {
         self.tell = tell
     }
 
-    /// Shows the text that an id adds; false if a stop string was found.
+    /// Emits the text that a token adds. Returns false if a stop string was found.
     mutating func append(_ id: Int) -> Bool {
         show(box.stops.append(decoder.append(id)))
         return !isStopped

@@ -9,10 +9,10 @@ import Tensors
 public import Transformers
 import Wire
 
-/// Why a prompt got no answer.
+/// The reason a prompt produced no response.
 public enum AnswerError: Error, Hashable, Sendable {
     case generation(GenerationError)
-    /// The model's context has room for the prompt, and what nodes make caches for has not.
+    /// The prompt fits the model's context, but exceeds the largest KV cache that nodes allocate.
     case promptTooLongForNodes(tokenCount: Int, limit: Int)
     case request(RequestEnd)
     case system(SystemError)
@@ -20,17 +20,17 @@ public enum AnswerError: Error, Hashable, Sendable {
     case cancelled
 }
 
-/// An answer over a chain of stages, which run the layers; this process computes the ends
-/// (embedding, output head and sampling).
+/// Generates a response on a chain of stages. The stages run the layers; this process runs the
+/// embedding, the output head and sampling.
 ///
-/// It is a value that is fed the node's effects, so that one loop can serve many answers: `begin`
-/// opens the chain, `take` gets each effect, and rows that it returns go to `accept` with their
-/// logits, then `goOn` sends the next ones. `run` does all of that for a single answer.
+/// The value is driven by the node's effects, so one loop can serve many responses. `begin` opens
+/// the chain, `take` handles each effect, the hidden states that it returns go to `accept` with
+/// their logits, and `goOn` sends the next tokens. `run` does all of this for a single response.
 public struct DistributedGeneration {
-    /// How long a prompt waits for its stages' receipts after its last token.
+    /// How long to wait for the stages' receipts after the last token.
     static let receiptPatience = Interval.milliseconds(250)
 
-    /// Rows that came back from the chain, whose logits choose the next tokens.
+    /// Hidden states returned by the chain, from whose logits the next tokens are sampled.
     public struct ReturnedRows: Sendable {
         let rows: Generation.Rows
         let bytes: [UInt8]
@@ -48,37 +48,36 @@ public struct DistributedGeneration {
     private let drafter: (any Drafter)?
     private var writer: AnswerText
     public private(set) var answer: Answer
-    /// The request at the node; nil before `begin`.
+    /// The request's ID at the node; nil before `begin`.
     public private(set) var request: RequestID?
     private let patience: Interval
-    /// Positions that the chain's KV caches have room for.
+    /// The capacity of the chain's KV caches, in positions.
     private var openedPositionCount = 0
-    /// Rows in the chain, oldest first; with the times at which they were sent and at which
-    /// drafting them began.
+    /// The steps in flight, oldest first, with the times they were sent and their drafting began.
     private var inFlight: [(rows: Generation.Rows, sentAt: Instant, begunAt: Instant)] = []
-    /// Whether embeddings leave this process, so that their stored form is worth making.
+    /// Whether embeddings are sent to another node, which makes packing them worthwhile.
     private var packsEmbeddings = false
-    /// Rows that the chain has no room for yet.
+    /// Tokens that the chain has no room for yet.
     private var waiting: Generation.Rows?
     private var startedAt = Instant.origin
     private var firstAt: Instant?
     private let pace: Interval
-    /// With a `pace`, no rows are sent before this moment.
+    /// The earliest time at which `pace` allows the next step to be sent.
     public private(set) var nextAt = Instant.origin
-    /// Whether rows wait for `nextAt`.
+    /// Whether the next step is waiting for `nextAt`.
     public private(set) var isResting = false
-    /// Nodes that must have no part in it. Set before `begin`.
+    /// Nodes to exclude from the chain. Set before `begin`.
     public var avoidedNodes: [NodeID] = []
     /// Layers that stay on this computer. Set before `run`.
     public var privateLayers: PrivateLayers?
-    /// Every node that had a part in it.
+    /// Every node that has taken part in the response.
     public private(set) var nodes: [NodeID] = []
-    /// Nothing more is sent while this is set: whoever reads the text is slow.
+    /// Backpressure: while set, nothing more is sent, because the consumer of the text is slow.
     public var isHeld = false
 
     /// - Parameters:
     ///   - patience: how long to wait, each time, for layers that no node holds.
-    ///   - pace: the least time between two tokens, for demonstrations.
+    ///   - pace: the minimum time between tokens, for demos.
     public init(
         _ model: TextModel, promptIDs: [Int], settings: GenerationSettings,
         draftedBy drafter: (any Drafter)? = PromptLookup(), patience: Interval,
@@ -114,16 +113,16 @@ public struct DistributedGeneration {
 
     private var activations: ActivationFormat { generation.settings.activations }
 
-    /// Whether the answer has ended: `close` it.
+    /// Whether the response is complete, in which case the caller should `close` it.
     public var isFinished: Bool { generation.finishReason != nil }
     public var hasFirstToken: Bool { firstAt != nil }
-    /// Of the answer's tokens so far, where the settings ask for them.
+    /// The logprobs of the tokens generated so far, if the settings request them.
     public var likelihoods: [LogProbabilities] { generation.likelihoods }
-    /// Of the prompt's tokens from the second one on, where the settings ask for them.
+    /// The logprobs of the prompt's tokens from the second on, if the settings request them.
     public var promptLikelihoods: [LogProbabilities] { generation.promptLikelihoods }
-    /// How far the answer has come in its grammar.
+    /// The grammar state of constrained decoding.
     public var matcher: GrammarMatcher? { generation.matcher }
-    /// What ends the answer by its text: the settings' stop strings, or others set before `begin`.
+    /// The text-based stop conditions: the settings' stop strings, unless replaced before `begin`.
     public var stops: any TextStops {
         get { writer.stops }
         set { writer.stops = newValue }
@@ -131,7 +130,7 @@ public struct DistributedGeneration {
     /// The stop string that ended the text.
     public var stopString: String? { writer.stopString }
 
-    /// Opens a chain, in place of the previous one if there is one.
+    /// Opens a chain, replacing any previous one.
     public mutating func begin(on loop: inout NodeLoop) {
         if startedAt == .origin { startedAt = SystemClock.now() }
         let (digest, old, patience) = (model.manifest.digest, request, patience)
@@ -150,8 +149,8 @@ public struct DistributedGeneration {
         }
     }
 
-    /// Takes an effect of the node, and returns rows that wait for their logits. Effects of other
-    /// requests are passed over.
+    /// Handles one of the node's effects, and returns any hidden states that need logits. Effects
+    /// of other requests are ignored.
     public mutating func take(
         _ effect: NodeEffect, on loop: inout NodeLoop, _ buffers: inout HeadBuffers
     ) throws(AnswerError) -> ReturnedRows? {
@@ -164,7 +163,7 @@ public struct DistributedGeneration {
             take(stages)
             answer.stats.repairCount += 1
         case .requestRewound(request):
-            // The steps in flight are lost: the new chain computes the text so far again.
+            // The steps in flight are lost, so the new chain recomputes the sequence so far.
             inFlight = []
             waiting = nil
             generation.rewind()
@@ -180,7 +179,7 @@ public struct DistributedGeneration {
             goOn(on: &loop, &buffers)
         case .requestFailed(request, let end):
             guard firstAt != nil, end.isWantOfMemory else { throw .request(end) }
-            // What is there is as good as an answer that was to be no longer.
+            // Keep the partial response, as if it had reached its length limit.
             answer.isCutShort = true
             request = nil
             generation.cut()
@@ -208,7 +207,7 @@ public struct DistributedGeneration {
         return ReturnedRows(rows: rows, bytes: step.rows, begunAt: begunAt)
     }
 
-    /// Chooses tokens by the logits of rows that `take` returned.
+    /// Samples tokens from the logits of the hidden states that `take` returned.
     public mutating func accept(_ returned: ReturnedRows, logits: Span<Float>) {
         drafter?.read(returned.numbers, start: returned.rows.firstYieldingPosition)
         generation.accept(
@@ -223,11 +222,11 @@ public struct DistributedGeneration {
         }
     }
 
-    /// Sends as many rows as the chain takes: a long prompt keeps all stages busy.
+    /// Sends as many steps as the chain accepts, so that a long prompt keeps all stages busy.
     public mutating func goOn(on loop: inout NodeLoop, _ buffers: inout HeadBuffers) {
         guard !isFinished, !isHeld, let request else { return }
         guard generation.cachePositionCount == openedPositionCount else {
-            // The text has outgrown its KV caches: it is computed again in larger ones.
+            // The sequence has outgrown its KV caches, so recompute it in larger ones.
             generation.rewind()
             return begin(on: &loop)
         }
@@ -246,8 +245,8 @@ public struct DistributedGeneration {
             if packsEmbeddings {
                 step.embeddings = buffers.packedEmbeddings(of: ids, rows: step.rows)
             }
-            // Stages may have the prompt cached, from an earlier turn of the chat; what they
-            // computed from its rows they have not.
+            // Stages may have cached the prompt in an earlier chat turn, but not the per-token
+            // outputs that prompt logprobs need.
             let mayBeCached =
                 !rows.foretellsPrompt && rows.start + ids.count <= generation.promptCount
             guard send(step, mayBeCached: mayBeCached, on: &loop) else {
@@ -260,7 +259,7 @@ public struct DistributedGeneration {
         }
     }
 
-    /// False where as many steps as may be are under way.
+    /// Sends a step. Returns false if the maximum number of steps is already in flight.
     private func send(_ step: Step, mayBeCached: Bool, on loop: inout NodeLoop) -> Bool {
         guard let privateLayers else {
             return loop.with { node, now, outbox in
@@ -276,7 +275,7 @@ public struct DistributedGeneration {
         return true
     }
 
-    /// Gives the answer up, and what stages hold for it. What there is of the text stays.
+    /// Cancels the response and releases the stages' resources. The text so far is kept.
     public mutating func cancel(on loop: inout NodeLoop) {
         answer.finish = .cancelled
         guard let old = request else { return }
@@ -284,7 +283,7 @@ public struct DistributedGeneration {
         loop.with { node, now, outbox in node.cancelRequest(old, at: now, into: &outbox) }
     }
 
-    /// Closes the request, and returns the answer. Signed receipts of the stages follow.
+    /// Closes the request and returns the response. The stages' signed receipts arrive later.
     public mutating func close(on loop: inout NodeLoop) -> Answer {
         writer.finish()
         let end = SystemClock.now()
@@ -304,11 +303,11 @@ public struct DistributedGeneration {
 }
 
 extension DistributedGeneration {
-    /// Runs a single answer to its end.
+    /// Generates a single response to completion.
     ///
     /// - Parameters:
-    ///   - watch: gets the node's effects meanwhile: the chain once it is open, for one.
-    ///   - waits: gets what is in the way, when the request has to wait.
+    ///   - watch: receives the node's effects along the way, such as the opening of the chain.
+    ///   - waits: receives the reason whenever the request has to wait.
     public consuming func run(
         on loop: inout NodeLoop, watch: (NodeEffect) -> Void,
         waits: (RequestEnd) -> Void = { _ in }
@@ -377,7 +376,7 @@ extension DistributedGeneration {
 }
 
 extension RequestEnd {
-    /// Whether nodes are there, and lack the memory for the request.
+    /// Whether the request failed because the available nodes lack the memory for it.
     fileprivate var isWantOfMemory: Bool {
         guard case .failed(.stageLost(let loss)) = self else { return false }
         return loss.cause == .refused(.memory) || loss.cause == .failed(.memory)

@@ -3,17 +3,17 @@ public import Primitives
 public import Tensors
 import Transformers
 
-/// Runs a model's ends for the answers of one thread: buffers are allocated once, and the logits of
-/// several answers are computed together, since reading the output matrix takes most of the time.
+/// Runs a model's embedding and output head for all responses on one thread. Buffers are allocated
+/// once, and logits are batched across responses, because reading the output matrix dominates the
+/// time.
 public struct HeadBuffers: ~Copyable {
     private let ends: EmbeddingAndHead
     private let kernels: Kernels
-    /// Rows on their way in or out.
+    /// The embeddings being sent, or the hidden states being turned into logits.
     private var hidden: FloatBuffer
     private var scratch: HeadScratch
 
-    /// - Parameter rowCountMaximum: rows whose logits are computed together; at least those of one
-    ///   step.
+    /// - Parameter rowCountMaximum: the most tokens per batch of logits; at least one short step's.
     public init(
         _ model: TextModel, kernels: Kernels, rowCountMaximum: Int = Limits.shortStepRowCount
     ) {
@@ -25,13 +25,13 @@ public struct HeadBuffers: ~Copyable {
         scratch = HeadScratch(shape: ends.shape, rowCountMaximum: rowCountMaximum)
     }
 
-    /// The rows that these ids go into the first layer with, as they cross the wire.
+    /// Embeds token IDs and returns the first layer's input in wire format.
     mutating func embed(_ ids: [Int]) -> [UInt8] {
         ends.embed(ids[...], into: &hidden, kernels: kernels)
         return hidden.littleEndianBytes(numberCount: ids.count * ends.shape.rowSize)
     }
 
-    /// The same rows in the form in which the model stores them; empty if it has no such form.
+    /// The same embeddings in the model's storage format; empty if that format is unavailable.
     func packedEmbeddings(of ids: [Int], rows: [UInt8]) -> [PackedRow] {
         let width = rows.count / ids.count
         var packed: [PackedRow] = []
@@ -43,7 +43,7 @@ public struct HeadBuffers: ~Copyable {
         return packed
     }
 
-    /// Computes the logits of one step's rows, on this thread.
+    /// Computes the logits for one step on the calling thread.
     mutating func withLogits(
         of returned: DistributedGeneration.ReturnedRows, tell: (Span<Float>) -> Void
     ) {
@@ -53,8 +53,8 @@ public struct HeadBuffers: ~Copyable {
         scratch.logits.withSpan { logits in tell(logits.extracting(0..<count)) }
     }
 
-    /// Computes the logits of all these rows, and passes on those of each, by its place: on
-    /// several threads at once where `pool` has some.
+    /// Computes the logits for several steps and calls `tell` with each step's index and logits, in
+    /// parallel if `pool` has several threads.
     public mutating func computeLogits(
         of returned: [DistributedGeneration.ReturnedRows], pool: some ParallelFor,
         tell: @Sendable (Int, Span<Float>) -> Void
@@ -87,7 +87,7 @@ public struct HeadBuffers: ~Copyable {
         }
     }
 
-    /// Of the first rows in `hidden`.
+    /// Computes the logits for the first `rowCount` hidden states in `hidden`.
     private mutating func computeLogits(rowCount: Int, pool: some ParallelFor) {
         hidden.withSpan { span in
             ends.computeLogits(

@@ -5,7 +5,7 @@ public import Tensors
 public import Transformers
 import Wire
 
-/// Generates an answer in this process alone. A mesh must give the same one, bit for bit.
+/// Generates a response entirely in this process. A mesh must produce a bit-identical one.
 public enum LocalGeneration {
     /// Loads the layers of a stored model. Throws if a piece is missing or damaged.
     public static func load(_ model: TextModel, store: ModelStore) throws(DataError) -> LocalModel {
@@ -15,12 +15,12 @@ public enum LocalGeneration {
         }
         do { return try LocalModel(model.ends, layerPieces: pieces) } catch {
             throw DataError(
-                "The model \(model.manifest.name) can't be used: \(ModelStore.sentence(of: error))."
+                "Cannot use the model \(model.manifest.name): \(ModelStore.sentence(of: error))."
             )
         }
     }
 
-    /// Runs a generation to its end; `tell` gets the text as it grows.
+    /// Runs a generation to completion, streaming its text to `tell`.
     ///
     /// - Parameter drafter: drafts tokens for speculative decoding; nil for none.
     public static func run(

@@ -7,25 +7,26 @@ import Platform
 public import Primitives
 public import Runtime
 
-/// The first and the last layers of a private prompt, which run on this computer: the chain gets
-/// what the first ones make of the tokens, and all its rows come back for the last ones.
+/// Runs the first and last layers of a private prompt on this computer. The chain receives the
+/// output of the first layers, and returns the activations of every token for the last layers.
 ///
-/// They run on the loop's compute thread, so that the loop goes on answering peers.
+/// The layers run on the loop's compute thread, so that the loop keeps responding to peers.
 public final class PrivateLayers {
+    /// The result of running a step through local layers. `rows` is nil on failure.
     private struct Output: Sendable {
         let textNumber: Int
         var step: Step
         let rows: [UInt8]?
     }
 
-    /// What is left for the chain.
+    /// The layers that the chain runs.
     let between: LayerRange
     private let first: LocalStage
     private let last: LocalStage
     private let outputs: Mailbox<Output>
-    /// Outputs for an earlier one are void.
+    /// Identifies the current sequence. Outputs of earlier ones are discarded.
     private var textNumber = 0
-    /// Of the steps that have not reached the last layers.
+    /// The result counts of the steps that have not yet reached the last layers.
     private var resultCounts: [Int] = []
     private var unsent: [Step] = []
 
@@ -36,7 +37,7 @@ public final class PrivateLayers {
         outputs = Mailbox(capacity: Limits.loopAnswerCount, doorbell: loop.doorbell)
     }
 
-    /// Begins with position 0. Where memory is short, the first step says so.
+    /// Starts a new sequence at position 0. If memory is short, the first step reports the error.
     func begin(positionLimit: Int, activations: ActivationFormat, on loop: borrowing NodeLoop) {
         (textNumber, resultCounts, unsent) = (textNumber + 1, [], [])
         loop.compute.require { [first, last] in
@@ -46,13 +47,13 @@ public final class PrivateLayers {
         }
     }
 
-    /// Rows of tokens.
+    /// Runs embedded tokens through the first layers.
     func send(_ step: Step, on loop: borrowing NodeLoop) {
         resultCounts.append(step.resultCount)
         run(step, in: first, on: loop)
     }
 
-    /// Rows that the chain has given back.
+    /// Runs activations returned by the chain through the last layers.
     func receive(_ result: Step, on loop: borrowing NodeLoop) {
         var step = result
         (step.isLast, step.resultCount) = (true, resultCounts.removeFirst())
@@ -65,7 +66,7 @@ public final class PrivateLayers {
         }
     }
 
-    /// Sends on what the first layers have made, and returns what the last ones have.
+    /// Sends the first layers' output to the chain, and returns the last layers' output.
     func advance(on loop: inout NodeLoop) throws(AnswerError) -> [Step] {
         var done: [Step] = []
         for var output in outputs.takeAll() where output.textNumber == textNumber {

@@ -7,23 +7,24 @@ public import Tokenizers
 public import Transformers
 public import Wire
 
-/// What a client needs of a model: its ends (embedding and output head), its tokenizer and its chat
+/// The parts of a model that a client needs: its embedding and output head, tokenizer and chat
 /// template.
 public struct TextModel: Sendable {
     public let manifest: ModelManifest
     public let ends: EmbeddingAndHead
-    /// Drafts tokens. Nil if the model has none, or the store has not got it.
+    /// The MTP layer for speculative decoding; nil if the model has none or it is not in the store.
     public let mtpLayer: MTPLayer?
     public let tokenizer: Tokenizer
-    /// Nil if the model has none and its special tokens are of no known family: prompts are then
-    /// continued as plain text.
+    /// The chat template; nil if the model has none and its special tokens match no known family.
+    /// Prompts are then completed as plain text.
     public let template: ChatTemplate?
-    /// How the model's makers advise to choose tokens: for requests that don't say it.
+    /// The model's recommended sampling settings, used where a request specifies none.
     public let advisedSampling: SamplingDefaults
 
     public var shape: ModelShape { ends.shape }
 
-    /// Reads the ends of a stored model. Throws if they are missing or don't fit the manifest.
+    /// Loads a stored model's embedding and output head. Throws if they are missing or do not match
+    /// the manifest.
     public init(_ manifest: ModelManifest, store: ModelStore) throws(DataError) {
         let bytes = try store.readPiece(manifest.pieces[0])
         do {
@@ -34,17 +35,17 @@ public struct TextModel: Sendable {
             template = ChatTemplate(model)
         } catch {
             throw DataError(
-                "The model \(manifest.name) can't be used: \(ModelStore.sentence(of: error)).")
+                "Cannot use the model \(manifest.name): \(ModelStore.sentence(of: error)).")
         }
         self.manifest = manifest
         advisedSampling = store.advisedSampling(of: manifest.digest)
-        // A damaged one is fetched again; answers don't wait for it.
+        // A corrupt MTP layer is fetched again, but responses do not wait for it.
         let piece = manifest.mtpIndex.map { manifest.pieces[$0] }
         let weights = piece.flatMap { store.isComplete($0) ? try? store.readPiece($0) : nil }
         mtpLayer = weights.flatMap { [ends] in try? MTPLayer($0, ends: ends) }
     }
 
-    /// What drafts tokens best for an answer: the MTP layer, or else what the text repeats.
+    /// The best drafter for speculative decoding: the MTP layer if present, or else prompt lookup.
     public func drafter(
         for settings: GenerationSettings, promptCount: Int, kernels: Kernels,
         pool: some ParallelFor
@@ -65,12 +66,12 @@ public struct TextModel: Sendable {
                 endsPiece: bytes, shape: try ModelShape(decoding: manifest.shape))
         } catch {
             throw DataError(
-                "The model \(manifest.name) can't be used: \(ModelStore.sentence(of: error)).")
+                "Cannot use the model \(manifest.name): \(ModelStore.sentence(of: error)).")
         }
     }
 
-    /// The token ids of a prompt: a chat of one message, or, if it `isRaw` or there is no template,
-    /// the begin token and the text itself. Throws if the template refuses it.
+    /// Tokenizes a prompt as a one-message chat or, if `isRaw` or there is no template, as the BOS
+    /// token and the plain text. Throws if the template rejects it.
     public func promptIDs(for text: String, isRaw: Bool) throws(TemplateError) -> [Int] {
         guard template != nil, !isRaw else {
             return try encode(text, addSpecial: true, parseSpecial: false)
@@ -78,8 +79,8 @@ public struct TextModel: Sendable {
         return try promptIDs(forChat: [ChatMessage(role: "user", content: text).json])
     }
 
-    /// The token ids of a chat, up to where the answer begins. Without a template the messages'
-    /// texts are joined.
+    /// Tokenizes a chat up to the start of the assistant's response. Without a template, the
+    /// messages' texts are joined.
     public func promptIDs(
         forChat messages: [JSONValue], tools: JSONValue = .null, documents: JSONValue = .null,
         others: JSONObject = JSONObject()
@@ -88,7 +89,7 @@ public struct TextModel: Sendable {
             var texts: [String] = []
             for message in messages where message["content"] != .null {
                 guard let text = message["content"]?.string else {
-                    throw .failed("a model without a chat form takes messages of text alone")
+                    throw .failed("a model without a chat template accepts only text messages")
                 }
                 texts.append(text)
             }
@@ -114,7 +115,7 @@ public struct TextModel: Sendable {
         }
     }
 
-    /// A code point that stands for no character and that the messages don't have.
+    /// Picks a Unicode noncharacter that does not occur in the messages.
     private static func mark(for messages: [JSONValue]) -> Unicode.Scalar {
         let candidates = (0xFDD0...0xFDEF).compactMap { Unicode.Scalar(UInt32($0)) }
         return candidates.first { candidate in
@@ -128,12 +129,12 @@ public struct TextModel: Sendable {
             && tokenizer.model.tokens == other.tokenizer.model.tokens
     }
 
-    /// Ids that end an answer.
+    /// The end-of-sequence token IDs.
     public var stopIDs: [Int] { tokenizer.model.eosIDs }
 }
 
 extension JSONValue {
-    /// The same value with each string replaced; names of members stay.
+    /// A copy with every string value replaced. Object keys are unchanged.
     fileprivate func replacingStrings(_ replacement: (String) -> String) -> JSONValue {
         switch self {
         case .string(let text): return .string(replacement(text))
