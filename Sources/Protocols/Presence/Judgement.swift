@@ -21,7 +21,7 @@ public struct Judgement: Hashable, Sendable {
 
     public var reason: Presence
     public var outcome: Outcome
-    /// The policy's requirement as a clause, such as `other programs take at most 25 %`.
+    /// The policy's requirement as a clause, such as `other programs' load is at most 25%`.
     public var demand: String
     /// A sentence that says what would have to change; empty if nothing does.
     public var remedy: String
@@ -56,8 +56,9 @@ extension PresenceCore {
             let remedy: String
             switch outcome {
             case .held: remedy = policy.remedy(reason, signals)
-            case .resting: remedy = "Calm for another \(durationText(seconds: seconds))."
-            case .pending: remedy = "Counts in \(durationText(seconds: seconds)) unless it ends."
+            case .resting: remedy = "The cooldown ends in \(durationText(seconds: seconds))."
+            case .pending:
+                remedy = "Suspends work in \(durationText(seconds: seconds)) if it continues."
             case .off, .unreadable, .fine: remedy = ""
             }
             return Judgement(
@@ -95,23 +96,23 @@ extension PresencePolicy {
         case .outsideHours:
             hours.isEmpty
                 ? "any time of day"
-                : "the clock is within " + hours.map(\.description).joined(separator: ", ")
-        case .vehicleMoving: "the vehicle stands still"
-        case .notCharging: "the machine is fed from outside"
-        case .batteryLow: "the battery has at least \(batteryPercentMinimum) %, or takes no more"
+                : "the time is within " + hours.map(\.description).joined(separator: ", ")
+        case .vehicleMoving: "the vehicle is stationary"
+        case .notCharging: "the computer is on external power"
+        case .batteryLow: "the battery is at \(batteryPercentMinimum)% or more, or is full"
         case .tooWarm:
-            "the battery has at most \(batteryCelsiusMaximum) C, every zone at most "
+            "the battery is at most \(batteryCelsiusMaximum) C, every zone at most "
                 + "\(zoneCelsiusMaximum) C"
-        case .meteredLine: "the line is not metered"
+        case .meteredLine: "the connection is not metered"
         case .dataBudgetSpent:
-            dailyByteLimit.map { "today's traffic is below \($0) bytes" } ?? "any traffic"
+            dailyByteLimit.map { "today's traffic is below \($0) bytes" } ?? "no data limit"
         case .userActive:
             userIdleMinimum.map {
-                "nobody has typed for \(durationText(seconds: Int($0.milliseconds / 1_000)))"
+                "no terminal input for \(durationText(seconds: Int($0.milliseconds / 1_000)))"
             }
-                ?? "a user may be active"
+                ?? "user activity is allowed"
         case .foreignLoad:
-            foreignLoadPercentMaximum.map { "other programs take at most \($0) %" } ?? "any load"
+            foreignLoadPercentMaximum.map { "other programs' load is at most \($0)%" } ?? "any load"
         case .idle, .leaving: ""
         }
     }
@@ -122,24 +123,24 @@ extension PresencePolicy {
         case .paused:
             switch signals.pause {
             case .secondsLeft(let seconds):
-                "bored resume, or another \(durationText(seconds: seconds))."
-            case .untilResumed: "bored resume."
-            case nil: "--run auto or --run always."
+                "Run bored resume, or wait another \(durationText(seconds: seconds))."
+            case .untilResumed: "Run bored resume."
+            case nil: "Use --run auto or --run always."
             }
         case .outsideHours:
-            "It is " + Hours.clock(signals.minuteOfDay ?? 0) + ": wait, or change --hours."
-        case .vehicleMoving: "Park, or allow it by --while-moving."
-        case .notCharging: "Plug in, or allow it by --on-battery."
+            "It is " + Hours.clock(signals.minuteOfDay ?? 0) + ". Wait, or change --hours."
+        case .vehicleMoving: "Park the vehicle, or use --while-moving."
+        case .notCharging: "Plug in the computer, or use --on-battery."
         case .batteryLow:
-            "Charge from \(signals.batteryPercent ?? 0) % to \(batteryFloor(isHeld: true)) %, "
+            "Charge from \(signals.batteryPercent ?? 0)% to \(batteryFloor(isHeld: true))%, "
                 + "or lower --battery."
         case .tooWarm: warmthRemedy(signals)
-        case .meteredLine: "Change to another line, or allow it by --on-metered."
-        case .dataBudgetSpent: "Wait for midnight, or raise --daily-data."
-        case .userActive: "Type nothing in a terminal for a while, or change --user-idle."
+        case .meteredLine: "Switch to an unmetered connection, or use --on-metered."
+        case .dataBudgetSpent: "Wait until midnight, or raise --daily-data."
+        case .userActive: "Leave all terminals idle for a while, or change --user-idle."
         case .foreignLoad:
-            "Other programs' load has to fall from \(signals.foreignLoadPercent ?? 0) % to "
-                + "\(loadCeiling(isHeld: true) ?? 0) %, or raise --foreign-load."
+            "Reduce other programs' load from \(signals.foreignLoadPercent ?? 0)% to "
+                + "\(loadCeiling(isHeld: true) ?? 0)%, or raise --foreign-load."
         case .idle, .leaving: ""
         }
     }
@@ -147,10 +148,10 @@ extension PresencePolicy {
     private func warmthRemedy(_ signals: Signals) -> String {
         if let battery = signals.batteryCelsius, battery > batteryCeiling(isHeld: true) {
             return
-                "The battery has to cool from \(battery) C to \(batteryCeiling(isHeld: true)) C, "
+                "Let the battery cool from \(battery) C to \(batteryCeiling(isHeld: true)) C, "
                 + "or raise --battery-celsius."
         }
-        return "The hottest zone has to cool from \(signals.zoneCelsius ?? 0) C to "
+        return "Let the hottest zone cool from \(signals.zoneCelsius ?? 0) C to "
             + "\(zoneCeiling(isHeld: true)) C, or raise --zone-celsius."
     }
 }
