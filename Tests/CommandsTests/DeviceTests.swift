@@ -101,7 +101,7 @@ private let firstDevice: DeviceDescription? = {
         ]
         #expect(try ChildProcess(path: "/usr/bin/env", arguments: words, log: log).wait() == 0)
         let output = try String(contentsOfFile: log, encoding: .utf8)
-        #expect(output.contains("is not used: it computes other bits"), "\(output)")
+        #expect(output.contains("is not used: it is not bit-identical"), "\(output)")
     }
 
     @Test func `a node with a device and one without write the text of one machine`() throws {

@@ -127,9 +127,11 @@ struct InstalledServiceTests {
             #expect(part.contains("None known.") && part.contains("\nfine"), "\(part)")
         }
         #expect(run.output.contains("sudo adduser ann bored"), "\(run.output)")
-        #expect(run.output.contains("log out and in again"), "\(run.output)")
+        #expect(run.output.contains("log out and back in"), "\(run.output)")
         #expect(parts[parts.count - 2].contains("boredling"), "\(run.output)")
-        #expect(run.output.contains("belongs to the user bored: write sudo"), "\(run.output)")
+        #expect(
+            run.output.contains("belongs to the user bored: run the command with sudo"),
+            "\(run.output)")
         #expect(parts[parts.count - 1].contains("this computer is only a client"), "\(run.output)")
         #expect(parts[parts.count - 1].contains("\nfine"), "\(run.output)")
     }

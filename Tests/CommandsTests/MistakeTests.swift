@@ -24,7 +24,7 @@ import Testing
         }
         for source in ["small", file] {
             let text = try mesh.run(["model", "generate", source, "--tokens", "5"] + store)
-            #expect(text.code == 1 && text.output.contains("it is an encoder and writes no text"))
+            #expect(text.code == 1 && text.output.contains("an encoder and cannot generate text"))
         }
         // A control token in text to embed is parsed as that token, not as characters.
         let parted = try mesh.run(["embed", file, "--text", "A</s>B", "--json"])
@@ -33,7 +33,7 @@ import Testing
         #expect(nothing.code == 0 || nothing.output.contains("has no tokens"))
         let other = try TinyModelFile().write(in: mesh)
         let vector = try mesh.run(["embed", other, "--text", "A car."])
-        #expect(vector.code == 1 && vector.output.contains("it writes text (llama)"))
+        #expect(vector.code == 1 && vector.output.contains("it generates text (llama)"))
     }
 
     @Test func `a name that is taken is refused, and the same model is not another`() throws {
@@ -47,7 +47,7 @@ import Testing
         #expect(try add("one").code == 0)
         _ = try TinyModelFile(usesQ8: true).write(in: mesh)
         let second = try add("one")
-        #expect(second.code == 1 && second.output.contains("has another model 'one'"))
+        #expect(second.code == 1 && second.output.contains("model named 'one' already exists"))
         #expect(try add("two").code == 0)
         let list = try mesh.run(["model", "list"] + store)
         #expect(list.output.contains("one ") && list.output.contains("two "))

@@ -111,7 +111,7 @@ import Testing
         for _ in 0..<1_000 where !handlesTermination(stopped.process) { usleep(20_000) }
         stopped.process.terminate()
         let words = stopped.finish()
-        #expect(words.code == 130 && words.output.contains("goes on from here"), "\(words.output)")
+        #expect(words.code == 130 && words.output.contains("again to resume"), "\(words.output)")
         let last = try begin(mesh, server.address, ["--json"]).finish()
         #expect(last.code == 0 && last.output.contains("\"digest\":"), "\(last.output)")
         let starts = server.requests.compactMap { $0.range(of: file.count)?.lowerBound }
@@ -129,7 +129,7 @@ import Testing
         #expect(proxy.requests.allSatisfy { $0.path.hasPrefix("http://hub.invalid/") })
         let silent = try BoundSocket()
         let broken = try begin(mesh, "http://hub.invalid", proxy: silent.address).finish()
-        #expect(broken.output.contains("put the variable HTTP_PROXY right"), "\(broken.output)")
+        #expect(broken.output.contains("Correct or unset HTTP_PROXY"), "\(broken.output)")
     }
 
     @Test func `a name that is taken is refused before anything is fetched`() throws {

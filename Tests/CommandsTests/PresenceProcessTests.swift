@@ -22,7 +22,7 @@ private let canSwitchUsers = unsafe geteuid() == 0 && access("/usr/bin/setpriv",
         #expect(gone.code == 1 && gone.field("holdings") == "[]", "\(gone.output)")
         let told = try mesh.run(["presence", "--explain", "--data", mesh.data(0)])
         #expect(told.code == 1 && told.output.hasPrefix("the node is paused"))
-        #expect(told.output.contains("paused: bored resume, or another "))
+        #expect(told.output.contains("paused: Run bored resume, or wait another "))
         // With no other node, the prompt fails and gives the reason.
         let silent = try mesh.run([
             "prompt", "Hello!", "--peer", address.description, "--swarm", mesh.swarm, "--wait",

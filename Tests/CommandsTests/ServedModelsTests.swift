@@ -52,7 +52,8 @@ import Testing
         #expect(answer.status == 404)
         let message = try answer.json()["error"]?["message"]?.string
         #expect(
-            message == "The model 'gpt-4o' does not exist here. There are: boredling, notes:latest."
+            message == "The model 'gpt-4o' does not exist. "
+                + "Available models: boredling, notes:latest."
         )
     }
 
@@ -74,7 +75,7 @@ import Testing
         let site = try Site(isAlone: true)
         for path in ["/v1/chat/completions", "/v1/messages", "/api/chat"] {
             let answer = try site.post(path, "{\"model\":\"vectors\",\(Self.messages)}")
-            #expect(answer.status == 400 && answer.body.contains("makes embeddings and no text"))
+            #expect(answer.status == 400 && answer.body.contains("is an embedding model"))
         }
     }
 

@@ -60,7 +60,7 @@ import Testing
         #expect(try mesh.run(added).code == 0)
         write("[{\"role\": \"user\", \"content\": [{\"type\": \"image\"}]}]", to: first)
         let picture = try mesh.prompt("hi", ["--model", "tiny", "--messages", first])
-        #expect(picture.code == 1 && picture.output.contains("text alone"), "\(picture.output)")
+        #expect(picture.code == 1 && picture.output.contains("only text"), "\(picture.output)")
         for (arguments, words) in [
             (["--raw"] + chat, "--raw cannot be combined"),
             (["--alone"], "needs TEXT or --messages FILE"),

@@ -250,16 +250,16 @@ import Wire
             core.judgements(at: Self.at(seconds)).first { $0.reason == reason }
         }
         #expect(judged(.batteryLow, 0)?.outcome == .held)
-        #expect(judged(.batteryLow, 0)?.demand == "the battery has at least 90 %, or takes no more")
-        #expect(judged(.batteryLow, 0)?.remedy == "Charge from 70 % to 92 %, or lower --battery.")
-        #expect(judged(.paused, 0)?.remedy == "bored resume, or another 90 s.")
+        #expect(judged(.batteryLow, 0)?.demand == "the battery is at 90% or more, or is full")
+        #expect(judged(.batteryLow, 0)?.remedy == "Charge from 70% to 92%, or lower --battery.")
+        #expect(judged(.paused, 0)?.remedy == "Run bored resume, or wait another 90 s.")
         #expect(judged(.tooWarm, 0)?.outcome == .unreadable)
         #expect(judged(.foreignLoad, 1)?.outcome == .pending)
-        #expect(judged(.foreignLoad, 1)?.remedy == "Counts in 1 s unless it ends.")
+        #expect(judged(.foreignLoad, 1)?.remedy == "Suspends work in 1 s if it continues.")
         #expect(judged(.vehicleMoving, 0)?.outcome == .fine)
         _ = core.observe(Self.calm, at: Self.at(1))
         #expect(judged(.batteryLow, 21)?.outcome == .resting)
-        #expect(judged(.batteryLow, 21)?.remedy == "Calm for another 40 s.")
+        #expect(judged(.batteryLow, 21)?.remedy == "The cooldown ends in 40 s.")
         let plain = PresenceCore(policy: PresencePolicy(), at: .origin)
         #expect(plain.judgements(at: .origin).first { $0.reason == .userActive }?.outcome == .off)
     }

@@ -209,7 +209,7 @@ struct ModelImportTests {
     @Test(arguments: [
         ("adapter_config.json", "{\"base_model_name_or_path\": \"some/base\"}", "(some/base)"),
         ("config.json.txt", "{}", "rename it to 'config.json'"),
-        ("m.gguf.crdownload", "x", "has not ended"), ("pytorch_model.bin", "x", "PyTorch"),
+        ("m.gguf.crdownload", "x", "incomplete download"), ("pytorch_model.bin", "x", "PyTorch"),
     ])
     func `what lies in place of a model is named`(name: String, text: String, word: String) throws {
         _ = try DataDirectory(scratch.path)
@@ -226,7 +226,7 @@ struct ModelImportTests {
         #expect(try ModelFiles.open(scratch.path).tensors.count > 10)
         scratch.write(Array(bytes.dropLast(1_000)), to: "Model.GGUF")
         let error = #expect(throws: DataError.self) { try ModelFiles.open(scratch.path) }
-        #expect(error?.description.contains("cut short") == true)
+        #expect(error?.description.contains("is truncated") == true)
     }
 
     @Test func `what is no model is refused in a sentence that names it`() throws {

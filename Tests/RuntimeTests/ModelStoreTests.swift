@@ -153,7 +153,7 @@ struct ModelStoreTests {
         let error = #expect(throws: DataError.self) {
             try TextModel(foreign.manifest, store: store)
         }
-        #expect(error?.description.contains("another version of bored imported it") == true)
+        #expect(error?.description.contains("imported by another version of bored") == true)
         try EmbeddedModel.add(to: store, keys: .seeded(4))
         let usable = store.models(matching: EmbeddedModel.name)
         #expect(usable.count == 1 && usable[0].isReadable && usable[0].hasAllPieces)
