@@ -7,7 +7,7 @@ import Tensors
 import Testing
 import Transformers
 
-/// The kernels' rounding and the models' embeddings, as pipelines pack them.
+/// Checks that the pipeline's packing agrees with the kernels' rounding and the models' embeddings.
 @Suite struct ActivationFormatTests {
     private func encoded(_ numbers: [Float]) -> [UInt8] {
         var writer = ByteWriter()

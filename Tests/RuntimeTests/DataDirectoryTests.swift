@@ -88,7 +88,8 @@ struct DataDirectoryTests {
         defer { close(copy) }
         do {
             let lock = try directory.lock()
-            // What a process that another thread starts has until it runs its own program.
+            // A child process that another thread is spawning holds such a copy until it calls
+            // exec.
             copy = try #require(openFile("lock").map { dup($0) })
             #expect(throws: DataError.self) { _ = try directory.lock() }
             _ = consume lock
@@ -96,10 +97,10 @@ struct DataDirectoryTests {
         _ = try directory.lock()
     }
 
-    /// The descriptor by which this process has a file of the scratch folder open.
+    /// The descriptor through which this process has a file in the scratch directory open.
     private func openFile(_ name: String) -> CInt? {
         var (wanted, found) = (stat(), stat())
-        // Both structures live for the length of the calls.
+        // Both structures are valid for the duration of the calls.
         guard unsafe stat(scratch.path + "/" + name, &wanted) == 0 else { return nil }
         return (0..<1_024).first { number in
             unsafe fstat(number, &found) == 0 && found.st_ino == wanted.st_ino
@@ -135,10 +136,9 @@ struct DataDirectoryTests {
             try directory.announce(node, holding: lock)
             #expect(directory.runningNode() == node)
         }
-        // As after kill -9: the file is there, and nobody holds the lock.
+        // As after kill -9: the file remains, but no process holds the lock.
         #expect(scratch.read("node.json") != nil)
-        // A process that another test is just starting holds the descriptor too, until it runs
-        // its own program.
+        // A process that another test is spawning also holds the descriptor until it calls exec.
         for _ in 0..<200 where directory.runningNode() != nil { usleep(5_000) }
         #expect(directory.runningNode() == nil)
         let lock = try directory.lock()
@@ -174,9 +174,9 @@ struct DataDirectoryTests {
         let first = try DataDirectory(pattern)
         #expect(first.path == scratch.path + "/node-1")
         let lock = try first.lock()
-        // Other commands on the same machine find the node that runs there.
+        // Other commands on the same machine find its running node.
         #expect(try DataDirectory(pattern).path == first.path)
-        // Another container, as the name in the lock file tells.
+        // Simulate another container by changing the host name in the lock file.
         scratch.write(Array("elsewhere".utf8), to: "node-1/lock")
         do {
             let second = try DataDirectory(pattern)
@@ -186,7 +186,7 @@ struct DataDirectoryTests {
             scratch.write(Array("elsewhere".utf8), to: "node-3/lock")
         }
         _ = consume lock
-        // All are gone; the next container takes over what the first one has kept.
+        // All nodes have exited, so the next container takes over the first one's directory.
         #expect(try DataDirectory(pattern).path == first.path)
     }
 
@@ -210,7 +210,7 @@ struct DataDirectoryTests {
         let directory = try DataDirectory(scratch.path)
         let wall: UInt64 = 1_700_000_000_000
         #expect(directory.firstSequence(wallMilliseconds: wall) == wall)
-        // It ran for ten minutes, and ended without a word half a minute after its last note.
+        // The node ran for ten minutes and crashed half a minute after it last saved its sequence.
         try directory.noteSequence(wall + 600_000)
         let used = wall + 630_000
         #expect(directory.firstSequence(wallMilliseconds: wall - 3_600_000) > used)

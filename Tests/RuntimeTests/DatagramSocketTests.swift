@@ -7,7 +7,7 @@ import Testing
 
 private let loopback = PeerAddress(127, 0, 0, 1, port: 0)
 
-/// Receives until `count` datagrams came or two seconds passed.
+/// Receives until `count` datagrams have arrived or two seconds have passed.
 private func gather(_ count: Int, from socket: inout DatagramSocket) throws -> [[UInt8]] {
     let deadline = SystemClock.now() + .seconds(2)
     var datagrams: [[UInt8]] = []
@@ -52,7 +52,7 @@ private func gather(_ count: Int, from socket: inout DatagramSocket) throws -> [
             var expected: [[[UInt8]]] = [[], []]
             var size = 1_200
             for _ in 0..<1 + random.below(250) {
-                // Long runs of one size, as sessions make them, short ends, and nothing at all.
+                // Long runs of one size, as sessions produce, mixed with short and empty datagrams.
                 if random.below(12) == 0 { size = random.below(1_201) }
                 let peer = random.below(8) == 0 ? 1 : 0
                 let length = random.below(9) == 0 ? random.below(size + 1) : size
@@ -118,7 +118,7 @@ private func gather(_ count: Int, from socket: inout DatagramSocket) throws -> [
         let loop = try EventLoop(receiver)
         _ = try loop.wait(until: SystemClock.now() + .seconds(2))
         var source: PeerAddress?
-        // While something came, more may have come behind it.
+        // After a successful receive, more datagrams may be waiting.
         let isMore = try receiver.receive { _, address in source = address }
         let isMoreThen = try receiver.receive { _, _ in }
         #expect(source == sender.address && isMore && !isMoreThen)
@@ -148,7 +148,7 @@ private func gather(_ count: Int, from socket: inout DatagramSocket) throws -> [
             sender.send(&outbox)
             #expect(try gather(40, from: &receiver) == (0..<40).map { [UInt8($0), 0] })
             groupedCounts.append(receiver.counters.receivedInGroups)
-            // Nobody can be reached at port 0.
+            // Port 0 is unreachable.
             for _ in 0..<10 { outbox.append([1, 1], to: loopback) }
             for index in 0..<10 { outbox.append([UInt8(index), 2], to: receiver.address) }
             sender.send(&outbox)
@@ -156,10 +156,10 @@ private func gather(_ count: Int, from socket: inout DatagramSocket) throws -> [
             groupedCounts.append(receiver.counters.receivedInGroups)
         }
         #expect(sender.counters.unreachable == 20 && sender.counters.sent == 100)
-        // The batch with the bad target went one by one; the next one is a group again.
+        // The batch with the bad target was sent one by one; the next is sent as a group again.
         #expect(groupedCounts[1] == groupedCounts[0])
         #expect(groupedCounts[2] == 2 * groupedCounts[0])
-        // A kernel that sends no groups has shown the rest of it.
+        // On a kernel without UDP_SEGMENT, these two checks pass trivially.
     }
 
     @Test func `nobody at the port is no error`() throws {

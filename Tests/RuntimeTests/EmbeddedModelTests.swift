@@ -14,7 +14,7 @@ struct EmbeddedModelTests {
         let failure = Mutex<DataError?>(nil)
     }
 
-    /// A prompt of another process, as a thread.
+    /// Simulates another process's first prompt on a thread.
     private func prompt(_ outcome: Outcome, in path: String) throws -> PlainThread {
         try PlainThread(name: "prompt") {
             do throws(DataError) {
@@ -28,7 +28,7 @@ struct EmbeddedModelTests {
     @Test func `a first prompt waits until another import has ended`() throws {
         let path = scratch.path + "/models"
         let (store, outcome) = (ModelStore(path: path), Outcome())
-        // Another process that imports has this file locked.
+        // An importing process holds a lock on this file.
         for folder in [scratch.path, path] { #expect(unsafe mkdir(folder, 0o755) == 0) }
         let file = unsafe open(path + "/lock", O_RDWR | O_CREAT, 0o644)
         #expect(flock(file, LOCK_EX | LOCK_NB) == 0)

@@ -4,7 +4,7 @@ import Sensors
 import Testing
 
 struct EnergyTests {
-    /// One reading; by default of a package whose counter goes round after 1,000 J.
+    /// Builds a reading. By default the package's counter wraps at 1,000 J.
     private func reading(
         _ seconds: Int, positions: UInt64, joules: UInt64..., busy: Int = 0
     ) -> EnergyReading {
@@ -28,12 +28,12 @@ struct EnergyTests {
     @Test func `energy of all packages counts while the node works, and none at rest`() {
         let sum = counters([
             reading(0, positions: 0, joules: 10, 500), reading(1, positions: 20, joules: 40, 510),
-            // Nobody asked for anything here.
+            // No work was requested in this interval.
             reading(2, positions: 20, joules: 90, 600), reading(3, positions: 30, joules: 95, 605),
         ])
         #expect(sum.millijoules == 50_000 && sum.positions == 30)
         #expect(sum.positionsPerJoule == 0.6)
-        // A million positions take 1,666,667 J, which are 0.463 kWh.
+        // A million tokens take 1,666,667 J, or 0.463 kWh.
         #expect(abs((sum.price(ofMillionAt: 0.3) ?? 0) - 0.1389) < 0.0001)
     }
 
@@ -55,13 +55,13 @@ struct EnergyTests {
     }
 
     @Test func `a time whose energy nobody knows counts neither as energy nor as work`() {
-        // The machine slept, and its counter began anew.
+        // The machine slept, and its counter was reset.
         let slept = counters([
             reading(0, positions: 0, joules: 10), reading(3_600, positions: 9, joules: 500),
             reading(3_601, positions: 10, joules: 505),
         ])
         #expect(slept.millijoules == 5_000 && slept.positions == 1)
-        // A counter that begins anew seems to have gone nearly all the way round.
+        // A reset counter looks as if it had wrapped almost all the way around.
         let anew = [
             EnergyReading(
                 at: .origin, positions: 0, processorTime: .zero,
@@ -71,7 +71,7 @@ struct EnergyTests {
                 packages: [.init(name: "a", microjoules: 1_000_000, highest: 262_143_328_850)]),
         ]
         #expect(counters(anew) == EnergyCounters())
-        // A package that appears has no difference yet.
+        // A new package has no earlier reading to compare with.
         let appeared = counters([
             reading(0, positions: 0, joules: 10), reading(1, positions: 9, joules: 20, 30),
         ])
@@ -93,7 +93,8 @@ struct EnergyTests {
         func set(joules: Int, ticks: Int) {
             let zones = [
                 ("intel-rapl:0", "package-0"), ("intel-rapl:1", "package-1"),
-                // A part of the first package, the whole board, and the same package once more.
+                // A subzone of the first package, the whole board, and a duplicate of the same
+                // package.
                 ("intel-rapl:0:0", "core"), ("intel-rapl:2", "psys"),
                 ("intel-rapl-mmio:0", "package-0"),
             ]

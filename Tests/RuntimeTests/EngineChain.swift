@@ -9,8 +9,8 @@ import Tensors
 import Transformers
 import Wire
 
-/// Three stages and a spare node beside each, all with a model's real layers, and an entry that
-/// asks for a text: production cores that exchange messages on one thread, in a time of their own.
+/// A simulated chain: an entry and three stages, each with a spare node, all running a model's real
+/// layers. The production cores exchange messages on one thread in virtual time.
 final class EngineChain {
     final class Member {
         let record: NodeRecord
@@ -39,11 +39,11 @@ final class EngineChain {
     static let model = Digest(Bytes32(Array(repeating: 7, count: 32)))
     let shape: ModelShape
     private let ends: EmbeddingAndHead
-    /// The entry, the three stages, and whoever else holds what they hold.
+    /// The entry, the three stages, and the spare holders of the same layers.
     let members: [Member]
     private var letters: [(bytes: [UInt8], from: Int, to: NodeID)] = []
     private var now = Instant.origin + .seconds(1)
-    /// By length of the answer: what happens then.
+    /// Actions to perform once the response reaches a given number of tokens.
     var plan: [(tokenCount: Int, act: (EngineChain) -> Void)] = []
     private(set) var losses: [StageLoss] = []
     private(set) var migrationCount = 0
@@ -88,14 +88,14 @@ final class EngineChain {
         scratch = HeadScratch(shape: shape, rowCountMaximum: Limits.shortStepRowCount)
     }
 
-    /// Rows that stages took from earlier requests.
+    /// The number of tokens that stages served from the prefix cache.
     var sharedRowCount: Int {
         members.reduce(0) { $0 + Int($1.engine.counters.rowsShared) }
     }
 
-    // MARK: what happens to stages
+    // MARK: stage failures
 
-    /// A stage's node is gone, and its neighbours see that.
+    /// Kills a stage's node and notifies its neighbors.
     func kill(stage: Int) {
         guard let number = member(ofStage: stage) else { return }
         members[number].isUp = false
@@ -116,7 +116,7 @@ final class EngineChain {
         }
     }
 
-    /// A stage had to give the request's memory to another one.
+    /// Evicts the request from a stage, as if another request needed its memory.
     func drop(stage: Int) {
         guard let number = member(ofStage: stage), let id else { return }
         members[number].engine.close(id)
@@ -132,9 +132,9 @@ final class EngineChain {
         return members.firstIndex { $0.record.id == chain[stage].node }
     }
 
-    // MARK: a text
+    // MARK: generation
 
-    /// The answer to a prompt; what there is of it where it comes to a stop.
+    /// Generates the response to a prompt, or a partial one if the chain stalls.
     func answer(
         to promptIDs: [Int], settings: GenerationSettings, draftedBy drafter: (any Drafter)? = nil
     ) throws -> [Int] {
@@ -166,7 +166,7 @@ final class EngineChain {
         return Array(generation.answerIDs)
     }
 
-    /// A message arrives, or rows are run, or time goes by.
+    /// Delivers a message, runs a batch, or advances time.
     private func turn() {
         if !letters.isEmpty {
             now = now + .microseconds(50)
@@ -188,7 +188,7 @@ final class EngineChain {
         }
     }
 
-    /// Whether any engine had something to do.
+    /// Runs the engines, and returns whether any had work.
     private func runEngines() -> Bool {
         var isBusy = false
         for number in members.indices.dropFirst() where members[number].isUp {
@@ -249,7 +249,7 @@ final class EngineChain {
         }
     }
 
-    /// Nodes that are up take the places of lost ones: another one where there is one.
+    /// Replaces lost stages with live nodes, preferring a different node.
     private func fill() {
         guard let id else { return }
         let client = members[0].core.client.gaps(of: id).map(\.layers)
@@ -346,7 +346,7 @@ final class EngineChain {
     }
 }
 
-/// Proposes what one machine alone wrote, with a mistake here and there.
+/// A drafter that proposes the single-machine response with occasional mistakes.
 final class CarelessDrafter: Drafter {
     private let text: [Int]
 

@@ -5,7 +5,7 @@ import Runtime
 import Testing
 import Transformers
 
-/// Prompters share a stage evenly, however many requests each of them opens.
+/// Clients share a stage evenly, however many requests each of them opens.
 struct FairShareTests {
     @Test func `beside a greedy prompter ten modest ones are served as if there were eleven`()
         throws

@@ -11,11 +11,11 @@ struct FakeMachine {
     var root: String { scratch.path }
 
     init() {
-        // The files' folders are made as they are written.
+        // Subdirectories are created as files are written.
         _ = unsafe mkdir(scratch.path, 0o700)
     }
 
-    /// Writes a file below the root, with its folders.
+    /// Writes a file below the root, creating its directories.
     func write(_ text: String, to path: String) {
         var folder = scratch.path
         for part in path.split(separator: "/").dropLast() {
@@ -25,14 +25,14 @@ struct FakeMachine {
         scratch.write(Array(text.utf8), to: path)
     }
 
-    /// `/proc/stat`, in ticks.
+    /// Writes `/proc/stat`, in ticks.
     func setTicks(user: Int, nice: Int = 0, system: Int = 0, idle: Int) {
         write(
             "cpu  \(user) \(nice) \(system) \(idle) 0 0 0 0 0 0\ncpu0 1 1 1 1\nctxt 5\n",
             to: "proc/stat")
     }
 
-    /// One thread of this process.
+    /// Writes the stat file of one of this process's threads.
     func setThread(_ number: Int, user: Int, system: Int, nice: Int) {
         write(
             "\(number) (odd ) name) S 1 1 1 0 -1 4194304 98 0 0 0 \(user) \(system) 0 0 20 "
@@ -46,7 +46,7 @@ struct FakeMachine {
         }
     }
 
-    /// Sensors that look at this machine, and one look of theirs.
+    /// Creates sensors that read this fake machine.
     func sensors(_ change: (inout PresenceSettings) -> Void = { _ in }) -> PresenceSensors {
         var settings = PresenceSettings(root: root)
         change(&settings)

@@ -5,13 +5,13 @@ import Tensors
 import Testing
 import Transformers
 
-/// Models of every family that differs in what a stage keeps of a request, split over three stages.
+/// Runs three-stage chains for each model family that keeps different per-request state.
 @Suite(.reference) struct `a model split over three stages` {
     static let names = [
         "glm4moe", "minimax2", "qwen35", "qwen35moe", "gptoss", "glmflash", "deepseek3", "gemma4",
         "gemma4-e", "gemma4-moe", "ministral3", "granite", "olmo3", "smollm3", "lfm2",
     ]
-    /// Those with recurrent layers.
+    /// The families with recurrent layers.
     static let recurrentNames = ["qwen35", "qwen35moe", "lfm2"]
 
     private static let prompt = (0..<70).map { 3 + $0 * $0 % 211 }
@@ -67,7 +67,7 @@ import Transformers
         #expect(answer == expected && chain.losses.count == 3)
     }
 
-    /// Each turn sends all that was said before, and templates leave out how a prompt ended.
+    /// Each turn resends the whole conversation, but templates drop the end of the previous prompt.
     @Test(arguments: recurrentNames)
     func `runs no row of a chat again that an earlier turn ran`(name: String) throws {
         let (model, pieces) = try ReferenceModels.random(name)
@@ -82,7 +82,7 @@ import Transformers
                 draftedBy: CarelessDrafter(prompt + expected))
             #expect(answer == expected && chain.losses.isEmpty)
             #expect(chain.sharedRowCount - before == 3 * knownCount, "turn \(turn)")
-            // Nobody ran the last token.
+            // The last token was never run through the layers.
             knownCount = cutCount > 0 ? prompt.count - cutCount : prompt.count + answer.count - 1
             prompt = Array(prompt.dropLast(cutCount)) + answer + (0..<30).map { 7 + turn + $0 }
         }

@@ -6,9 +6,9 @@ import Runtime
 import Testing
 import Transformers
 
-/// Steps that name their rows, at a stage that keeps what came of earlier ones.
+/// Steps that send hashes instead of activations to a stage with a prefix cache.
 @Suite struct `hashes in place of rows` {
-    /// The hashes of the first rows of `source`, as an entry knows them that asks as `id`.
+    /// The hashes of the first tokens of `source`, as computed by the entry of request `id`.
     private func hashes(
         _ stage: Stage, _ id: RequestID, rowsOf source: RequestID, _ count: Int
     ) -> [Digest] {
@@ -27,8 +27,7 @@ import Transformers
         return step
     }
 
-    /// What the engine says of a step that names its rows: what came of them, or nil where that was
-    /// not kept.
+    /// Submits a hashed step and returns its cached output, or nil if that is not cached.
     private func ask(_ stage: Stage, _ step: Step) -> [UInt8]? {
         stage.engine.submit(step)
         var (output, answerCount) = ([UInt8]?.none, 0)
@@ -49,7 +48,7 @@ import Transformers
 
     private func isKnown(_ stage: Stage, _ step: Step) -> Bool { ask(stage, step) != nil }
 
-    /// A stage that keeps 160 rows of request 1.
+    /// A stage that has cached 160 tokens of request 1.
     private func stage() throws -> Stage {
         let stage = try Stage(keepTime: .seconds(600))
         #expect(try !stage.open(request(1)))
@@ -72,7 +71,7 @@ import Transformers
         }
         #expect(output == Array(expected[..<(160 * rowByteCount)]))
         #expect(stage.engine.counters.rowsRun == before)
-        // The request goes on with rows.
+        // The request continues with ordinary activations.
         let rest = stage.engine.run(stage.step(request(2), rowsOf: request(1), 160..<170))
         #expect(try #require(rest).output == Array(expected[(160 * rowByteCount)...]))
     }
@@ -81,7 +80,7 @@ import Transformers
         let (stage, alone) = (try stage(), try Stage())
         try stage.open(request(2))
         #expect(isKnown(stage, named(stage, request(2), rowsOf: request(1), 0..<96)))
-        // The last two rows were never here.
+        // The stage has never seen the last two tokens.
         #expect(!isKnown(stage, named(stage, request(2), rowsOf: request(1), 96..<162)))
         #expect(!isKnown(stage, named(stage, request(2), rowsOf: request(3), 96..<128)))
         let output = stage.engine.run(stage.step(request(2), rowsOf: request(1), 96..<162))
@@ -96,7 +95,7 @@ import Transformers
         let other = request(2, entry: 2)
         #expect(try !stage.open(other))
         #expect(!isKnown(stage, named(stage, other, rowsOf: request(1), 0..<32)))
-        // Even if it knew the other's hashes.
+        // Knowing the other client's hashes does not help.
         var step = named(stage, request(1), rowsOf: request(1), 0..<32)
         step.request = other
         #expect(!isKnown(stage, step))

@@ -7,14 +7,14 @@ import Tensors
 import Testing
 import Transformers
 
-/// A small model that is loaded into engines, and steps of random rows for it.
+/// A test fixture: an engine loaded with a small model, and steps of random activations for it.
 struct Stage {
     let shape: ModelShape
     let model = Digest(Bytes32(Array(repeating: 7, count: 32)))
     let engine: StageEngine
     let layers: LayerRange
     let cacheByteLimit: Int
-    /// A page: 32 positions of 4 layers, 2 heads, 16 + 32 halves.
+    /// The size of a page: 32 positions, 4 layers, 2 heads, and 16 + 32 Float16 values.
     static let pageByteCount = 32 * 4 * 2 * 48 * 2
 
     init(
@@ -53,7 +53,8 @@ struct Stage {
         #expect(time > 0)
     }
 
-    /// Whether pages of its entry's are kept. What `resumePosition` says is reserved at once.
+    /// Opens a request and returns whether its entry has cached pages. Memory up to
+    /// `resumePosition` is reserved immediately.
     @discardableResult
     func open(
         _ id: RequestID, positionLimit: Int = 200, resumePosition: Int = 0,
@@ -65,12 +66,12 @@ struct Stage {
             allowsPrefixCache: allowsPrefixCache)
     }
 
-    /// Positions `range` of a request, with the rows of another, or its own.
+    /// A step for the positions in `range`, with the activations of `source` or the request's own.
     func step(_ id: RequestID, rowsOf source: RequestID? = nil, _ range: Range<Int>) -> Step {
         step(id, range) { _ in source ?? id }
     }
 
-    /// As above; by position, whose rows they are.
+    /// A step whose activations come from the request that `source` names for each position.
     func step(_ id: RequestID, _ range: Range<Int>, rowsOf source: (Int) -> RequestID) -> Step {
         var rows = FloatBuffer(count: range.count * shape.hiddenSize)
         for (row, position) in range.enumerated() {
@@ -89,7 +90,7 @@ struct Stage {
     }
 }
 
-/// A request of one entry, or of another.
+/// A request ID for the given entry.
 func request(_ number: UInt64, entry: UInt8 = 1) -> RequestID {
     RequestID(entry: NodeID(Bytes32(Array(repeating: entry, count: 32))), number: number)
 }

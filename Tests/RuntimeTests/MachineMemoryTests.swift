@@ -58,7 +58,7 @@ struct MachineProcessorTests {
         #expect(MachineCPUs.count >= 1)
         machine.write("0-7\n", to: "sys/devices/system/cpu/online")
         #expect(count == 8)
-        // Processors that could be added later are in the mask of every process.
+        // Every process's affinity mask includes CPUs that could be hot-plugged later.
         machine.write("Name:\tbored\nCpus_allowed_list:\t0-127\n", to: "proc/self/status")
         #expect(count == 8)
         machine.write("Cpus_allowed_list:\t1,4-6\nMems:\t0\n", to: "proc/self/status")

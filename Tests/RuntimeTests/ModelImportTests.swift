@@ -30,7 +30,7 @@ struct ModelImportTests {
         #expect(steps == Array(1...signed.manifest.pieces.count))
         let model = try #require(store.model(signed.manifest.digest))
         #expect(model.hasAllPieces)
-        // The same pieces as in memory, and they make a model that runs.
+        // The stored pieces equal the in-memory ones and form a working model.
         let pieces = try ModelStore.pieces(of: checkpoint)
         #expect(
             try ModelStore.manifest(of: checkpoint, name: "stories", pieces: pieces)
@@ -58,7 +58,7 @@ struct ModelImportTests {
         let text = error?.description ?? ""
         #expect(text.contains("blk.3.ffn_norm.weight") && text.contains("spoilt.gguf"), "\(text)")
         #expect(steps == 4 && store.models(matching: "one").isEmpty)
-        // No piece either, neither a whole one nor the one that was under way.
+        // No piece is left either, whether complete or partial.
         #expect(pieceNames.isEmpty)
         let signed = try store.importModel(whole, name: "one", keys: .seeded(1))
         #expect(store.model(signed.manifest.digest)?.hasAllPieces == true)
@@ -69,7 +69,7 @@ struct ModelImportTests {
         func field(_ key: String, _ type: UInt8, _ value: [UInt8]) -> [UInt8] {
             [UInt8(key.utf8.count), 0, 0, 0, 0, 0, 0, 0] + Array(key.utf8) + [type, 0, 0, 0] + value
         }
-        // 0.5, 40 and an empty text: 96 bytes, so that tensors stay aligned.
+        // 0.5, 40 and an empty string take 96 bytes, so the tensors stay aligned.
         let fields =
             field("general.sampling.temp", 6, [0, 0, 0, 0x3F])
             + field("general.sampling.top_k", 4, [40, 0, 0, 0])
@@ -119,7 +119,7 @@ struct ModelImportTests {
         let (digest, _) = try add(open(changing: nil))
         let before = pieceNames
         #expect(try add(open(changing: nil)).0 == digest)
-        // Of the same sizes, it is known by the first piece that differs.
+        // With equal sizes, the conflict is detected at the first piece that differs.
         for name in ["blk.0.ffn_norm.weight", "output_norm.weight"] {
             let error = #expect(throws: DataError.self) { try add(open(changing: name)) }
             #expect(error?.description.contains("--name") == true)
@@ -162,7 +162,7 @@ struct ModelImportTests {
             for name in names { #expect(try open(name) == names) }
             for name in names { #expect(unsafe unlink(scratch.path + "/" + name) == 0) }
         }
-        // One file that was called like a part before its parts were joined.
+        // A merged file that still has the name of a part.
         scratch.write(Self.part(0, of: 1), to: "m-00001-of-00002.gguf")
         #expect(try open("m-00001-of-00002.gguf").count == 1)
         scratch.write(Self.part(0, of: 2), to: "m-00001-of-00002.gguf")
@@ -183,7 +183,7 @@ struct ModelImportTests {
         #expect(error?.description.contains("2 models") == true)
     }
 
-    /// A GGUF file without tensors that says which part of a model it is.
+    /// A GGUF file without tensors that declares itself one part of a split model.
     private static func part(_ index: Int, of count: Int) -> [UInt8] {
         func integer(_ value: Int, _ byteCount: Int) -> [UInt8] {
             (0..<byteCount).map { UInt8(truncatingIfNeeded: value >> (8 * $0)) }
@@ -205,7 +205,7 @@ struct ModelImportTests {
         #expect(store.model(signed.manifest.digest)?.hasAllPieces == true)
     }
 
-    /// What a folder has in place of a model, and a word of the sentence about it.
+    /// Each case has a directory's contents in place of a model, and a fragment of the error.
     @Test(arguments: [
         ("adapter_config.json", "{\"base_model_name_or_path\": \"some/base\"}", "(some/base)"),
         ("config.json.txt", "{}", "rename it to 'config.json'"),

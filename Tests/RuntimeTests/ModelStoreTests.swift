@@ -161,7 +161,7 @@ struct ModelStoreTests {
         #expect(named.map(\.manifest.digest) == [digest])
     }
 
-    /// The embedded model with one weight changed, as another version of the program brings it.
+    /// Imports the embedded model with one weight changed, as another version would ship it.
     private func otherVersion(_ store: ModelStore) throws -> Digest {
         var bytes = EmbeddedModel.region.bytes
         bytes[bytes.count - 64] ^= 1

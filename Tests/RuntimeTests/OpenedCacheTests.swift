@@ -13,7 +13,7 @@ import Testing
         caches.answer(id, isOpen: true)
         closed += [caches.close(request(2)), caches.close(id), caches.close(id)]
         #expect(closed == [false, false, true, false])
-        // It may be closed before it is open.
+        // A request may be closed before its open completes.
         caches.ask(id)
         closed = [caches.close(id)]
         caches.answer(id, isOpen: true)

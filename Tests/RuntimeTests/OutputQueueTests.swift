@@ -27,7 +27,7 @@ struct OutputQueueTests {
         var text: [UInt8] = []
         var buffer = [UInt8](repeating: 0, count: 4_096)
         while true {
-            // The buffer's own size is passed.
+            // The buffer's size is passed with it.
             let count = unsafe read(reader, &buffer, buffer.count)
             guard count > 0 else { break }
             text += buffer.prefix(count)

@@ -3,7 +3,7 @@ import Primitives
 import Runtime
 import Testing
 
-/// When a router is asked for a port, in virtual time.
+/// Tests the schedule of port mapping requests in virtual time.
 struct PortMappingPlanTests {
     private let start = Instant.origin + .hours(1)
     private let outer = PeerAddress(203, 0, 113, 7, port: 7_777)

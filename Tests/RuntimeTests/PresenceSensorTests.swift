@@ -41,12 +41,12 @@ struct PresenceSensorTests {
         machine.setThread(2, user: 400, system: 20, nice: 19)
         #expect(load(at: 0) == nil)
         #expect(load(at: 500) == nil, "half a second says little")
-        // 200 ticks: 60 of a neighbour's, 30 nice ones, and of ours 20 + 4 + 6 in all columns.
+        // Of 200 ticks, 60 are another program's, 30 are niced, and 20 + 4 + 6 are this process's.
         machine.setTicks(user: 1_080, nice: 70, system: 510, idle: 9_090)
         machine.setThread(1, user: 120, system: 14, nice: 0)
         machine.setThread(2, user: 420, system: 26, nice: 19)
         #expect(load(at: 1_000) == 30)
-        // Ours alone.
+        // Only this process's ticks.
         machine.setTicks(user: 1_180, nice: 170, system: 510, idle: 9_090)
         machine.setThread(1, user: 220, system: 14, nice: 0)
         #expect(load(at: 2_000) == 0)
@@ -73,14 +73,14 @@ struct PresenceSensorTests {
         #expect(machine.look().isCharging == false && machine.look().batteryPercent == 64)
         machine.supply("BAT0", ["status": "Full", "temp": "315"])
         #expect(machine.look().isCharging == true && machine.look().batteryCelsius == 31)
-        // At its charge limit a laptop says neither.
+        // At its charge limit, a laptop is neither charging nor discharging.
         machine.supply("BAT0", ["status": "Not charging"])
         #expect(machine.look().isCharging == nil)
         machine.supply("AC", ["type": "Mains", "online": "0"])
         #expect(machine.look().isCharging == false)
         machine.supply("AC", ["online": "1"])
         #expect(machine.look().isCharging == true)
-        // The emptiest of the machine's own batteries counts.
+        // The lowest charge among the machine's own batteries counts.
         machine.supply("BAT1", ["type": "Battery", "capacity": "12", "status": "Charging"])
         machine.supply("mouse", ["type": "Battery", "scope": "Device", "capacity": "1"])
         #expect(machine.look().batteryPercent == 12)
@@ -106,7 +106,7 @@ struct PresenceSensorTests {
         #expect(machine.look().isBatteryFull == true)
         machine.supply("BAT0", ["capacity": "76", "status": "Not charging"])
         #expect(machine.look().isBatteryFull == true)
-        // The second one still charges.
+        // The second battery is still charging.
         machine.supply("BAT1", ["type": "Battery", "capacity": "12", "status": "Charging"])
         #expect(machine.look().isBatteryFull == false)
         machine.supply("AC", ["online": "0"])
@@ -168,7 +168,7 @@ struct PresenceSensorTests {
         }
         #expect(look().isMoving == true && look().batteryPercent == 97)
         #expect(look().isCharging == false && sensors.vehicle.takenCount == 2)
-        // Of a long file the end counts.
+        // Only the end of a long file is read.
         let filler = String(repeating: "# nothing\n", count: 7_000)
         machine.write("Vehicle.Speed 9\n" + filler + "Vehicle.IsMoving false\n", to: "signals")
         #expect(look().isMoving == false)

@@ -9,7 +9,7 @@ import Synchronization
 import Testing
 import Wire
 
-/// The watch on its thread, over its real socket.
+/// Tests the presence thread through its real control socket.
 struct PresenceWatchTests {
     private let machine = FakeMachine()
 
@@ -39,7 +39,7 @@ struct PresenceWatchTests {
         }
     }
 
-    /// A client of the socket, as any program in any language is one.
+    /// Connects a plain socket client, as a program in any language would.
     private func connect(_ directory: DataDirectory) -> CInt {
         let client = socket(AF_UNIX, CInt(SOCK_STREAM.rawValue), 0)
         var name = sockaddr_un()
@@ -76,7 +76,7 @@ struct PresenceWatchTests {
         try directory.resume()
         #expect(directory.nudge())
         #expect(verdicts.wait(for: [.paused, .idle]))
-        // One that has run out is none.
+        // An expired pause has no effect.
         try directory.pause(until: SystemClock.wallSeconds() - 1)
         #expect(directory.nudge())
         try directory.pause(until: SystemClock.wallSeconds() + 1_000)
@@ -92,14 +92,14 @@ struct PresenceWatchTests {
         let verdicts = Verdicts()
         let watch = try watch(directory, verdicts) { $0.policy.restTime = .zero }
         var socket = stat()
-        // The structure lives for the length of the call.
+        // The structure is valid for the duration of the call.
         let isThere = unsafe lstat(directory.path + "/presence.sock", &socket) == 0
         #expect(isThere && socket.st_mode & 0o7777 == 0o600)
         let broker = connect(directory)
         say("Vehicle.IsMoving ", to: broker)
         say("true\n", to: broker)
         #expect(verdicts.wait(for: [.vehicleMoving]))
-        // A line without end, and a binary one, from others.
+        // Other clients send an unterminated line and binary data.
         let endless = connect(directory)
         say(String(repeating: "x", count: 4_000), to: endless)
         say(String(repeating: "y", count: 4_000), to: endless)
@@ -108,13 +108,13 @@ struct PresenceWatchTests {
         var byte: UInt8 = 0
         let isCut = unsafe read(endless, &byte, 1) == 0
         #expect(isCut)
-        // More clients than there is room for: the others go on.
+        // Exceeding the client limit does not affect existing clients.
         let crowd = (0..<40).map { _ in connect(directory) }
         for client in crowd { close(client) }
         say("{\"path\":\"Vehicle.IsMoving\",\"value\":false}\n", to: broker)
         #expect(verdicts.wait(for: [.vehicleMoving, .idle]))
         var report = directory.askPresence()
-        // The crowd's places are free as soon as it is seen to have gone.
+        // The crowd's slots are freed as soon as the disconnects are noticed.
         while report == nil { report = directory.askPresence() }
         let lines = report?.signals.first { $0.name == "vehicle lines" }
         #expect(lines?.value == "2 taken, 0 unknown, 2 malformed")

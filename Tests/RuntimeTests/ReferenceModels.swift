@@ -6,7 +6,7 @@ import Tensors
 import Testing
 import Transformers
 
-/// Models made by other implementations, where this machine has them.
+/// Models produced by other implementations, if this machine has them.
 enum ReferenceModels {
     static let folder =
         unsafe getenv("BORED_REFERENCE").map { unsafe String(cString: $0) } ?? "../shared/models"

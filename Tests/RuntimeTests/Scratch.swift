@@ -2,7 +2,7 @@ import Glibc
 import Platform
 import Runtime
 
-/// A folder for one test, gone with it.
+/// A temporary directory that is removed when the test ends.
 final class Scratch {
     let path: String
 
@@ -12,7 +12,7 @@ final class Scratch {
     }
 
     deinit {
-        // The path is made of letters and digits of our own.
+        // The path is generated here and needs no quoting.
         _ = unsafe system("rm -rf " + path)
     }
 

@@ -22,19 +22,19 @@ import Transformers
         #expect(answer.output == Array(expected[..<(140 * rowByteCount)]))
         let figures = stage.engine.cacheFigures
         #expect(figures.sharedRowCount == 128)
-        // Five pages each, four of them the same.
+        // Each request has five pages, four of which are shared.
         #expect(figures.pageCount == 6)
-        // The second goes back into a shared page and writes other rows there and in the next.
+        // The second request rolls back into a shared page and overwrites it and the next one.
         _ = try #require(stage.engine.run(stage.step(second, 70..<110)))
         #expect(stage.engine.cacheFigures.pageCount == 8)
-        // The first does not notice.
+        // The first request is unaffected.
         #expect(try stage.run(first, 150..<200) == Array(expected[(150 * rowByteCount)...]))
-        // A third one shares what the first holds still.
+        // A third request shares the pages that the first still holds.
         try stage.open(request(3))
         let third = try #require(
             stage.engine.run(stage.step(request(3), rowsOf: first, 0..<200)))
         #expect(third.output == expected)
-        // All but four pages of the second's 140 rows, and six of the third's 200.
+        // Shared: four pages of the second request's 140 tokens, and six of the third's 200.
         #expect(stage.engine.cacheFigures.sharedRowCount == 128 + 192)
         #expect(stage.engine.counters.rowsShared == 128 + 192)
         #expect(stage.engine.counters.rowsRun == 150 + 12 + 40 + 50 + 8)
@@ -69,7 +69,7 @@ import Transformers
         #expect(stage.engine.cacheFigures.sharedRowCount == 0)
     }
 
-    /// What an entry sends of a prompt: what comes of the last row is all that it wants.
+    /// A prompt as an entry sends it, requesting only the last token's output.
     @Test(arguments: [false, true]) func `share what a client's steps fill`(isLast: Bool) throws {
         let (stage, reference) = (try Stage(), try Stage())
         let (first, second, size) = (request(1), request(2), Limits.promptStepRowCount)
@@ -90,7 +90,7 @@ import Transformers
                     == wanted.flatMap { expected[$0 * rowByteCount..<($0 + 1) * rowByteCount] })
         }
         #expect(stage.engine.cacheFigures.sharedRowCount == 3 * UInt64(size))
-        // Who wants more of a page than was computed has that computed.
+        // Requesting more of a page's output than was cached recomputes it.
         try stage.open(request(3))
         var step = stage.step(request(3), rowsOf: first, 0..<size)
         (step.resultCount, step.isLast) = (2, isLast)
@@ -114,14 +114,13 @@ import Transformers
         #expect(stage.engine.cacheFigures.outputByteCount == 0)
         _ = try #require(
             stage.engine.run(stage.step(request(2), rowsOf: request(1), 0..<128)))
-        // Computed, as its output is gone, and then held once.
+        // The page is recomputed because its output is gone, but then stored only once.
         #expect(stage.engine.cacheFigures.sharedRowCount == 0)
         #expect(stage.engine.cacheFigures.pageCount == 4)
     }
 
-    /// Prompts that begin as others did, in steps of any size, tokens one by one, rows drafted
-    /// ahead that don't hold, requests that end and begin in between: what is taken from others
-    /// must be what would have been computed.
+    /// Randomly mixes shared prefixes, step sizes, single tokens, rejected drafts, and requests
+    /// that open and close. Cached results must always equal computed ones.
     @Test(arguments: 1...12 as ClosedRange<UInt64>, [false, true])
     func `have the bits that they would have alone`(seed: UInt64, isRecurrent: Bool) throws {
         var random = SeededRandom(seed: seed)
@@ -138,7 +137,8 @@ import Transformers
             let (id, other) = (request(number), request(number, entry: 2))
             try stage.open(id)
             try alone.open(other)
-            // Up to some position the rows of the first request, then of one of three.
+            // Use the first request's activations up to a random position, then those of one of
+            // three.
             let (branch, source) = (random.below(160), request(UInt64(1 + random.below(3))))
             var position = 0
             while position < 160 {
@@ -153,7 +153,7 @@ import Transformers
                 let output = stage.engine.run(step)?.output
                 #expect(output != nil && output == alone.engine.run(reference)?.output)
                 position += count
-                // Only rows that were drafted ahead are taken back where layers are recurrent.
+                // With recurrent layers, only draft tokens are rolled back.
                 if random.below(4) == 0, !(isPrompt && isRecurrent) {
                     position -= random.below(min(count, 12))
                 }
@@ -170,8 +170,8 @@ import Transformers
 }
 
 @Suite struct `pages of a request that has ended` {
-    /// A turn of a chat: a prompt as a client cuts it, and tokens one by one. What came of the
-    /// rows that were wanted.
+    /// Runs one chat turn, a prompt split as a client would and then single tokens, and returns the
+    /// requested outputs.
     private func turn(
         _ stage: Stage, _ id: RequestID, promptCount: Int, tokenCount: Int, isLast: Bool = false
     ) throws -> [UInt8] {
@@ -200,7 +200,7 @@ import Transformers
         #expect(
             try second
                 == turn(alone, request(9), promptCount: 170, tokenCount: 4, isLast: isLast))
-        // Four pages were full, and one has 22 rows.
+        // Four pages were full, and one has 22 tokens.
         let counters = stage.engine.counters
         #expect(counters.rowsShared == 150)
         #expect(counters.rowsRun - before.rowsRun == 174 - counters.rowsShared)
@@ -225,7 +225,7 @@ import Transformers
             }
         }
         #expect(stage.engine.counters.rowsShared == 2 * 50)
-        // One page of all, and two of each: the second to go on took the kept one as it was.
+        // One shared page and two per request: the second to resume reused the cached page as is.
         #expect(stage.engine.cacheFigures.pageCount == 5)
         for id in ids { stage.engine.close(id) }
         for (id, number) in zip(ids, [12, 13] as [UInt64]) {
@@ -239,7 +239,7 @@ import Transformers
     @Test func `stay as they were where somebody goes on otherwise`() throws {
         let stage = try Stage(keepTime: .seconds(600))
         _ = try turn(stage, request(1), promptCount: 100, tokenCount: 50)
-        // Another answer to the same prompt, which ends in the middle of a page.
+        // A second response to the same prompt, which ends in the middle of a page.
         try stage.open(request(2))
         for range in [0..<100, 100..<150] {
             _ = try #require(
@@ -295,7 +295,7 @@ import Transformers
         _ = try stage.run(request(2), 0..<40)
         stage.engine.unload(stage.model)
         #expect(stage.engine.cacheFigures.keptPageCount == 0)
-        // Nor is anything kept of what ends later.
+        // Requests that end later are not cached either.
         stage.engine.close(request(2))
         #expect(stage.engine.cacheFigures == KeyValuePool.Figures())
     }
@@ -311,7 +311,8 @@ import Transformers
         }
         #expect(stage.engine.cacheFigures.keptPageCount == 6)
         #expect(stage.engine.cacheFigures.pageByteCount == 6 * page)
-        // Eight pages and six outputs are left: two pages have to go, or one and more outputs.
+        // Eight pages and six outputs remain, so two pages must be evicted, or one and more
+        // outputs.
         try stage.open(request(3), positionLimit: 160, resumePosition: 159)
         #expect(stage.engine.cacheFigures.keptPageCount == 5)
         for (number, count) in [(1, 64), (2, 96)] as [(UInt64, UInt64)] {

@@ -8,7 +8,7 @@ import Testing
 import Transformers
 
 @Suite struct `steps at a stage` {
-    /// What the engine tells until nothing waits: requests in order, and the last outputs.
+    /// Runs the engine until it is idle, and returns the requests and outputs in completion order.
     private func drain(_ stage: Stage) -> [(id: RequestID, output: [UInt8]?)] {
         var told: [(id: RequestID, output: [UInt8]?)] = []
         while stage.engine.runRound({ answer in
@@ -35,7 +35,7 @@ import Transformers
         while positions.contains(where: { $0 < 200 }) {
             var sent: [(index: Int, range: Range<Int>)] = []
             for index in ids.indices where positions[index] < 200 && random.below(4) > 0 {
-                // Now and then some positions are overwritten, as after a draft that did not hold.
+                // Occasionally overwrite some positions, as after a rejected draft.
                 let start = max(0, positions[index] - (random.below(5) == 0 ? 3 : 0))
                 let count = random.below(2) == 0 ? 1 : 1 + random.below(120)
                 sent.append((index, start..<min(200, start + count)))
@@ -64,14 +64,14 @@ import Transformers
             if case .computed(let step, _, _) = answer { order.append(step.request) }
         }) != .rest {
             roundCount += 1
-            // Somebody decodes all the time.
+            // Another request decodes throughout.
             if roundCount < 20 {
                 stage.engine.submit(stage.step(request(2), next..<next + 1))
                 next += 1
             }
         }
         #expect(order.first == request(2))
-        // 71 rows beside each decoded one: it ends in the third batch.
+        // With 71 prompt tokens alongside each decoded one, the prompt ends in the third batch.
         #expect(order.firstIndex(of: request(1)) == 2)
     }
 
@@ -86,7 +86,7 @@ import Transformers
                     let id = request(UInt64(number))
                     stage.engine.submit(stage.step(id, position..<position + 1))
                     let start = SystemClock.now()
-                    // The second one comes when the first one waits for it, or has run.
+                    // The second step arrives once the first is waiting for it or has run.
                     var round = ComputeRound.again
                     while round == .again {
                         round = stage.engine.runRound { _ in batchCount += 1 }
@@ -108,7 +108,7 @@ import Transformers
         for number in 1...2 { try stage.open(request(UInt64(number))) }
         let start = SystemClock.now()
         for visit in 0..<3 {
-            // Minutes ahead of the clock, so that no pause can be over.
+            // Minutes ahead of the clock, so that no delay can have expired.
             let cameAt = start + .seconds(visit * 60)
             for number in 1...2 {
                 let step = stage.step(request(UInt64(number)), visit..<visit + 1)
@@ -119,7 +119,7 @@ import Transformers
                     usleep(5_000)
                     continue
                 }
-                // They did so the last time: now the first one waits for the second.
+                // They arrived together last time, so the first step now waits for the second.
                 if case .wait = round { #expect(number == 1) } else { #expect(number == 2) }
             }
         }
@@ -133,7 +133,7 @@ import Transformers
                 let id = request(UInt64(number))
                 stage.engine.submit(stage.step(id, position..<position + 1))
                 guard case .wait = stage.engine.runRound({ _ in }) else { continue }
-                // Not yet, but soon: nobody is waited for any more.
+                // Once abandonment is scheduled, batches are no longer delayed.
                 stage.engine.abandon(at: SystemClock.now() + .seconds(60))
                 #expect(drain(stage).map(\.output) != [nil])
                 stage.engine.abandon(at: .origin)
@@ -171,7 +171,7 @@ import Transformers
         try stage.open(id)
         let expected = try stage.run(id, 0..<200)
         var givenUpCount = 0
-        // On a busy machine the owner may come late each time: then it tries again.
+        // On a busy machine the abandonment may come too late every time, so keep retrying.
         for attempt in 0..<400 where attempt < 20 || givenUpCount == 0 {
             let engine = stage.engine
             let thread = try PlainThread(name: "owner") {
@@ -179,7 +179,7 @@ import Transformers
                 while SystemClock.now() < end {}
                 engine.abandon(at: .origin)
             }
-            // Rows that nobody has had: they are computed.
+            // Use new activations, so that they are computed and not cached.
             let rows = request(UInt64(100 + attempt))
             stage.engine.submit(stage.step(id, rowsOf: rows, 20..<200))
             let told = drain(stage)
@@ -188,7 +188,7 @@ import Transformers
             if told[0].output == nil { givenUpCount += 1 }
             #expect(
                 stage.engine.cacheSize(of: id)?.positionCount == (told[0].output == nil ? 20 : 200))
-            // Whoever comes now is sent away, until the owner leaves again.
+            // New steps are rejected until the owner leaves again.
             stage.engine.submit(stage.step(id, 20..<30))
             #expect(drain(stage).map(\.output) == [nil])
             engine.abandon(at: nil)
@@ -208,7 +208,7 @@ import Transformers
         var ranges: [Range<Int>] = []
         var end = 0
         while end < 200 {
-            // Some go back behind what the one before them drafted.
+            // Some steps roll back tokens that the previous step drafted.
             let start = max(0, end - random.below(4))
             end = min(200, max(end, start) + 1 + random.below(40))
             ranges.append(start..<end)

@@ -15,7 +15,7 @@ import Transformers
         let rowByteCount = source.shape.hiddenSize * 4
         _ = try source.run(id, 0..<100)
         let export = try #require(source.engine.export(id))
-        // Per position: 4 layers of 2 heads of 16 numbers, keys and values, 2 bytes each.
+        // Per position: 4 layers, 2 heads, 16 values, keys and values, 2 bytes each.
         #expect(export.positions == 0..<100 && export.bytes.count == 100 * 4 * 2 * 16 * 2 * 2)
         #expect(source.engine.cacheSize(of: id)?.positionByteCount == 512)
         let first = try #require(source.engine.export(id, positions: 0..<37))
@@ -73,7 +73,7 @@ import Transformers
         let one = try Stage(isRecurrent: true)
         try one.open(request(1), positionLimit: 32)
         let byteCount = one.engine.cacheFigures.promisedByteCount
-        // Two copies of three layers' states: 4 heads of 16 x 16 numbers each.
+        // Two copies of three layers' states, each with 4 heads of 16 x 16 values.
         #expect(byteCount > 2 * 3 * 4 * 16 * 16 * 4)
         let stage = try Stage(cacheByteLimit: 4 * byteCount, isRecurrent: true)
         var openedCount = 0
@@ -130,7 +130,7 @@ import Transformers
         let expected = try Stage()
         try expected.open(request(1))
         #expect(try stage.run(request(1), 0..<40) == expected.run(request(1), 0..<40))
-        // Beside one whose tables are shorter.
+        // Run it alongside a request with shorter RoPE tables.
         try stage.open(request(2))
         _ = try stage.run(request(2), 0..<8)
         #expect(try stage.run(request(1), 40..<48) == expected.run(request(1), 40..<48))

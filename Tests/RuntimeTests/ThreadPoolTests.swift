@@ -5,7 +5,7 @@ import Synchronization
 import Tensors
 import Testing
 
-/// How often each index was run.
+/// Counts how often each index was run.
 private final class CoverageHistogram: Sendable {
     private let counts: Mutex<[Int]>
     init(_ count: Int) { counts = Mutex(Array(repeating: 0, count: count)) }
@@ -38,7 +38,7 @@ private final class CoverageHistogram: Sendable {
         let pool = try ThreadPool(threadCount: threadCount)
         let done = Atomic(0)
         pool.run(partCount: 60, isLocal: true) { index in
-            // The first part of all is the caller's, and waits for every other.
+            // The caller runs the very first part, which waits for all the others.
             while index == 0, done.load(ordering: .acquiring) < 59 { PlainThread.yield() }
             done.add(1, ordering: .acquiringAndReleasing)
         }
@@ -77,7 +77,7 @@ private final class CoverageHistogram: Sendable {
             while index > 3, !pool.isAbandoned { PlainThread.yield() }
             count.add(1, ordering: .relaxed)
         }
-        // Those under way when it was told to stop still end.
+        // Parts that were already running when the job was abandoned still finish.
         #expect((1...3 + threadCount).contains(count.load(ordering: .relaxed)))
         #expect(pool.isAbandoned)
         pool.run(partCount: 5) { _ in count.store(-1, ordering: .relaxed) }
@@ -108,7 +108,7 @@ private final class CoverageHistogram: Sendable {
         #expect(thread.submit { order.withLock { $0.append(1) } })
         #expect(thread.submit { order.withLock { $0.append(2) } })
         #expect(!thread.submit { order.withLock { $0.append(3) } })
-        // What frees something is never refused.
+        // Clean-up jobs are never rejected.
         for job in 4..<104 { thread.require { order.withLock { $0.append(job) } } }
         #expect(!thread.submit { order.withLock { $0.append(3) } })
         isFree.store(true, ordering: .releasing)

@@ -3,20 +3,21 @@ import Primitives
 import Runtime
 import Testing
 
-/// A pool of two in virtual time. Another program takes the member's core for every second slice.
+/// A two-thread pool in virtual time. Another program takes the second core for every other time
+/// slice.
 private struct TwoCores {
     var throttle = ThreadThrottle(threadCount: 2)
     var now = Instant.origin + .seconds(1)
     var foreignSlice: Interval?
 
-    /// How far two slices are, the second of which is the other program's.
+    /// The position within a pair of time slices, the second of which is the other program's.
     private var phase: (at: Interval, slice: Interval)? {
         foreignSlice.map { slice in
             (Interval(nanoseconds: now.nanoseconds % (slice * 2).nanoseconds), slice)
         }
     }
 
-    /// Runs a job that takes the caller `alone`, and both together `together`.
+    /// Runs a job that takes `alone` on the caller's thread and `together` on both threads.
     mutating func run(work: Int, alone: Interval, together: Interval) {
         let begin = now
         throttle.resumeMember(at: begin)
@@ -29,7 +30,7 @@ private struct TwoCores {
         now = begin + together
         let firstDone = now
         if let phase, phase.at >= phase.slice {
-            // In the middle of a part: it goes on when the other program has had its turn.
+            // Preempted in the middle of a part, which resumes after the other program's slice.
             now = now + (phase.slice * 2 - phase.at)
         }
         note(work, begin, firstDone: firstDone, ownPartCount: 8)
@@ -44,8 +45,8 @@ private struct TwoCores {
                 ownPartCount: ownPartCount))
     }
 
-    /// A layer of three products for one row, as often as it takes a caller alone some time: what
-    /// it took, as a share of that.
+    /// Repeats a single-token layer of three matmuls for what would take one thread `time`, and
+    /// returns the elapsed time as a fraction of that.
     mutating func decode(for time: Interval) -> Double {
         let start = now
         let count = Int(time.nanoseconds / Interval.microseconds(450).nanoseconds)
@@ -67,7 +68,7 @@ private struct TwoCores {
 
     @Test func `makes two no slower than one beside another program`() {
         var cores = TwoCores(foreignSlice: .milliseconds(4))
-        // Without rest it would be 1.5: of 8 milliseconds 4 are lost to one part.
+        // Without throttling this would be 1.5: one stalled part costs 4 of every 8 milliseconds.
         #expect(cores.decode(for: .seconds(20)) < 1.01)
     }
 
@@ -93,7 +94,7 @@ private struct TwoCores {
         var now = Instant.origin
         var counts: [Int] = []
         for _ in 0..<6 {
-            // Longer than a pool remembers, and shorter than a member rests.
+            // Longer than the pool's credit, and shorter than a member's pause.
             let stall = Interval.milliseconds(6)
             throttle.note(
                 ThreadThrottle.JobTimes(
