@@ -19,7 +19,7 @@ public struct Outbox: ~Copyable {
         precondition(count < capacity && bytes.count <= Limits.datagramByteCount)
         if count == sizes.count { grow() }
         let start = count * Limits.datagramByteCount
-        for index in bytes.indices { slab[start + index] = bytes[index] }
+        slab.overwrite(from: start, with: bytes)
         sizes[count] = bytes.count
         targets[count] = address
         count += 1

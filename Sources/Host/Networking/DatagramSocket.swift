@@ -232,7 +232,7 @@ private struct DatagramBatch: ~Copyable {
     ) {
         let start = count * Self.stride
         precondition(count < Limits.datagramBatchCount && bytes.count <= Self.stride)
-        for index in bytes.indices { slab[start + index] = bytes[index] }
+        slab.overwrite(from: start, with: bytes)
         sizes[count] = Int32(bytes.count)
         addresses[count] = address.system
         sources[count] = source?.system ?? bored_address()
