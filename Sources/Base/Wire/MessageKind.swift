@@ -1,4 +1,4 @@
-/// The first byte of every message inside a session, and with it the module that reads it.
+/// The type of a message inside a session: its first byte.
 public enum MessageKind: UInt8, Sendable, CaseIterable {
     // Kademlia
     case findNodes = 0x10
@@ -69,16 +69,27 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
     case askKnock = 0x64
     case uplinkProbe = 0x6F
 
-    /// Which module reads the message.
+    /// The protocols that receive messages.
     public enum Module: Sendable { case kademlia, gossip, pieces, pipelines, reachability }
 
+    /// The protocol that handles this kind of message.
     public var module: Module {
-        switch rawValue >> 4 {
-        case 1: .kademlia
-        case 2: .gossip
-        case 3: .pieces
-        case 6: .reachability
-        default: .pipelines
+        switch self {
+        case .findNodes, .nodes, .putAd, .adStored, .findAds, .ads:
+            .kademlia
+        case .join, .forwardJoin, .neighbor, .neighborReply, .disconnect, .shuffle, .shuffleReply,
+            .probe, .probeReply, .probeRequest, .states, .askStates, .leave:
+            .gossip
+        case .askManifest, .manifest, .askChunkList, .chunkList, .askChunk, .chunk, .pieceRefused:
+            .pieces
+        case .openStage, .stageOpened, .stageRefused, .step, .stepDone, .stepFailed, .closeStage,
+            .stageReceipt, .cancel, .relinkStage, .stageRelinked, .askStage, .stageStatus, .replay,
+            .replayTaken, .hashedStep, .stageLeaving, .beginMigration, .cachePart, .cacheTaken,
+            .endMigration, .layersWanted, .rowsWanted, .askTestimony, .testimony, .packedStep,
+            .hopReport:
+            .pipelines
+        case .openChannel, .channelOpened, .keepAlive, .revocations, .askKnock, .uplinkProbe:
+            .reachability
         }
     }
 }

@@ -64,7 +64,13 @@ extension MessageKind {
             .channelOpened:
             30 + byteCount / 2
         case .revocations: 100 + byteCount / 100
-        default: nil
+        case .nodes, .adStored, .ads, .neighborReply, .disconnect, .shuffleReply, .probe,
+            .probeReply, .probeRequest, .leave, .manifest, .chunkList, .chunk, .pieceRefused,
+            .stageOpened, .stageRefused, .step, .stepDone, .stepFailed, .closeStage, .stageReceipt,
+            .cancel, .stageRelinked, .askStage, .stageStatus, .replay, .replayTaken, .hashedStep,
+            .stageLeaving, .beginMigration, .cachePart, .cacheTaken, .endMigration, .rowsWanted,
+            .askTestimony, .testimony, .packedStep, .hopReport, .keepAlive, .askKnock, .uplinkProbe:
+            nil
         }
     }
 
