@@ -111,7 +111,7 @@ public enum FailureText {
 
     /// The message for a lost stage that could not be replaced.
     private static func sentence(for loss: StageLoss, _ patience: Patience) -> String {
-        let layers = layerList([loss.layers])
+        let layers = loss.layers.inclusiveText
         let part = "node \(loss.node.short) (layers \(layers))"
         return switch loss.cause {
         case .refused(.busy):
@@ -163,14 +163,14 @@ public enum WaitText {
             return "\(FailureText.nodes(count)) \(model) but \(count == 1 ? "is" : "are") not idle "
                 + "(\(presence.word)): waiting"
         case .failed(.stageLost(let loss)) where loss.cause == .refused(.busy):
-            let layers = layerList([loss.layers])
+            let layers = loss.layers.inclusiveText
             return "every node with layers \(layers) is busy: waiting in the queue"
         case .failed(.stageLost(let loss))
         where [.refused(.memory), .failed(.memory)].contains(loss.cause):
-            let layers = layerList([loss.layers])
+            let layers = loss.layers.inclusiveText
             return "no node with layers \(layers) has free memory: waiting in the queue"
         case .failed(.stageLost(let loss)):
-            let layers = layerList([loss.layers])
+            let layers = loss.layers.inclusiveText
             return "node \(loss.node.short) with layers \(layers) is not responding: waiting "
                 + "for it or a replacement"
         case .holdersIncompatible(_, let format) where format != .f32:
@@ -182,10 +182,5 @@ public enum WaitText {
 
 /// Formats layer ranges inclusively, such as `0-5, 9`.
 private func layerList(_ ranges: [LayerRange]) -> String {
-    var parts: [String] = []
-    for range in ranges {
-        let last = range.upper - 1
-        parts.append(last > range.lower ? "\(range.lower)-\(last)" : "\(range.lower)")
-    }
-    return parts.joined(separator: ", ")
+    ranges.map(\.inclusiveText).joined(separator: ", ")
 }

@@ -299,14 +299,6 @@ extension HealthReport {
     }
 }
 
-extension LayerRange {
-    /// The inclusive form shown to users, such as `0-5`, or `3` for a single layer.
-    var inclusiveText: String {
-        if isEmpty { return "none" }
-        return count == 1 ? "\(lower)" : "\(lower)-\(upper - 1)"
-    }
-}
-
 /// A count with a pluralized noun, such as `1 node` or `2 nodes`.
 func counted(_ count: Int, _ noun: String) -> String {
     "\(count) \(noun)\(count == 1 ? "" : "s")"
