@@ -1,19 +1,20 @@
-# What people and machines run here. Everything is built in release mode, once: the tests, the
-# purity check and the programs come from the same objects.
+# Everything is built once, in release mode: the tests, the purity check and the programs share
+# their object files.
 SWIFT ?= swift
 MODE = -c release --explicit-target-dependency-import-check error
 BIN = $(shell $(SWIFT) build -c release --show-bin-path)
 SOURCES = Package.swift Sources Tests
 
-.PHONY: help deps build build-tests test demo program install install-files install-services
+.PHONY: help deps build build-tests test check demo program install install-files install-services
 .PHONY: uninstall python package bench fuzz lint format tidy docs containers ci clean
 
 help:
-	@echo "make demo     set up, build, and see a mesh answer"
-	@echo "make test     set up, build, and run every test"
-	@echo "make install  the program, its manual page and completions, below PREFIX=/usr/local"
-	@echo "make package  a .deb for this distribution, in PACKAGES=.build/packages"
-	@echo "make ci       lint, tidy, import check, tests, purity, documents: what .ci/run runs"
+	@echo "make demo     build, start a local mesh and send it a prompt"
+	@echo "make test     build and run all tests"
+	@echo "make check    build and test one module, as in: make check MODULE=Gossip"
+	@echo "make install  install the program, man pages and completions in PREFIX=/usr/local"
+	@echo "make package  build a .deb for this distribution in PACKAGES=.build/packages"
+	@echo "make ci       run everything that a change has to pass"
 	@echo "also          deps build install-services uninstall bench fuzz lint format tidy docs"
 	@echo "              containers clean"
 
@@ -29,17 +30,24 @@ build-tests: deps
 test: build-tests
 	$(SWIFT) test -c release --skip-build --disable-xctest --quiet
 
+# Each module has its own build directory, so switching between them rebuilds nothing.
+check: deps
+	@[ -d "Tests/$(MODULE)Tests" ] || { echo "Set MODULE to one of:" \
+		$(patsubst Tests/%Tests,%,$(wildcard Tests/*Tests)); exit 64; }
+	BORED_CHECK_MODULE=$(MODULE) $(SWIFT) test -c release --scratch-path .build/check/$(MODULE) \
+		--disable-xctest --quiet
+
 demo: deps
 	$(SWIFT) build -c release --product bored
 	$(BIN)/bored demo
 
-# The Swift runtime goes into the binary, so that no toolchain is needed to run it; the libraries of
-# `make deps` stay shared. BORED names a program that is built already. DESTDIR is for packagers.
+# The Swift runtime is linked statically, so the program runs without a toolchain; the libraries of
+# `make deps` stay shared. BORED names an already built program. DESTDIR is for packagers.
 PREFIX ?= /usr/local
 UNITS ?= $(PREFIX)/lib/systemd/system
 ZSH_COMPLETIONS ?= $(PREFIX)/share/zsh/site-functions
 ifeq ($(PREFIX),/usr/local)
-# Below it fish looks only where XDG_DATA_DIRS says so, which a login over ssh does not set.
+# fish searches /usr/local only if XDG_DATA_DIRS names it, and SSH logins do not set that.
 FISH_COMPLETIONS ?= /etc/fish/completions
 else
 FISH_COMPLETIONS ?= $(PREFIX)/share/fish/vendor_completions.d
@@ -63,12 +71,12 @@ endif
 
 install: program install-files
 
-# Says who may write where it is installed. Building is for everybody, and never needs sudo.
+# Checks that the destination is writable. Building never needs sudo.
 ALLOWED = @folder=$(ROOT); until [ -e "$$folder" ]; do folder=$$(dirname "$$folder"); done; \
 	[ -w "$$folder" ] && { [ ! -e $(ROOT)/bin ] || [ -w $(ROOT)/bin ]; } \
 		|| { echo "$(ROOT) is not yours to write. Type: sudo make $@ PREFIX=$(PREFIX)"; exit 1; }
 
-# The texts come from the program itself.
+# The program generates its own man pages and completions.
 install-files:
 	$(ALLOWED)
 	install -D -m 755 $(BORED) $(ROOT)/bin/bored
@@ -78,7 +86,7 @@ install-files:
 	$(BORED) help --completions zsh > $(word 2,$(COMPLETIONS))
 	$(BORED) help --completions fish > $(word 3,$(COMPLETIONS))
 
-# For systemd, after `make install`. Settings that are there already stay as they are.
+# For systemd, after `make install`. Existing configuration files are kept.
 install-services:
 	$(ALLOWED)
 	install -d $(dir $(SERVICES)) $(DESTDIR)/etc/bored
@@ -93,7 +101,7 @@ install-services:
 	@echo "sudo sh -c 'systemd-sysusers && systemctl enable --now bored-node bored-serve'" \
 		"  starts them"
 
-# Keys, models and settings stay. Services end first, and their links go with them.
+# Stops and disables the services first. Keys, models and configuration are kept.
 uninstall:
 	$(ALLOWED)
 	if [ -z "$(DESTDIR)" ] && [ -e $(UNITS)/bored-node.service ]; then \
@@ -129,7 +137,7 @@ docs: build-tests
 containers:
 	Scripts/test-containers.sh
 
-# The checkers of Python, and the clients that tests ask the server with.
+# The Python linters, and the API clients that tests use.
 python:
 	@Scripts/python.sh
 

@@ -1,8 +1,8 @@
 // swift-tools-version: 6.3
 import PackageDescription
 
-/// The same for every Swift module. Imports are checked one by one, so that a module gets at
-/// nothing that its target does not name, and every warning is an error.
+/// Settings of every Swift target. A file sees only the modules that it imports, and every warning
+/// is an error.
 let settings: [SwiftSetting] = [
     .enableUpcomingFeature("ExistentialAny"),
     .enableUpcomingFeature("InternalImportsByDefault"),
@@ -273,3 +273,21 @@ let package = Package(
             ]),
     ]
 )
+
+// `make check MODULE=Gossip` keeps only that module's tests and what they import. SwiftPM would
+// otherwise build and link the tests of every module.
+if let module = Context.environment["BORED_CHECK_MODULE"] {
+    var kept: Set<String> = []
+    var pending = [module + "Tests"]
+    while let name = pending.popLast() {
+        guard kept.insert(name).inserted else { continue }
+        let target = package.targets.first { $0.name == name }
+        for case .byNameItem(let dependency, _) in target?.dependencies ?? [] {
+            pending.append(dependency)
+        }
+    }
+    // These tests run the program.
+    if kept.contains("Commands") { kept.insert("bored") }
+    package.targets.removeAll { !kept.contains($0.name) }
+    package.products.removeAll { !kept.contains($0.name) }
+}
