@@ -145,6 +145,7 @@ ci: lint python build-tests
 	Scripts/check-python.sh
 	$(BIN)/bored-tidy --objects $(BIN) --binary $(BIN)/bored
 	$(MAKE) test
+	Scripts/check-conformance.sh $(BIN)/bored
 	Scripts/measure-links.py $(BIN)/bored short
 	Scripts/check-arm64.sh
 
