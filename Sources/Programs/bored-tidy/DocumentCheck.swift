@@ -1,12 +1,12 @@
 import Foundation
 
-/// Links lead somewhere, and the files, commands and options that documents name exist.
+/// Checks that the links, files, commands and options named in the docs exist.
 struct DocumentCheck {
     let tree: Tree
     private let targets: Set<String>
     private let binary: String?
     private let commands: Set<String>
-    /// Names of all files, without folders.
+    /// The base names of all files in the repository.
     private let files: Set<String>
 
     init(tree: Tree, binary: String?) {
@@ -66,7 +66,7 @@ struct DocumentCheck {
 
     private func checkLinks(_ line: String, in path: String) -> [String] {
         let folder = path.split(separator: "/").dropLast().joined(separator: "/")
-        // What stands between backticks is quoted, not linked.
+        // Text between backticks is code, not a link.
         let text = line.replacing(/`[^`]*`/, with: "")
         return text.matches(of: /\]\(([^)\s]+)\)/).compactMap { match in
             let link = match.1
@@ -80,7 +80,7 @@ struct DocumentCheck {
         }
     }
 
-    /// What GitHub calls the headings of a document.
+    /// The anchors that GitHub generates for a document's headings.
     private func anchors(of path: String) -> Set<String> {
         var isFenced = false
         var anchors: Set<String> = []
@@ -94,10 +94,12 @@ struct DocumentCheck {
         return anchors
     }
 
-    /// Documents that are named anywhere, in comments too.
+    /// Checks references to docs in any file, including comments.
     private func checkNames(_ path: String) -> [Finding] {
         var findings: [Finding] = []
-        // ggml has a folder `docs` as well.
+        // The training scripts cite the docs as they were when the embedded model was trained.
+        guard !path.hasPrefix("Training/") || !path.hasSuffix(".py") else { return [] }
+        // Skips references to ggml's own `docs` directory.
         for (index, line) in lines(of: path).enumerated()
         where line.contains("docs/") && !line.contains("ggml") {
             for match in line.matches(of: /docs\/[\w\/.-]+\.md/)
@@ -109,7 +111,7 @@ struct DocumentCheck {
         return findings
     }
 
-    /// Each script is named in a document: nobody finds it otherwise.
+    /// Checks that every script is named in some document, so that people can find it.
     private func checkScripts() -> [Finding] {
         let documents = tree.documents.map(tree.text).joined()
         return tree.paths.filter { $0.hasPrefix("Scripts/") && !documents.contains($0) }
@@ -118,7 +120,7 @@ struct DocumentCheck {
 
     // MARK: commands
 
-    /// Looks at each command of a line of shell.
+    /// Checks each command in one line of shell code.
     private func checkCommand(_ line: String) -> [String] {
         let bare = line.prefix { $0 != "#" }
         return bare.split(whereSeparator: { "|;&".contains($0) }).flatMap { part in
@@ -160,7 +162,7 @@ struct DocumentCheck {
     }
 }
 
-/// The standard output of a program, or nothing where it can't be run.
+/// Runs a program and returns its standard output, which is empty if it cannot be started.
 func output(of program: String, _ arguments: [String]) -> String {
     let process = Process()
     let pipe = Pipe()

@@ -1,6 +1,6 @@
 import Foundation
 
-/// Something to put right, and where. A warning is printed and lets the check pass.
+/// A problem and its location. A warning is printed but does not fail the check.
 struct Finding: Comparable, CustomStringConvertible {
     var path: String
     var line: Int
@@ -14,12 +14,12 @@ struct Finding: Comparable, CustomStringConvertible {
     }
 }
 
-/// Something that no line may contain, and why. Compiled once.
+/// A forbidden pattern, and the reason for forbidding it.
 struct Rule {
     private let expression: NSRegularExpression
     let reason: String
 
-    /// Traps on a pattern that is none: patterns are written here.
+    /// Traps on an invalid pattern, since all patterns are literals in this program.
     init(_ pattern: String, _ reason: String) {
         guard let expression = try? NSRegularExpression(pattern: pattern) else {
             fatalError("not a regular expression: \(pattern)")

@@ -1,6 +1,6 @@
 import Foundation
 
-/// What a core's objects may not ask of the linker: the machine.
+/// Symbols that a core's object files must not reference, because they do I/O or read the system.
 private let bannedSymbols = [
     Rule("15ContinuousClock|15SuspendingClock", "a clock"),
     symbols("a clock", "clock_gettime gettimeofday time clock"),
@@ -19,19 +19,19 @@ private let bannedSymbols = [
     Rule("10Foundation|20FoundationEssentials", "Foundation"),
     Rule(#"^\$ss5print_9separator"#, "the standard output"),
     symbols("the standard output", "puts printf"),
-    // CLinux, however it came to be linked.
+    // The functions of CLinux.
     Rule(
         "^bored_(monotonic|wall|entropy|udp|local|resolve|interfaces|event|poll|signals|thread|"
             + "gate|memory)",
         "the machine"),
 ]
 
-/// A rule for whole symbols.
+/// A rule that matches any of the space-separated symbol names exactly.
 private func symbols(_ reason: String, _ names: String) -> Rule {
     Rule("^(" + names.split(separator: " ").joined(separator: "|") + ")$", reason)
 }
 
-/// Reads the undefined symbols of each core's objects in the folder of a release build.
+/// Checks the undefined symbols of each core's object files in a release build directory.
 func checkPurity(_ folder: String) -> [Finding] {
     var findings: [Finding] = []
     let tool = ["/usr/bin/nm", "/usr/bin/llvm-nm"].first {

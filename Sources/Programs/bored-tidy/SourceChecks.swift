@@ -2,7 +2,7 @@ import Foundation
 
 // MARK: sizes
 
-/// Lines of at most 100 columns; files of more than 800 lines are worth a second look.
+/// Reports lines over 100 columns, and warns about files over 800 lines.
 func checkSizes(_ source: Source) -> [Finding] {
     var findings: [Finding] = []
     for (index, line) in source.lines.enumerated() where line.count > 100 {
@@ -16,7 +16,7 @@ func checkSizes(_ source: Source) -> [Finding] {
     return findings
 }
 
-/// Functions of at most 70 lines, from their first line to their closing brace.
+/// Reports functions over 70 lines, counted from the first line to the closing brace.
 func checkFunctions(_ source: Source) -> [Finding] {
     guard source.isSwift else { return [] }
     let head =
@@ -37,8 +37,8 @@ func checkFunctions(_ source: Source) -> [Finding] {
     return findings
 }
 
-/// The line of the brace that closes the first one opened at or behind `start`; nil where a
-/// declaration has no body.
+/// The line that closes the first brace opened at or after `start`; nil if the declaration has no
+/// body.
 private func closingLine(from start: Int, in code: [String]) -> Int? {
     var braces = 0
     var parentheses = 0
@@ -61,7 +61,7 @@ private func closingLine(from start: Int, in code: [String]) -> Int? {
 
 // MARK: words
 
-/// Modules that name no socket, file, clock, thread, task or system randomness.
+/// The sans-I/O modules, which use no socket, file, clock, thread, task or system randomness.
 let cores: Set<String> = [
     "Primitives", "Identity", "Wire", "Discovery", "Sessions", "Reachability", "Kademlia", "Gossip",
     "Presence", "Placement", "Pieces", "Pipelines", "Trust", "MeshNode", "Simulation", "Tensors",
@@ -69,7 +69,7 @@ let cores: Set<String> = [
     "Checkpoints", "Templates", "Tokenizers", "Transformers", "Grammars", "Gateway",
 ]
 
-/// What no core says, and what it says instead.
+/// Constructs that cores must not use, each with its alternative.
 private let bannedInCores = [
     Rule(#"\b(ContinuousClock|SuspendingClock|Date|Duration)\b"#, "time is an argument (Instant)"),
     Rule(#"\bUUID\b|\bSystemRandomNumberGenerator\b"#, "chance is an argument (SeededRandom)"),
@@ -92,7 +92,7 @@ private let bannedEverywhere = [
     Rule(#"-Ounchecked"#, "checks stay on"),
 ]
 
-/// Words that a module may not say.
+/// Reports banned constructs in a source file.
 func checkWords(_ source: Source) -> [Finding] {
     guard source.isSwift, source.module != "bored-tidy" else { return [] }
     var rules = bannedEverywhere
@@ -108,7 +108,7 @@ func checkWords(_ source: Source) -> [Finding] {
     return findings
 }
 
-/// The one module that wraps each C library.
+/// The modules that may import each C module.
 private let wrappers: [String: Set<String>] = [
     "CSodium": ["Identity", "Tokenizers"], "CLZ4": ["Wire"], "CPCRE2": ["Tokenizers"],
     "CKernels": ["Tensors"], "CModel": ["Store"],
@@ -118,7 +118,7 @@ private let wrappers: [String: Set<String>] = [
     "CQRCode": ["Commands"],
 ]
 
-/// C libraries stay in the module that wraps them, and C symbols have their prefix.
+/// Checks that only its wrappers import a C module, and that C symbols start with `bored_`.
 func checkImports(_ source: Source) -> [Finding] {
     var findings: [Finding] = []
     for (index, line) in source.code.enumerated() {
@@ -141,7 +141,7 @@ func checkImports(_ source: Source) -> [Finding] {
 }
 
 private let leftovers: [Rule] = {
-    // Words that one workplace wants to keep out, without writing them here.
+    // Additional words to reject come from the environment, so they need not be written here.
     let more = ProcessInfo.processInfo.environment["BORED_TIDY_WORDS"] ?? ""
     let words = more.split(separator: ",").map {
         Rule("\\b" + NSRegularExpression.escapedPattern(for: String($0)) + "\\b", "")
@@ -152,7 +152,7 @@ private let leftovers: [Rule] = {
     ]
 }()
 
-/// Words of unfinished work, and paths of one machine.
+/// Reports markers of unfinished work, and paths specific to one machine.
 func checkLeftovers(_ path: String, _ text: String) -> [Finding] {
     var findings: [Finding] = []
     for (index, line) in text.split(separator: "\n", omittingEmptySubsequences: false).enumerated()
@@ -168,10 +168,11 @@ func checkLeftovers(_ path: String, _ text: String) -> [Finding] {
 
 // MARK: order
 
-/// No walk over a dictionary or a set in a core: its order changes with every process.
+/// Reports iteration over a dictionary or a set in a core, because the order differs between
+/// processes.
 ///
-/// Names declared in the same file with such a type are followed; a walk that is sorted on the same
-/// line is fine.
+/// Only names declared with such a type in the same file are tracked. Iteration that is sorted on
+/// the same line is allowed.
 func checkOrder(_ source: Source) -> [Finding] {
     guard source.isSwift, let module = source.module, cores.contains(module) else { return [] }
     let declaration =
@@ -184,7 +185,7 @@ func checkOrder(_ source: Source) -> [Finding] {
     for line in source.code {
         for match in line.matches(of: declaration) { names.insert(String(match.1)) }
     }
-    // Where each name stands: looking for all of them in all lines takes long in large files.
+    // Indexes the lines by name first, because matching every name against every line is slow.
     var lines: [String: [Int]] = [:]
     for (index, line) in source.code.enumerated() where !names.isEmpty {
         let words = line.utf8.split { !(97...122 ~= $0 | 32) && !(48...57 ~= $0) && $0 != 95 }
@@ -199,7 +200,7 @@ func checkOrder(_ source: Source) -> [Finding] {
             Rule("\\bin (self\\.)?\(name)\\s*(\\{|where\\b|$)", ""),
             Rule("(?<![\\w.])(self\\.)?\(name)\\.(\(walks))\\b", ""),
         ]
-        // A function may have something else of this name.
+        // A parameter of the enclosing function may shadow the name.
         let others = Rule("\\b\(name): (inout )?(\\[\\w+\\]|[A-Z])(?!ictionary<|et<)", "")
         for index in lines[name] ?? [] where !source.code[index].contains(".sorted") {
             for rule in rules where rule.violation(in: source.code[index]) != nil {

@@ -1,6 +1,6 @@
 import Foundation
 
-/// The files of a repository, by what is checked in them.
+/// The files of the repository, grouped by the checks that apply to them.
 struct Tree {
     let root: String
     let paths: [String]
@@ -23,7 +23,7 @@ struct Tree {
         self.paths = paths.sorted()
     }
 
-    /// Not written here, or not text.
+    /// Directories of generated or binary files.
     private static let skipped: Set<String> = [".git", ".venv", "work", "__pycache__", "Vectors"]
 
     /// Swift and C files.
@@ -35,7 +35,7 @@ struct Tree {
 
     var documents: [String] { paths.filter { Self.ending($0) == "md" } }
 
-    /// Everything that people read or run.
+    /// All source files, scripts and documents.
     var texts: [String] {
         let endings = ["swift", "c", "h", "md", "sh", "py", "yml", "Makefile", "Dockerfile", "run"]
         return paths.filter { path in
@@ -54,15 +54,15 @@ struct Tree {
         FileManager.default.fileExists(atPath: root + "/" + path)
     }
 
-    /// What stands behind the last dot, or the whole name where there is none.
+    /// The file extension, or the whole file name if it has none.
     private static func ending(_ path: String) -> String {
         let name = path.split(separator: "/").last.map(String.init) ?? path
         return name.split(separator: ".").last.map(String.init) ?? name
     }
 }
 
-/// A source file, with a copy in which comments, texts and quoted names are blank: what words are
-/// looked for in, and braces counted.
+/// A source file, with a copy in which comments, string literals and backticked names are blanked.
+/// Checks search that copy for words and braces.
 struct Source {
     let path: String
     let lines: [Substring]
@@ -116,7 +116,7 @@ private struct Blanker {
         }
     }
 
-    /// Code up to the parenthesis that closes an interpolation, or to the end.
+    /// Copies code up to the parenthesis that closes an interpolation, or to the end of the file.
     private mutating func code(until end: Character?) {
         var depth = 0
         while index < text.count {
@@ -131,7 +131,7 @@ private struct Blanker {
                 repeat { blank() } while index < text.count && text[index] != "`"
                 blank()
             } else if sees("'"), index + 2 < text.count, text[index + 1] != "\n" {
-                // A character of C.
+                // A C character literal.
                 blank(text[index + 1] == "\\" ? 4 : 3)
             } else {
                 if text[index] == "(" { depth += 1 }

@@ -27,12 +27,12 @@ print(
             ? "nothing to say" : "\(errorCount) errors, \(findings.count - errorCount) warnings"))
 exit(errorCount == 0 ? 0 : 1)
 
-/// What was asked on the command line; anything else ends the program.
+/// The command-line options. An unknown option ends the program.
 struct Options {
     var root = "."
     /// A built `bored`: its subcommands and options are compared with the documents.
     var binary: String?
-    /// The folder of a release build: the cores' objects are read.
+    /// A release build directory, whose object files are checked for I/O in the cores.
     var objects: String?
 
     init(_ arguments: [String]) {
