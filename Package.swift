@@ -180,7 +180,7 @@ let package = Package(
             [
                 "Primitives", "Identity", "Wire", "JSON", "Sessions", "Gossip", "Pieces",
                 "Pipelines", "Trust", "MeshNode", "Simulation", "Tensors", "Transformers",
-                "Mailboxes", "Platform", "Engine", "Runtime", "Devices", "CAllocations",
+                "Mailboxes", "Platform", "Engine", "Devices", "CAllocations",
             ]),
         program("bored-tidy", []),
 
@@ -243,7 +243,7 @@ let package = Package(
             [
                 "Primitives", "Identity", "Wire", "JSON", "Pieces", "MeshNode", "Tensors",
                 "Tokenizers", "Transformers", "Platform", "Networking", "Store", "Sensors",
-                "Runtime", "TextGeneration", "Gateway", "Service",
+                "Engine", "Runtime", "TextGeneration", "Gateway", "Service",
             ]),
         support("TestServer", []),
         tests("Downloads", ["Primitives", "Downloads", "TestServer"]),

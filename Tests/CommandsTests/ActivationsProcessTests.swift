@@ -2,7 +2,6 @@ import Foundation
 import JSON
 import Platform
 import Primitives
-import Runtime
 import Testing
 
 /// Tests `--activations` in every command that takes it, on a chain of real processes.

@@ -1,6 +1,5 @@
 import Glibc
 import Platform
-import Runtime
 import Testing
 
 /// An executable that was built alongside these tests.

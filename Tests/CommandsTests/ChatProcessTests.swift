@@ -1,6 +1,5 @@
 import Glibc
 import Platform
-import Runtime
 import Testing
 
 /// Tests `bored chat` as a real process, on a pseudoterminal or in a pipe.

@@ -1,7 +1,6 @@
 import Glibc
 import Platform
 import Primitives
-import Runtime
 
 /// Two nodes with half a model each, plus a gateway, in a loopback-only network namespace so that
 /// clients can reach nothing else. Without permission to create a namespace, they run on the host.

@@ -3,7 +3,6 @@ import Engine
 import Glibc
 import Platform
 import Primitives
-import Runtime
 import Tensors
 import Testing
 import Transformers

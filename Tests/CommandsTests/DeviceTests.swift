@@ -2,7 +2,6 @@ import Devices
 import Foundation
 import Platform
 import Primitives
-import Runtime
 import Tensors
 import Testing
 

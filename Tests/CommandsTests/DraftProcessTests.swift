@@ -1,7 +1,6 @@
 import Glibc
 import Platform
 import Primitives
-import Runtime
 import Testing
 
 /// Tests speculative decoding on real processes, with a draft model that only the client has or

@@ -2,7 +2,6 @@ import Devices
 import Foundation
 import Platform
 import Primitives
-import Runtime
 import Sensors
 import Tensors
 import Testing

@@ -1,6 +1,5 @@
 import Glibc
 import Platform
-import Runtime
 import Testing
 
 /// A sandbox with the installed service's directories and users, in which tests run shell scripts.

@@ -4,7 +4,6 @@ import Networking
 import Pipelines
 import Platform
 import Primitives
-import Runtime
 import Sessions
 import Store
 import TestFigures

@@ -3,7 +3,6 @@ import Discovery
 import Glibc
 import Platform
 import Primitives
-import Runtime
 import Testing
 
 /// Tests zero-configuration discovery between machines on one switch, as in a home.

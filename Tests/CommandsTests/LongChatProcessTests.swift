@@ -1,7 +1,6 @@
 import JSON
 import Platform
 import Primitives
-import Runtime
 import Testing
 
 /// Tests chats that the service modifies before the model sees them.

@@ -1,7 +1,6 @@
 import Glibc
 import Platform
 import Primitives
-import Runtime
 import Synchronization
 
 /// Linked network namespaces that act as separate machines for the programs in them.

@@ -2,7 +2,6 @@ import Glibc
 import JSON
 import Platform
 import Primitives
-import Runtime
 import Testing
 
 /// Tests the Prometheus metrics of a running node.

@@ -1,7 +1,6 @@
 import Glibc
 import Platform
 import Primitives
-import Runtime
 import Testing
 
 /// Checks on real processes that user mistakes produce a clear error and lose no data.

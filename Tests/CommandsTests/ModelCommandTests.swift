@@ -2,7 +2,6 @@ import Commands
 import Glibc
 import Identity
 import JSON
-import Runtime
 import Store
 import Testing
 import Wire

@@ -1,5 +1,4 @@
 import Glibc
-import Runtime
 import Testing
 
 /// Tests variations in how users spell model names and encode files.

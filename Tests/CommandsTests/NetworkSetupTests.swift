@@ -1,5 +1,4 @@
 import Platform
-import Runtime
 import Testing
 
 /// Runs the setups in `Scripts/network-setups.py` that exercise sockets, routing tables or router

@@ -1,7 +1,6 @@
 import JSON
 import Platform
 import Primitives
-import Runtime
 import Testing
 
 /// Checks that a computer always serves its owner, whether or not its node is serving others.

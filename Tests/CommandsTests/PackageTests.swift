@@ -1,7 +1,6 @@
 import Commands
 import Glibc
 import Platform
-import Runtime
 import Testing
 
 private let hasTools = ["dpkg-deb", "dpkg-shlibdeps", "make", "strip"].allSatisfy { tool in

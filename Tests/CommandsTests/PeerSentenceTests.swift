@@ -2,7 +2,6 @@ import Glibc
 import Networking
 import Platform
 import Primitives
-import Runtime
 import Testing
 
 /// Checks that errors about unreachable peers name the cause and a remedy.

@@ -1,7 +1,6 @@
 import Glibc
 import Platform
 import Primitives
-import Runtime
 import Testing
 
 /// Runs a program with the kernel refusing features that some file systems lack: locks, hard links

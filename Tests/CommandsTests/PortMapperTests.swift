@@ -3,7 +3,6 @@ import Identity
 import Networking
 import Platform
 import Primitives
-import Runtime
 import Synchronization
 import Testing
 

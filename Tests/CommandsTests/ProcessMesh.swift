@@ -2,7 +2,6 @@ import Glibc
 import Networking
 import Platform
 import Primitives
-import Runtime
 import Store
 import Testing
 

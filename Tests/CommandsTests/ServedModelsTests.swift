@@ -1,7 +1,6 @@
 import JSON
 import Platform
 import Primitives
-import Runtime
 import Testing
 
 /// Tests the models that `bored serve` lists, and its errors for unknown or unsuitable models.

@@ -1,7 +1,6 @@
 import Glibc
 import Platform
 import Primitives
-import Runtime
 import Testing
 
 /// Tests, on real processes, a model that is too large for the nodes that serve it.

@@ -1,7 +1,6 @@
 import Glibc
 import Platform
 import Primitives
-import Runtime
 import Testing
 
 /// Runs a program on a pseudoterminal, so that a test can type input and read the output.

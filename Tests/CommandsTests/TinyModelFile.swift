@@ -1,6 +1,5 @@
 import Glibc
 import Primitives
-import Runtime
 import Store
 
 /// Builds a GGUF file for a tiny random-weight model, optionally with experts, quantized matrices

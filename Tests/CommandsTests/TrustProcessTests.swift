@@ -3,7 +3,6 @@ import Identity
 import Pipelines
 import Platform
 import Primitives
-import Runtime
 import Store
 import Testing
 import Wire

@@ -1,6 +1,5 @@
 import Glibc
 import Platform
-import Runtime
 import Testing
 
 /// Tests realistic deployments: two machines, containers, and a laptop that changes networks.

@@ -2,7 +2,6 @@ import Engine
 import Foundation
 import Pipelines
 import Primitives
-import Runtime
 import Tensors
 import Testing
 import Transformers

@@ -4,7 +4,6 @@ import Identity
 import JSON
 import Platform
 import Primitives
-import Runtime
 import Store
 import Testing
 

@@ -2,7 +2,6 @@ import Mailboxes
 import Networking
 import Platform
 import Primitives
-import Runtime
 import Testing
 
 private let loopback = PeerAddress(127, 0, 0, 1, port: 0)

@@ -2,7 +2,6 @@ import Glibc
 import Identity
 import Platform
 import Primitives
-import Runtime
 import Store
 import Synchronization
 import Testing

@@ -1,5 +1,4 @@
 import Primitives
-import Runtime
 import Sensors
 import Testing
 

@@ -4,7 +4,6 @@ import MeshNode
 import Pipelines
 import Platform
 import Primitives
-import Runtime
 import Tensors
 import Transformers
 import Wire

@@ -1,7 +1,6 @@
 import Engine
 import Pipelines
 import Primitives
-import Runtime
 import Testing
 import Transformers
 

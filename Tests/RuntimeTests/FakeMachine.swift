@@ -2,7 +2,6 @@ import Glibc
 import Platform
 import Presence
 import Primitives
-import Runtime
 import Sensors
 
 /// A `/proc`, a `/sys` and a `/dev` made of ordinary files.

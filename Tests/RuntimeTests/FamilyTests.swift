@@ -1,6 +1,5 @@
 import Pipelines
 import Primitives
-import Runtime
 import Tensors
 import Testing
 import Transformers

@@ -1,6 +1,5 @@
 import Glibc
 import Platform
-import Runtime
 import Testing
 
 struct MachineMemoryTests {

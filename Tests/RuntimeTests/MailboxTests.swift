@@ -2,7 +2,6 @@ import Mailboxes
 import Networking
 import Platform
 import Primitives
-import Runtime
 import Testing
 
 struct MailboxTests {

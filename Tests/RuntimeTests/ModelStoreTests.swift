@@ -3,7 +3,6 @@ import Glibc
 import Identity
 import Platform
 import Primitives
-import Runtime
 import Store
 import Tensors
 import Testing

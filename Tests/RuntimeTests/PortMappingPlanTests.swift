@@ -1,6 +1,5 @@
 import Networking
 import Primitives
-import Runtime
 import Testing
 
 /// Tests the schedule of port mapping requests in virtual time.

@@ -1,7 +1,6 @@
 import Glibc
 import Presence
 import Primitives
-import Runtime
 import Sensors
 import Testing
 

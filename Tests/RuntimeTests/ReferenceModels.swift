@@ -1,7 +1,6 @@
 import Checkpoints
 import Foundation
 import Glibc
-import Runtime
 import Tensors
 import Testing
 import Transformers

@@ -1,7 +1,6 @@
 import Networking
 import Platform
 import Primitives
-import Runtime
 import Testing
 
 struct ResolveTests {

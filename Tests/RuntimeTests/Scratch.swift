@@ -1,6 +1,5 @@
 import Glibc
 import Platform
-import Runtime
 
 /// A temporary directory that is removed when the test ends.
 final class Scratch {

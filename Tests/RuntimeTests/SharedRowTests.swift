@@ -2,7 +2,6 @@ import Engine
 import Pipelines
 import Platform
 import Primitives
-import Runtime
 import Testing
 import Transformers
 

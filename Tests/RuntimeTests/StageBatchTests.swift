@@ -3,7 +3,6 @@ import Glibc
 import Pipelines
 import Platform
 import Primitives
-import Runtime
 import Testing
 import Transformers
 

@@ -1,6 +1,5 @@
 import Platform
 import Primitives
-import Runtime
 import Synchronization
 import Tensors
 import Testing

@@ -1,6 +1,5 @@
 import Platform
 import Primitives
-import Runtime
 import Testing
 
 /// A two-thread pool in virtual time. Another program takes the second core for every other time

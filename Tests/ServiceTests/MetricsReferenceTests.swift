@@ -1,8 +1,12 @@
+import Engine
 import Glibc
 import Identity
 import MeshNode
+import Networking
+import Platform
 import Primitives
 import Runtime
+import Sensors
 import Service
 import Testing
 

@@ -5,7 +5,6 @@ import MeshNode
 import Networking
 import Platform
 import Primitives
-import Runtime
 import Sensors
 import Service
 import Testing

@@ -1,7 +1,6 @@
 import Gateway
 import Platform
 import Primitives
-import Runtime
 import Synchronization
 
 /// A worker thread that parses large requests, so that they don't block the HTTP thread. Each

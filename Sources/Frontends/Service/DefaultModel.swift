@@ -1,5 +1,4 @@
 public import MeshNode
-import Runtime
 public import Store
 import Wire
 

@@ -1,7 +1,6 @@
 public import Gateway
 public import Platform
 import Primitives
-import Runtime
 public import Store
 import Synchronization
 public import Tensors

@@ -1,5 +1,4 @@
 import Primitives
-import Runtime
 public import TextGeneration
 
 /// Formats link rates, packet loss and advice about slow links.

@@ -1,7 +1,6 @@
 import Gateway
 import JSON
 import Platform
-import Runtime
 import Sensors
 
 /// The mesh status that the web UI shows next to the chat.

@@ -1,6 +1,5 @@
 import MeshNode
 public import Primitives
-import Runtime
 public import Sensors
 import Wire
 

@@ -2,7 +2,6 @@ import Gateway
 import Grammars
 import Platform
 import Primitives
-import Runtime
 import Synchronization
 import TextGeneration
 import Tokenizers

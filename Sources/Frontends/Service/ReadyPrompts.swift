@@ -1,7 +1,6 @@
 import Gateway
 import JSON
 import Primitives
-import Runtime
 import TextGeneration
 import Tokenizers
 

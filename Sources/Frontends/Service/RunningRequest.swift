@@ -2,7 +2,6 @@ import Gateway
 import JSON
 import MeshNode
 import Primitives
-import Runtime
 import Templates
 import TextGeneration
 import Tokenizers

@@ -2,7 +2,6 @@ import Devices
 import Engine
 import Platform
 import Primitives
-import Runtime
 import Tensors
 import Transformers
 

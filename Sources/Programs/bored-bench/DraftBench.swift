@@ -1,6 +1,5 @@
 import Platform
 import Primitives
-import Runtime
 import Tensors
 import Transformers
 

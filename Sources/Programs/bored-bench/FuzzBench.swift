@@ -7,7 +7,6 @@ import Pieces
 import Pipelines
 import Platform
 import Primitives
-import Runtime
 import Sessions
 import Transformers
 import Wire

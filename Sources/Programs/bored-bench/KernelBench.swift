@@ -1,7 +1,6 @@
 import Engine
 import Platform
 import Primitives
-import Runtime
 import Tensors
 
 /// Benchmarks the matmul kernels against hardware limits: single-row matmuls against a probe that

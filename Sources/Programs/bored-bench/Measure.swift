@@ -1,6 +1,5 @@
 import Platform
 import Primitives
-import Runtime
 
 /// Runs `body` and returns the elapsed time in seconds.
 func seconds(_ body: () -> Void) -> Double {

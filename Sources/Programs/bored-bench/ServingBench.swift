@@ -4,7 +4,6 @@ import Mailboxes
 import Pipelines
 import Platform
 import Primitives
-import Runtime
 import Synchronization
 import Tensors
 import Transformers

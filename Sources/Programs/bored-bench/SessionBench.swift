@@ -1,7 +1,6 @@
 import Identity
 import Platform
 import Primitives
-import Runtime
 import Sessions
 import Wire
 

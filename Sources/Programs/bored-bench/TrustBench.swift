@@ -2,7 +2,6 @@ import Devices
 import Pipelines
 import Platform
 import Primitives
-import Runtime
 import Tensors
 import Trust
 import Wire

@@ -1,6 +1,5 @@
 import Glibc
 import Primitives
-import Runtime
 import Simulation
 
 /// Measures the CPU time and memory that simulated worlds take. It also prints each world's verdict

@@ -1,7 +1,6 @@
 import Gateway
 import JSON
 import Platform
-import Runtime
 
 /// An in-flight batch request, which runs on one chain, or on two in turn with `--twice`.
 struct BatchAnswer {

@@ -1,5 +1,4 @@
 import Primitives
-import Runtime
 import Service
 import Store
 import Tensors

@@ -4,7 +4,6 @@ import Identity
 import JSON
 import Platform
 import Primitives
-import Runtime
 
 /// One request of a batch: an HTTP API call without a connection.
 struct BatchRequest: Sendable {

@@ -2,7 +2,6 @@ import Glibc
 import JSON
 import Platform
 import Primitives
-import Runtime
 
 /// The outcome of one batch request: an HTTP response or an error.
 struct BatchResult: Sendable {

@@ -3,7 +3,6 @@ import Glibc
 import Mailboxes
 import Platform
 import Primitives
-import Runtime
 import Service
 
 /// The user's options for a batch run.

@@ -1,7 +1,6 @@
 import Gateway
 import Platform
 import Primitives
-import Runtime
 
 /// Collects and displays one streaming response in a chat.
 struct ChatAnswer {

@@ -1,7 +1,6 @@
 import Glibc
 import JSON
 import Primitives
-import Runtime
 import Store
 
 /// The input history of `bored chat`: a file with one JSON string per line, readable only by its

@@ -1,7 +1,6 @@
 import Gateway
 import Mailboxes
 import Primitives
-import Runtime
 import Service
 import Store
 

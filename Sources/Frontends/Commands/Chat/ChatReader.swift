@@ -1,5 +1,4 @@
 import Glibc
-import Runtime
 
 /// Reads chat input from a terminal or a pipe.
 final class ChatReader {

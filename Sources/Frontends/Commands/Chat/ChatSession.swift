@@ -4,7 +4,6 @@ import JSON
 import Mailboxes
 import Platform
 import Primitives
-import Runtime
 import Service
 import Store
 

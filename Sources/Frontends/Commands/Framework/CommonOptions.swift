@@ -5,7 +5,6 @@ import MeshNode
 import Networking
 import Platform
 import Primitives
-import Runtime
 import Store
 import Tensors
 import Transformers

@@ -1,5 +1,4 @@
 import Platform
-import Runtime
 
 /// Generates man(7) pages from the same specifications as the help text.
 public enum Manual {

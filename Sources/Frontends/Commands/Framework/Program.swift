@@ -1,7 +1,6 @@
 import Glibc
 import Platform
 import Primitives
-import Runtime
 
 /// A command failure, with a message for the user and the process's exit code.
 struct CommandError: Error, CustomStringConvertible {

@@ -1,6 +1,5 @@
 import JSON
 public import Primitives
-import Runtime
 
 /// The resolved options of one command: defaults < config file < environment < command line.
 ///

@@ -2,7 +2,6 @@ import Glibc
 import JSON
 import Platform
 import Primitives
-import Runtime
 
 /// An incremental decoder for text files. It accepts UTF-8 or UTF-16, with or without a byte order
 /// mark (BOM), and produces UTF-8 without a BOM.

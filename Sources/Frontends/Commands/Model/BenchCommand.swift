@@ -1,7 +1,6 @@
 import JSON
 import Platform
 import Primitives
-import Runtime
 import Tensors
 import Transformers
 

@@ -1,7 +1,6 @@
 import Checkpoints
 import JSON
 import Primitives
-import Runtime
 import Store
 import Tensors
 import Transformers

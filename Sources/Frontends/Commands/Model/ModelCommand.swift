@@ -3,7 +3,6 @@ import Identity
 import JSON
 import Platform
 import Primitives
-import Runtime
 import Store
 import Transformers
 import Wire

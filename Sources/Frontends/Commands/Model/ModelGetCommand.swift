@@ -3,7 +3,6 @@ import Glibc
 import Platform
 import Presence
 import Primitives
-import Runtime
 import Store
 import Synchronization
 import Wire

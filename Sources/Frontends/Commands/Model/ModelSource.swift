@@ -2,7 +2,6 @@ import Checkpoints
 import Identity
 import Platform
 import Primitives
-import Runtime
 import Store
 import Tensors
 import TextGeneration

@@ -1,7 +1,6 @@
 import Checkpoints
 import JSON
 import Platform
-import Runtime
 import Templates
 import Tokenizers
 

@@ -1,7 +1,6 @@
 import Identity
 import JSON
 import Primitives
-import Runtime
 import Store
 
 /// `bored key`: shows this node's ID and public keys.

@@ -2,7 +2,6 @@ import Gateway
 import JSON
 import Pipelines
 import Primitives
-import Runtime
 import Service
 import TextGeneration
 import Tokenizers

@@ -4,7 +4,6 @@ import JSON
 import Pipelines
 import Platform
 import Primitives
-import Runtime
 import Store
 import Tensors
 import Trust

@@ -1,6 +1,5 @@
 import JSON
 import Primitives
-import Runtime
 import TextGeneration
 import Tokenizers
 

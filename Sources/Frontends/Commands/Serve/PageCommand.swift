@@ -2,7 +2,6 @@ import Glibc
 import HTTP
 import Platform
 import Primitives
-import Runtime
 
 /// `bored page`: opens the web UI in a browser.
 enum PageCommand: Command {

@@ -1,7 +1,6 @@
 import JSON
 import Platform
 import Primitives
-import Runtime
 import Simulation
 
 /// `bored simulate`: runs the production node code in a simulated network, in virtual time.

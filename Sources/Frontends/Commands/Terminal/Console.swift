@@ -2,7 +2,6 @@ import Downloads
 import Glibc
 import JSON
 import Platform
-import Runtime
 
 /// The CLI's output: results go to standard output and everything else to standard error. Writes
 /// are queued, so a slow reader does not block the caller.

@@ -1,7 +1,6 @@
 import Glibc
 import Platform
 import Primitives
-import Runtime
 
 /// A one-line progress bar on standard error. It is meant for terminals only, not for logs.
 public struct ProgressBar {

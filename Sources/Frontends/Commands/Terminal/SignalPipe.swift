@@ -1,7 +1,6 @@
 import Glibc
 import Mailboxes
 import Platform
-import Runtime
 import Synchronization
 
 /// A self-pipe that delivers each signal as one byte holding its number, so a command can poll for

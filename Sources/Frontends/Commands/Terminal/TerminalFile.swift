@@ -1,6 +1,5 @@
 import Glibc
 import Platform
-import Runtime
 
 /// A file that a command reads or writes for the user. New files are private by default, and
 /// `replace` writes atomically.
