@@ -20,7 +20,7 @@ FROM ${RUNTIME_IMAGE}
 ARG VERSION=0.1.0
 ARG REVISION=unknown
 LABEL org.opencontainers.image.title="BoredMesh" \
-      org.opencontainers.image.description="Large language models, run together by idle computers" \
+      org.opencontainers.image.description="Peer-to-peer LLM inference on idle computers" \
       org.opencontainers.image.licenses="Apache-2.0" \
       org.opencontainers.image.version="${VERSION}" \
       org.opencontainers.image.revision="${REVISION}"

@@ -27,8 +27,8 @@ static void handle(int number, siginfo_t *fault, void *context) {
         if (mmap((void *)start, size, PROT_READ, flags, -1, 0) != MAP_FAILED) return;
     }
     static const char sentence[] =
-        "bored: A model's file can't be read any more: its disk has failed or is gone, or the file "
-        "was cut short. Check the disk, then start again.\n";
+        "bored: A model file is no longer readable: its disk has failed or was removed, or the "
+        "file was truncated. Check the disk, then restart.\n";
     (void)!write(STDERR_FILENO, sentence, sizeof sentence - 1);
     _exit(1);
 }
