@@ -18,10 +18,10 @@ extension Node {
     mutating func publishState(at now: Instant) {
         guard !isTransient else {
             return pipelines.server.setHoldings(
-                models.values.map(\.holding), acceptsStages: !isLeaving, servesOthers: false)
+                catalog.entries.map(\.holding), acceptsStages: !isLeaving, servesOthers: false)
         }
         var state = gossip.ownState
-        let entries = models.values.filter { $0.isServed || $0.hasAllPieces }
+        let entries = catalog.entries.filter { $0.isServed || $0.hasAllPieces }
         state.holdings = entries.map(\.holding)
         state.demands = entries.map(\.demand.told)
         state.pending = pendingHoldings(of: entries)
@@ -45,43 +45,30 @@ extension Node {
             isFar ? NodeSettings.farAdPublishInterval : NodeSettings.adPublishInterval
         deadlines.publish = now + random.jittered(interval)
         guard !isTransient, !isLeaving else { return }
-        // What only lies on a disk is not given away over a line that costs its owner money.
-        for entry in models.values
-        where entry.loaded != nil || (entry.hasAllPieces && !record.isMetered) {
-            let holding = entry.holding
-            let isTold = entry.advertised.map { $0 == holding } ?? true
-            guard !isTold || publishes(holding) else { continue }
-            adSequence += 1
+        let lifetime = isFar ? NodeSettings.farAdLifetimeSeconds : NodeSettings.adLifetimeSeconds
+        for holding in catalog.advertisableHoldings(isMetered: record.isMetered) {
+            let holderCount = expectedHolderCount(of: holding)
+            guard
+                let (sequence, topics) = catalog.advertise(
+                    holding.model, expectedHolderCount: holderCount, random: &random)
+            else { continue }
             let ad = Ad(
-                holding: holding, sequence: adSequence,
-                lifetimeSeconds: isFar
-                    ? NodeSettings.farAdLifetimeSeconds : NodeSettings.adLifetimeSeconds,
-                record: record, keys: keys)
-            // Where earlier ads lie, the truth replaces them.
-            let layers = Topic.layers(of: holding)
-            let earlier = entry.adTopics.filter { !layers.contains($0) }
-            models.update(holding.model) { entry in
-                entry.adTopics = layers
-                entry.advertised = holding
-            }
-            let topics = layers + earlier + [Topic.name(entry.name)]
+                holding: holding, sequence: sequence, lifetimeSeconds: lifetime, record: record,
+                keys: keys)
             kademlia.publish(ad, topics: topics, at: now, into: &outgoing)
         }
     }
 
-    /// Whether an ad is worth its way: always where few hold what it says. Where a layer has more
-    /// holders in the whole swarm, as the neighbourhood lets expect, than its topic can name, each
-    /// publishes by chance, another part of them each time.
-    private mutating func publishes(_ holding: Holding) -> Bool {
+    /// Estimates how many nodes in the swarm hold the rarest of these layers, by extrapolating from
+    /// the neighborhood.
+    private func expectedHolderCount(of holding: Holding) -> Int {
         let others = gossip.known.values.compactMap { $0.signed.state.holding(of: holding.model) }
         let counts = holding.layers.range.map { layer in
             1 + others.count { $0.layers.contains(layer) }
         }
         let near = counts.min() ?? 1 + others.count
-        // Ids chosen to lie close to a topic make the swarm look as large as a number can be.
-        let expected = near.scaled(
-            by: kademlia.nodeCountEstimate, over: gossip.known.count + 1)
-        return random.below(max(expected, 1)) < NodeSettings.advertisersPerLayer
+        // IDs crafted to be close to a topic can inflate the estimate up to the largest integer.
+        return near.scaled(by: kademlia.nodeCountEstimate, over: gossip.known.count + 1)
     }
 
     /// What is spoken for: chosen, announced, or about to be given up.
@@ -95,22 +82,13 @@ extension Node {
         }
     }
 
-    /// Looks at what is asked of each model here.
-    mutating func measureDemand() {
-        for model in models.keys {
+    /// Samples the demand for each model and reports it to placement.
+    mutating func measureDemand(at now: Instant) {
+        for model in catalog.digests {
             let active = pipelines.server.stageCount(of: model)
-            models.update(model) { entry in
-                if entry.demand.measure(active) { stateChanged = true }
-            }
+            apply(catalog.measureDemand(of: model, activeRequestCount: active), at: now)
             placement.setDemand(
-                model, activeRequestCount: active, tenths: models[model]?.demand.told ?? 0)
+                model, activeRequestCount: active, tenths: catalog[model]?.demand.told ?? 0)
         }
-    }
-}
-
-extension ModelEntry {
-    var loadedByteCount: UInt64 {
-        guard let loaded else { return 0 }
-        return loaded.range.reduce(0) { $0 + manifest.manifest.pieces[$1 + 1].byteCount }
     }
 }

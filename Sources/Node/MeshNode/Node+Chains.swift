@@ -262,7 +262,7 @@ extension Node {
         if let loss = request.lastLoss, areHeld(missing, for: request, at: now) {
             return .failed(.stageLost(loss))
         }
-        if models[request.model]?.isLoading == true { return .loadingHere(missing) }
+        if catalog[request.model]?.isLoading == true { return .loadingHere(missing) }
         let held = holders(of: request.model, at: now)
         let format = request.load.activations
         let able = held.filter { knownRecord(of: $0.id)?.computes(format) ?? true }

@@ -137,7 +137,7 @@ extension Node {
         case .neighborDown(let peer): note(ofPeer: .lost(peer), at: now)
         case .statesAnswered(let peer, let count):
             // Who asked for a model before it knew anybody asks again.
-            for index in queries.indices where isTransient { queries[index].nextTry = now }
+            if isTransient { catalog.searches.retryAll(at: now) }
             emit(.statesArrived(from: peer, count: count))
             if requests.values.contains(where: \.outage.isOffline) { advanceRequests(at: now) }
         }
@@ -155,12 +155,8 @@ extension Node {
                 book.add(ad.record)
                 adHolders.add(ad, at: now)
             }
-            for index in queries.indices where queries[index].lookup == lookup {
-                queries[index].lookup = nil
-                // Those who have it are asked next.
-                if !ads.isEmpty { queries[index].isDenied = false }
-            }
-            tellMissingNames()
+            catalog.searches.lookupEnded(lookup, hasFoundHolders: !ads.isEmpty)
+            reportMissingManifests()
             searchManifests(at: now)
             offerSources(at: now)
             advanceRequests(at: now)

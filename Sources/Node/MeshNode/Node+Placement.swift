@@ -41,7 +41,7 @@ extension Node {
             deadlines.publish = min(deadlines.publish, soon)
         }
         for (model, missing) in questions {
-            guard let count = models[model]?.manifest.manifest.layerCount else { continue }
+            guard let count = catalog[model]?.manifest.manifest.layerCount else { continue }
             var isFar = Array(repeating: false, count: count)
             for ad in adHolders.ads(for: model, at: now, youngerThan: NodeSettings.farAdAge) {
                 let layers = ad.holding.layers
@@ -66,28 +66,10 @@ extension Node {
         switch event {
         case .announce: stateChanged = true
         case .hold(let model, let layers):
-            guard let entry = models[model] else { return }
-            note(.chosen(model: entry.name, layers))
-            models.update(model) { $0.chosen = layers }
-            stateChanged = true
-            continueWork(on: model, at: now)
-        case .release(let model):
-            guard let entry = models[model] else { return }
-            note(.released(model: entry.name))
-            models.update(model) { entry in
-                entry.loaded = nil
-                entry.chosen = nil
-            }
-            emit(.unload(model: model))
-            stateChanged = true
+            let sources = pieceSources(at: now)
+            apply(catalog.hold(layers, of: model, holderCount: sources.count), at: now)
+        case .release(let model): apply(catalog.release(model), at: now)
         }
-    }
-
-    /// Pieces on the disk cost placement no way.
-    mutating func tellDisk(_ model: Digest) {
-        guard let entry = models[model] else { return }
-        let layers = entry.pieces[1...entry.manifest.manifest.layerCount]
-        placement.setOnDisk(model, layers: layers.map { $0 == .complete })
     }
 }
 
@@ -148,7 +130,7 @@ extension Node {
 
     /// Whether a stage of somebody's request is here, or layers are being fetched or loaded.
     public var isWorkingForOthers: Bool {
-        stageCount > 0 || models.values.contains { $0.work != .none }
+        stageCount > 0 || catalog.isBusy
     }
 
     private mutating func reclaim(at now: Instant) {
@@ -156,10 +138,7 @@ extension Node {
             computeUntil: now + NodeSettings.reclaimServeTime,
             until: now + NodeSettings.reclaimKeepTime,
             at: now, into: &outgoing)
-        for (model, entry) in zip(models.keys, models.values) where entry.isServed {
-            stopFetching(model, but: LayerRange(0, 0))
-            models.update(model) { $0.work = .none }
-        }
+        apply(catalog.suspendServedModels(), at: now)
         // Stages that still serve need their layers for a moment.
         deadlines.release = stageCount > 0 ? now + NodeSettings.reclaimServeTime : now
         releaseLayers(at: now)
@@ -169,16 +148,14 @@ extension Node {
     mutating func releaseLayers(at now: Instant) {
         guard deadlines.release <= now else { return }
         deadlines.release = .never
-        for (model, entry) in zip(models.keys, models.values) where entry.isServed {
-            placement.unwant(model)
-        }
+        for entry in catalog.servedEntries { placement.unwant(entry.manifest.manifest.digest) }
     }
 
     private mutating func resume(at now: Instant) {
         deadlines.release = .never
-        for entry in models.values where entry.isServed {
+        for entry in catalog.servedEntries {
             placement.want(WantedModel(entry.manifest.manifest), at: now)
-            tellDisk(entry.manifest.manifest.digest)
+            apply(catalog.diskReport(of: entry.manifest.manifest.digest), at: now)
         }
     }
 }

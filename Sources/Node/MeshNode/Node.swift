@@ -34,8 +34,7 @@ public struct Node: ~Copyable, Core {
     var reachability: ReachabilityCore
     var uplink = UplinkMonitor()
     public internal(set) var findings = NetworkFindings()
-    var models = OrderedTable<Digest, ModelEntry>()
-    var queries: [ManifestSearch] = []
+    var catalog: ModelCatalog
     var adHolders = AdHolders()
     var suspects = SuspectedNodes()
     var accounts = PeerRateLimiter()
@@ -60,7 +59,6 @@ public struct Node: ~Copyable, Core {
     /// What the owner's sensors say; the node works for others while it is idle.
     public internal(set) var presence = Presence.idle
     var isLineSpared = false
-    var adSequence: UInt64
     var random: SeededRandom
     var deadlines: NodeDeadlines
     public internal(set) var counters = NodeCounters()
@@ -106,7 +104,8 @@ public struct Node: ~Copyable, Core {
         bootstrap = Bootstrap(
             random: random.split(), isImpatient: settings.flags.contains(.transient))
         self.random = random.split()
-        adSequence = settings.firstSequence
+        catalog = ModelCatalog(
+            diskByteLimit: settings.diskByteLimit, firstSequence: settings.firstSequence)
         reputation = settings.trust.reputation
         var secret = EntropyStream(seed: Digest.of(entropy.bytes, for: .token).raw)
         choiceSeed = secret.nextUInt64()
@@ -306,7 +305,7 @@ extension Node {
                 guard let roundTrip = sessions.roundTrip(to: peer) else { continue }
                 gossip.measured(roundTrip: roundTrip, to: peer, at: now)
             }
-            measureDemand()
+            measureDemand(at: now)
             adoptAgreedAddress(at: now)
             tendAnchors(at: now, into: &outbox)
             tendUplink(at: now)
@@ -333,8 +332,7 @@ extension Node {
 
     /// When a search for a manifest or for a chain goes on.
     var searchDeadline: Instant {
-        var earliest = Instant.never
-        for search in queries { earliest = min(earliest, search.nextTry) }
+        var earliest = catalog.searches.nextDeadline
         for inquest in inquests { earliest = min(earliest, inquest.deadline) }
         for request in requests.values { earliest = min(earliest, request.nextDeadline) }
         return earliest

@@ -88,8 +88,8 @@ extension Node {
     /// Asks the holders that it believes in, and looks at its own layers once they had time to
     /// answer.
     mutating func layersWanted(_ model: Digest, _ layers: LayerRange, at now: Instant) {
-        guard presence == .idle, !isLeaving, models[model]?.isServed == true,
-            models[model]?.loaded?.contains(layers) != true, suspects.heed(model, at: now)
+        guard presence == .idle, !isLeaving, catalog[model]?.isServed == true,
+            catalog[model]?.loaded?.contains(layers) != true, suspects.heed(model, at: now)
         else { return }
         let holders = gossip.known.values.map(\.signed).filter { signed in
             signed.state.presence == .idle

@@ -65,9 +65,7 @@ struct UplinkMonitor: Sendable {
 extension Node {
     /// Probes the uplink if that is due, and puts what sessions have measured into the record.
     mutating func tendUplink(at now: Instant) {
-        guard !isTransient, !isLeaving, models.values.contains(where: { $0.loaded != nil }) else {
-            return
-        }
+        guard !isTransient, !isLeaving, catalog.hasLoadedLayers else { return }
         if uplink.wantsProbe(at: now), !record.isMetered, presence == .idle, stageCount == 0,
             let peer = probeReceiver()
         {

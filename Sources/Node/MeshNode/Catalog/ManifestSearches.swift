@@ -1,0 +1,111 @@
+internal import Kademlia
+public import Pieces
+internal import Primitives
+public import Wire
+
+/// The searches for manifests that the driver wants. Each search is retried until it succeeds or
+/// is canceled.
+struct ManifestSearches: Sendable {
+    /// One attempt at a search. It is valid until a search is added or removed.
+    struct Attempt {
+        let query: ManifestQuery
+        fileprivate let index: Int
+    }
+
+    private struct Search: Sendable {
+        var query: ManifestQuery
+        /// Whether to serve layers of the model once it is found.
+        var isServed: Bool
+        var nextTry: Instant
+        /// Whether every peer asked in this attempt lacks the manifest.
+        var isDenied = false
+        /// The DHT lookup in progress.
+        var lookup: LookupID?
+    }
+
+    private var searches: [Search] = []
+
+    var nextDeadline: Instant { searches.reduce(.never) { min($0, $1.nextTry) } }
+
+    func wants(_ manifest: ModelManifest) -> Bool {
+        searches.contains { $0.query.matches(manifest) }
+    }
+
+    mutating func begin(_ query: ManifestQuery, isServed: Bool, at now: Instant) {
+        guard searches.count < Limits.modelsPerNode else { return }
+        searches.append(Search(query: query, isServed: isServed, nextTry: now))
+    }
+
+    mutating func cancel(_ query: ManifestQuery) { searches.removeAll { $0.query == query } }
+
+    /// Ends the searches that match a manifest, and returns whether the model is to be served.
+    mutating func finish(with manifest: ModelManifest) -> Bool {
+        let first = searches.first { $0.query.matches(manifest) }
+        searches.removeAll { $0.query.matches(manifest) }
+        return first?.isServed ?? false
+    }
+
+    /// Makes every search due.
+    mutating func retryAll(at now: Instant) {
+        for index in searches.indices { searches[index].nextTry = now }
+    }
+
+    /// Returns the attempts that are due, and schedules the next ones.
+    mutating func takeDue(at now: Instant) -> [Attempt] {
+        var attempts: [Attempt] = []
+        for index in searches.indices where searches[index].nextTry <= now {
+            searches[index].nextTry = now + NodeSettings.manifestSearchInterval
+            attempts.append(Attempt(query: searches[index].query, index: index))
+        }
+        return attempts
+    }
+
+    /// Records that peers were asked, along with the DHT lookup if one was started.
+    mutating func sent(_ attempt: Attempt, lookup: LookupID?) {
+        (searches[attempt.index].isDenied, searches[attempt.index].lookup) = (false, lookup)
+    }
+
+    /// Records that none of the peers asked has the manifest.
+    mutating func denied(_ query: ManifestQuery) {
+        for index in searches.indices where searches[index].query == query {
+            searches[index].isDenied = true
+        }
+    }
+
+    mutating func lookupEnded(_ lookup: LookupID, hasFoundHolders: Bool) {
+        for index in searches.indices where searches[index].lookup == lookup {
+            searches[index].lookup = nil
+            // The next attempt asks those holders.
+            if hasFoundHolders { searches[index].isDenied = false }
+        }
+    }
+
+    /// Returns the queries that neither peers nor the DHT could answer, once per attempt.
+    mutating func takeMissing() -> [ManifestQuery] {
+        var missing: [ManifestQuery] = []
+        for index in searches.indices
+        where searches[index].isDenied && searches[index].lookup == nil {
+            searches[index].isDenied = false
+            missing.append(searches[index].query)
+        }
+        return missing
+    }
+}
+
+extension ManifestQuery {
+    /// Parses 64 hexadecimal digits as a digest, and anything else as a name.
+    public init(_ text: String) {
+        if let raw = Bytes32(hexadecimal: text) {
+            self = .digest(Digest(raw))
+        } else {
+            self = .name(text)
+        }
+    }
+
+    public func matches(_ manifest: ModelManifest) -> Bool {
+        switch self {
+        case .digest(let digest): manifest.digest == digest
+        case .name(let name): manifest.name == name
+        }
+    }
+}

@@ -1,0 +1,422 @@
+package import Primitives
+package import Wire
+
+/// Tracks a node's models from manifest to loaded layers, and decides what to download, load,
+/// evict and advertise.
+///
+/// The catalog performs no I/O and calls no other core. Its methods return the `CatalogEvent`s that
+/// the caller must apply.
+package struct ModelCatalog: Sendable {
+    /// Returns the number of peers that can supply a piece.
+    package typealias HolderCount = (_ model: Digest, _ pieceIndex: Int) -> Int
+
+    /// The searches for models that are not in the catalog yet.
+    var searches = ManifestSearches()
+    private var models = OrderedTable<Digest, ModelEntry>()
+    private var adSequence: UInt64
+    private let diskByteLimit: UInt64?
+
+    /// - Parameters:
+    ///   - diskByteLimit: The disk quota for downloaded pieces, or nil for no limit.
+    ///   - firstSequence: Provider records are numbered upward from here.
+    package init(diskByteLimit: UInt64?, firstSequence: UInt64) {
+        self.diskByteLimit = diskByteLimit
+        adSequence = firstSequence
+    }
+
+    // MARK: queries
+
+    subscript(model: Digest) -> ModelEntry? { models[model] }
+    var digests: [Digest] { models.keys }
+    /// All models, ordered by digest.
+    var entries: [ModelEntry] { models.values }
+    var servedEntries: [ModelEntry] { models.values.filter(\.isServed) }
+    var hasLoadedLayers: Bool { models.values.contains { $0.loaded != nil } }
+    /// Whether any layers are being downloaded or loaded.
+    package var isBusy: Bool { models.values.contains { $0.work != .none } }
+
+    /// Whether a piece is still needed, either for chosen layers or by the driver.
+    package func awaits(pieceIndex: Int, of model: Digest) -> Bool {
+        guard let entry = models[model], entry.pieces[pieceIndex] != .complete else { return false }
+        return entry.isFetching(piece: pieceIndex) || entry.requestedPieces.contains(pieceIndex)
+    }
+
+    /// Every piece that is still needed.
+    var awaitedPieces: [(model: Digest, index: Int, piece: PieceEntry)] {
+        var awaited: [(model: Digest, index: Int, piece: PieceEntry)] = []
+        for (model, entry) in zip(models.keys, models.values) {
+            var wanted = entry.requestedPieces
+            if case .fetching(let layers) = entry.work { wanted += layers.pieceIndices }
+            for index in wanted where entry.pieces[index] != .complete {
+                awaited.append((model, index, entry.piece(index)))
+            }
+        }
+        return awaited
+    }
+
+    func piece(withRoot root: Digest) -> PieceEntry? {
+        places(of: root).first.flatMap { models[$0.model]?.piece($0.index) }
+    }
+
+    /// Every occurrence of a piece. Several models can share one.
+    func places(of root: Digest) -> [(model: Digest, index: Int)] {
+        zip(models.keys, models.values).flatMap { model, entry in
+            entry.pieces.indices.filter { entry.piece($0).root == root }.map { (model, $0) }
+        }
+    }
+
+    /// The event that tells placement which layers need no download.
+    func diskReport(of model: Digest) -> [CatalogEvent] {
+        guard let entry = models[model] else { return [] }
+        let layers = entry.pieces[1...entry.manifest.manifest.layerCount]
+        return [.layersOnDisk(model: model, layers.map { $0 == .complete })]
+    }
+
+    // MARK: models
+
+    /// Adds a model unless the catalog is full. A known model can only become served.
+    package mutating func add(
+        _ manifest: SignedManifest, pieces: [PieceStatus], isServed: Bool, isKept: Bool
+    ) -> [CatalogEvent] {
+        let digest = manifest.manifest.digest
+        precondition(pieces.count == manifest.manifest.pieces.count)
+        guard models.count < Limits.modelsPerNode || models.contains(digest) else { return [] }
+        var events: [CatalogEvent] = [.offerManifest(manifest)]
+        for (piece, status) in zip(manifest.manifest.pieces, pieces) where status == .complete {
+            events.append(.offerPiece(piece))
+        }
+        let wasServed = models[digest]?.isServed ?? false
+        if models[digest] == nil {
+            models[digest] = ModelEntry(
+                manifest: manifest, pieces: pieces, isServed: isServed, isKept: isKept)
+        }
+        models.update(digest) { $0.isServed = $0.isServed || isServed }
+        if isServed, !wasServed { events.append(.serve(manifest.manifest)) }
+        return events + diskReport(of: digest) + [.changed]
+    }
+
+    /// Adds or refreshes a model whose manifest the driver has stored, and ends its searches.
+    mutating func manifestStored(_ manifest: SignedManifest, pieces: [PieceStatus])
+        -> [CatalogEvent]
+    {
+        let isServed = searches.finish(with: manifest.manifest)
+        models.update(manifest.manifest.digest) { entry in
+            for index in entry.pieces.indices where entry.pieces[index] != .complete {
+                entry.pieces[index] = pieces[index]
+            }
+        }
+        return add(manifest, pieces: pieces, isServed: isServed, isKept: false)
+    }
+
+    mutating func remove(_ model: Digest) -> [CatalogEvent] {
+        models[model] = nil
+        return [.changed]
+    }
+
+    // MARK: layers
+
+    /// Starts working toward the layers that placement chose. A load in progress finishes first.
+    package mutating func hold(_ layers: LayerRange, of model: Digest, holderCount: HolderCount)
+        -> [CatalogEvent]
+    {
+        guard let entry = models[model] else { return [] }
+        models.update(model) { $0.chosen = layers }
+        return [.log(.chosen(model: entry.name, layers)), .changed]
+            + advance(model, holderCount: holderCount)
+    }
+
+    /// Unloads a model's layers and drops any pending choice.
+    mutating func release(_ model: Digest) -> [CatalogEvent] {
+        guard let entry = models[model] else { return [] }
+        models.update(model) { ($0.loaded, $0.chosen) = (nil, nil) }
+        return [.log(.released(model: entry.name)), .unload(model: model), .changed]
+    }
+
+    /// Loads as many layers around `layer` as are on disk and fit in memory, for a client's own
+    /// requests. Does nothing if they are already loaded or the model is busy.
+    mutating func loadOwnLayers(around layer: Int, of model: Digest, memoryByteCount: UInt64)
+        -> [CatalogEvent]
+    {
+        guard let entry = models[model], entry.work == .none,
+            let window = entry.window(around: layer, byteLimit: memoryByteCount),
+            entry.loaded?.contains(window) != true
+        else { return [] }
+        return load(window, of: model)
+    }
+
+    /// Reverses `loadOwnLayers`.
+    mutating func unloadOwnLayers(of model: Digest) -> [CatalogEvent] {
+        guard models[model]?.loaded != nil else { return [] }
+        models.update(model) { $0.loaded = nil }
+        return [.unload(model: model)]
+    }
+
+    /// Records the result of a load. `layerMicroseconds` is nil if the load failed.
+    package mutating func layersLoaded(
+        _ layers: LayerRange, of model: Digest, layerMicroseconds: Int?, holderCount: HolderCount
+    ) -> [CatalogEvent] {
+        guard let entry = models[model], entry.work == .loading(layers) else { return [] }
+        models.update(model) { entry in
+            entry.work = .none
+            guard let layerMicroseconds else { return }
+            (entry.loaded, entry.layerMicroseconds) = (layers, layerMicroseconds)
+        }
+        let line: NodeLogEntry =
+            layerMicroseconds == nil
+            ? .loadFailed(model: entry.name, layers) : .ready(model: entry.name, layers)
+        let events: [CatalogEvent] = [
+            .loadFinished(model: model, layers, layerMicroseconds: layerMicroseconds), .log(line),
+            .changed,
+        ]
+        return events + advance(model, holderCount: holderCount)
+    }
+
+    /// Stops the work on all served models, except downloads that the driver requested.
+    mutating func suspendServedModels() -> [CatalogEvent] {
+        var events: [CatalogEvent] = []
+        for (model, entry) in zip(models.keys, models.values) where entry.isServed {
+            events.append(abandonFetches(of: entry, except: LayerRange(0, 0)))
+            models.update(model) { $0.work = .none }
+        }
+        return events
+    }
+
+    /// Takes the next step toward the chosen layers: downloads missing pieces, or loads them.
+    private mutating func advance(_ model: Digest, holderCount: HolderCount) -> [CatalogEvent] {
+        if let entry = models[model], case .fetching(let layers) = entry.work {
+            let chosen = entry.chosen ?? layers
+            guard chosen != layers || entry.isComplete(layers) else { return [] }
+            // A newer choice wins at once, because a layer can be gigabytes.
+            models.update(model) { ($0.work, $0.chosen) = (.none, chosen) }
+        }
+        guard let entry = models[model], entry.work == .none, let chosen = entry.chosen else {
+            return []
+        }
+        models.update(model) { $0.chosen = nil }
+        var events = [abandonFetches(of: entry, except: chosen)]
+        guard chosen != entry.loaded else { return events }
+        if entry.isComplete(chosen) { return events + load(chosen, of: model) }
+        guard let victims = victims(toFit: chosen, of: model, holderCount: holderCount) else {
+            return events + [
+                .log(.diskFull(model: entry.name)), .layersUnavailable(model: model), .changed,
+            ]
+        }
+        events += evict(victims)
+        models.update(model) { $0.work = .fetching(chosen) }
+        let missing = chosen.pieceIndices.filter { entry.pieces[$0] != .complete }
+        events.append(.log(.fetching(model: entry.name, pieceCount: missing.count)))
+        return events
+            + missing.map {
+                .fetchPiece(model: model, index: $0, entry.piece($0), entry.pieces[$0])
+            }
+    }
+
+    private mutating func load(_ layers: LayerRange, of model: Digest) -> [CatalogEvent] {
+        models.update(model) { ($0.chosen, $0.work) = (nil, .loading(layers)) }
+        return [.load(model: model, layers)]
+    }
+
+    /// Abandons every piece that neither `layers` nor the driver needs.
+    private func abandonFetches(of entry: ModelEntry, except layers: LayerRange) -> CatalogEvent {
+        let unwanted = entry.pieces.indices.filter {
+            !layers.contains($0 - 1) && !entry.requestedPieces.contains($0)
+        }
+        return .abandonFetches(unwanted.map(entry.piece), entry.manifest)
+    }
+
+    // MARK: pieces
+
+    /// Requests a piece on behalf of the driver. Returns no events if the piece is unknown.
+    package mutating func requestPiece(_ index: Int, of model: Digest) -> [CatalogEvent] {
+        guard let entry = models[model], index < entry.pieces.count else { return [] }
+        if entry.pieces[index] == .complete { return [.pieceReady(model: model, index: index)] }
+        models.update(model) { $0.requestedPieces.append(index) }
+        return [.fetchPiece(model: model, index: index, entry.piece(index), entry.pieces[index])]
+    }
+
+    /// Records whether all chunks of a downloaded piece reached the disk.
+    package mutating func pieceStored(
+        _ index: Int, of model: Digest, isWhole: Bool, holderCount: HolderCount
+    ) -> [CatalogEvent] {
+        guard let entry = models[model], index < entry.pieces.count else { return [] }
+        models.update(model) { $0.pieces[index] = isWhole ? .complete : .absent }
+        var events = diskReport(of: model)
+        if isWhole {
+            events.insert(.offerPiece(entry.piece(index)), at: 0)
+            if endRequest(for: index, of: model) {
+                events.append(.pieceReady(model: model, index: index))
+            }
+            events += advance(model, holderCount: holderCount)
+        } else {
+            events += fetchFailed(index, of: model) + [.rescan(entry.manifest)]
+        }
+        return events + [.changed]
+    }
+
+    /// Withdraws pieces that were considered complete but are missing or damaged on disk. Returns
+    /// no events if `pieces` doesn't describe a known model.
+    mutating func piecesFound(_ pieces: [PieceStatus], of model: Digest) -> [CatalogEvent] {
+        guard let entry = models[model], pieces.count == entry.pieces.count else { return [] }
+        var events: [CatalogEvent] = []
+        for index in pieces.indices
+        where entry.pieces[index] == .complete && pieces[index] != .complete {
+            models.update(model) { $0.pieces[index] = pieces[index] }
+            events.append(.withdrawPiece(entry.piece(index)))
+        }
+        return events + diskReport(of: model) + [.changed]
+    }
+
+    /// Handles a download that failed at the peers' end.
+    mutating func fetchFailed(root: Digest) -> [CatalogEvent] {
+        var events: [CatalogEvent] = [.log(.chunkRefused(root: root))]
+        for (model, index) in places(of: root) { events += fetchFailed(index, of: model) }
+        return events
+    }
+
+    /// Handles a piece that the disk has no room for. Nothing more is downloaded for its layer
+    /// range until placement retries.
+    mutating func diskRefused(root: Digest) -> [CatalogEvent] {
+        var events: [CatalogEvent] = []
+        for (model, index) in places(of: root) {
+            guard let entry = models[model] else { continue }
+            if case .fetching(let layers) = entry.work, layers.contains(index - 1) {
+                for other in layers.pieceIndices where !entry.requestedPieces.contains(other) {
+                    events.append(.cancelFetch(entry.piece(other)))
+                }
+            }
+            // Only the first refusal in a layer range is logged.
+            if entry.isFetching(piece: index) || entry.requestedPieces.contains(index) {
+                events.append(.log(.diskFull(model: entry.name)))
+            }
+            events += fetchFailed(index, of: model)
+        }
+        return events
+    }
+
+    private mutating func fetchFailed(_ index: Int, of model: Digest) -> [CatalogEvent] {
+        guard let entry = models[model] else { return [] }
+        let (isRequested, isChosen) = (
+            endRequest(for: index, of: model), entry.isFetching(piece: index)
+        )
+        var events: [CatalogEvent] = isRequested ? [.pieceFailed(model: model, index: index)] : []
+        if isChosen || isRequested { events.append(.rescan(entry.manifest)) }
+        guard isChosen else { return events }
+        models.update(model) { $0.work = .none }
+        return events + [.layersUnavailable(model: model), .changed]
+    }
+
+    /// Ends the driver's request for a piece, and returns whether there was one.
+    private mutating func endRequest(for index: Int, of model: Digest) -> Bool {
+        guard models[model]?.requestedPieces.contains(index) == true else { return false }
+        models.update(model) { $0.requestedPieces.removeAll { $0 == index } }
+        return true
+    }
+}
+
+// MARK: eviction
+
+extension ModelCatalog {
+    /// A complete piece that may be evicted.
+    private struct Victim {
+        var model: Digest
+        var index: Int
+        var piece: PieceEntry
+        var holderCount: Int
+    }
+
+    /// The pieces to evict so that the missing pieces of `layers` fit in the disk quota, or nil if
+    /// eviction can't free enough.
+    private func victims(toFit layers: LayerRange, of model: Digest, holderCount: HolderCount)
+        -> [Victim]?
+    {
+        guard let limit = diskByteLimit, let entry = models[model] else { return [] }
+        var byteCount = models.values.reduce(0) { $0 + $1.downloadedByteCount }
+        for index in layers.pieceIndices where entry.pieces[index] != .complete {
+            byteCount += entry.piece(index).byteCount
+        }
+        guard byteCount > limit else { return [] }
+        var victims: [Victim] = []
+        for victim in evictablePieces(except: layers, of: model, holderCount: holderCount) {
+            victims.append(victim)
+            byteCount -= victim.piece.byteCount
+            if byteCount <= limit { return victims }
+        }
+        return nil
+    }
+
+    /// Unused pieces that at least two peers hold, most replicated first. Requiring two leaves a
+    /// copy even if two nodes evict at the same moment.
+    private func evictablePieces(
+        except layers: LayerRange, of model: Digest, holderCount: HolderCount
+    ) -> [Victim] {
+        var found: [Victim] = []
+        for (digest, entry) in zip(models.keys, models.values) where !entry.isKept {
+            for index in entry.pieces.indices where entry.pieces[index] == .complete {
+                if digest == model, layers.contains(index - 1) { continue }
+                let piece = entry.piece(index)
+                guard !entry.uses(piece: index), places(of: piece.root).count == 1 else { continue }
+                let count = holderCount(digest, index)
+                guard count >= 2 else { continue }
+                found.append(Victim(model: digest, index: index, piece: piece, holderCount: count))
+            }
+        }
+        // Ties keep the order of models and pieces.
+        return found.enumerated().sorted {
+            ($1.element.holderCount, $0.offset) < ($0.element.holderCount, $1.offset)
+        }.map(\.element)
+    }
+
+    private mutating func evict(_ victims: [Victim]) -> [CatalogEvent] {
+        guard !victims.isEmpty else { return [] }
+        var events: [CatalogEvent] = []
+        for victim in victims {
+            models.update(victim.model) { $0.pieces[victim.index] = .absent }
+            events += [.withdrawPiece(victim.piece), .removePiece(victim.piece)]
+        }
+        for (model, entry) in zip(models.keys, models.values) {
+            let count = victims.count { $0.model == model }
+            guard count > 0 else { continue }
+            events += [.log(.evicted(model: entry.name, pieceCount: count))] + diskReport(of: model)
+        }
+        return events + [.changed]
+    }
+}
+
+// MARK: announcements
+
+extension ModelCatalog {
+    /// The holdings that deserve a provider record. On a metered connection, a model that is only
+    /// on disk is not advertised.
+    func advertisableHoldings(isMetered: Bool) -> [Holding] {
+        models.values.filter { $0.loaded != nil || ($0.hasAllPieces && !isMetered) }.map(\.holding)
+    }
+
+    /// Decides whether to publish a provider record now, and returns its sequence and DHT topics.
+    ///
+    /// A changed holding is always published. Otherwise, if the swarm has more holders than a topic
+    /// can list, a different random subset of them publishes each time.
+    package mutating func advertise(
+        _ model: Digest, expectedHolderCount: Int, random: inout SeededRandom
+    ) -> (sequence: UInt64, topics: [NodeID])? {
+        guard let entry = models[model] else { return nil }
+        let holding = entry.holding
+        let hasChanged = entry.advertised.map { $0 != holding } ?? false
+        guard
+            hasChanged
+                || random.below(max(expectedHolderCount, 1)) < NodeSettings.advertisersPerLayer
+        else { return nil }
+        adSequence += 1
+        let topics = Topic.layers(of: holding)
+        // Publishing under the previous topics too overwrites the stale records there.
+        let stale = entry.adTopics.filter { !topics.contains($0) }
+        models.update(model) { ($0.adTopics, $0.advertised) = (topics, holding) }
+        return (adSequence, topics + stale + [Topic.name(entry.name)])
+    }
+
+    /// Samples the number of requests that are running on a model.
+    mutating func measureDemand(of model: Digest, activeRequestCount: Int) -> [CatalogEvent] {
+        var hasChanged = false
+        models.update(model) { hasChanged = $0.demand.measure(activeRequestCount) }
+        return hasChanged ? [.changed] : []
+    }
+}

@@ -1,0 +1,137 @@
+public import Primitives
+internal import Wire
+
+/// How much of a piece is on disk.
+public enum PieceStatus: Hashable, Sendable {
+    case absent
+    /// Some chunks are present, each verified against `chunkDigests`.
+    case partial(chunkDigests: [Digest], presentChunks: [Int])
+    case complete
+}
+
+/// The state of one model in the `ModelCatalog`.
+///
+/// Piece 0 holds the embedding and output head; piece `n + 1` holds layer `n`.
+struct ModelEntry: Sendable {
+    /// The operation in progress on a model's layers.
+    enum Work: Hashable, Sendable {
+        case none
+        /// The pieces are being downloaded from peers.
+        case fetching(LayerRange)
+        /// The driver is loading the layers into memory.
+        case loading(LayerRange)
+    }
+
+    var manifest: SignedManifest
+    /// The status of each piece, in manifest order.
+    var pieces: [PieceStatus]
+    /// Whether the node serves layers of the model. If not, it only needs the embedding and output
+    /// head for its own prompts.
+    var isServed: Bool
+    /// Whether the model was imported manually, which exempts its pieces from eviction.
+    var isKept: Bool
+    var work = Work.none
+    /// The layers that placement chose while other work was in progress.
+    var chosen: LayerRange?
+    var loaded: LayerRange?
+    var layerMicroseconds = 0
+    var demand = Demand()
+    /// The layer topics and the holding of the last provider record.
+    var adTopics: [NodeID] = []
+    var advertised: Holding?
+    /// The pieces that the driver requested for its own use.
+    var requestedPieces: [Int] = []
+
+    var name: String { manifest.manifest.name }
+    var hasAllPieces: Bool { pieces.allSatisfy { $0 == .complete } }
+
+    var isLoading: Bool {
+        if case .loading = work { true } else { false }
+    }
+
+    /// The loaded layers and downloadable pieces, as announced to peers.
+    var holding: Holding {
+        Holding(
+            model: manifest.manifest.digest, layers: loaded ?? LayerRange(0, 0),
+            layerCount: manifest.manifest.layerCount, hasEnds: pieces[0] == .complete,
+            hasAllPieces: hasAllPieces)
+    }
+
+    var loadedByteCount: UInt64 {
+        loaded?.pieceIndices.reduce(0) { $0 + piece($1).byteCount } ?? 0
+    }
+
+    /// The bytes that count toward the disk quota. A partial piece counts in full.
+    var downloadedByteCount: UInt64 {
+        guard !isKept else { return 0 }
+        return pieces.indices.reduce(0) { $0 + (pieces[$1] == .absent ? 0 : piece($1).byteCount) }
+    }
+
+    func piece(_ index: Int) -> PieceEntry { manifest.manifest.pieces[index] }
+
+    func isComplete(_ layers: LayerRange) -> Bool {
+        layers.range.allSatisfy { pieces[$0 + 1] == .complete }
+    }
+
+    /// Whether a piece belongs to the layers that are being downloaded.
+    func isFetching(piece index: Int) -> Bool {
+        if case .fetching(let layers) = work { layers.contains(index - 1) } else { false }
+    }
+
+    /// Whether a piece is in use or about to be.
+    func uses(piece index: Int) -> Bool {
+        // This node's own prompts need the embedding and output head.
+        guard index > 0 else { return true }
+        var windows = [loaded, chosen].compactMap { $0 }
+        switch work {
+        case .fetching(let layers), .loading(let layers): windows.append(layers)
+        case .none: break
+        }
+        return windows.contains { $0.contains(index - 1) } || requestedPieces.contains(index)
+    }
+
+    /// The contiguous layers on disk around `layer` that fit in `byteLimit`, extended upward first.
+    /// Nil if `layer` itself is missing or too large.
+    func window(around layer: Int, byteLimit: UInt64) -> LayerRange? {
+        let layerPieces = manifest.manifest.pieces[1...manifest.manifest.layerCount]
+        let byteCounts = layerPieces.map(\.byteCount)
+        var (lower, upper, byteCount) = (layer, layer, UInt64(0))
+        func fits(_ layer: Int) -> Bool {
+            byteCounts.indices.contains(layer) && pieces[layer + 1] == .complete
+                && byteCount + byteCounts[layer] <= byteLimit
+        }
+        while fits(upper) {
+            byteCount += byteCounts[upper]
+            upper += 1
+        }
+        guard upper > layer else { return nil }
+        while fits(lower - 1) {
+            lower -= 1
+            byteCount += byteCounts[lower]
+        }
+        return LayerRange(lower, upper)
+    }
+}
+
+extension LayerRange {
+    /// The indices of the pieces that hold these layers.
+    var pieceIndices: [Int] { range.map { $0 + 1 } }
+}
+
+/// A moving average of the number of concurrent requests for a model.
+struct Demand: Sendable {
+    /// The average over about a minute, in thousandths of a request.
+    private var thousandths = 0
+    /// The value last announced to peers, in tenths. Small changes leave it alone.
+    private(set) var told = 0
+
+    /// Adds a sample, which is taken every two seconds. Returns whether `told` changed.
+    mutating func measure(_ activeRequestCount: Int) -> Bool {
+        thousandths += (activeRequestCount * 1_000 - thousandths) / 30
+        let tenths = min((thousandths + 50) / 100, Limits.demandTenths)
+        let hasEnded = tenths == 0 && told > 0
+        guard hasEnded || abs(tenths - told) >= max(2, told / 4) else { return false }
+        told = tenths
+        return true
+    }
+}

@@ -1,0 +1,42 @@
+internal import Gossip
+internal import Identity
+internal import Primitives
+internal import Wire
+
+/// A snapshot of which peers can supply which pieces, according to gossip and provider records.
+struct PieceSources {
+    let own: NodeID
+    let states: [KnownState]
+    let adHolders: AdHolders
+    let now: Instant
+
+    /// The nearest peers that have a piece, up to `NodeSettings.pieceSourceCount`.
+    ///
+    /// - Parameter roundTrip: Returns the round-trip time to a peer known from gossip, in
+    ///   microseconds.
+    func nearest(of model: Digest, pieceIndex: Int, roundTrip: (NodeID) -> Int) -> [NodeID] {
+        func has(_ holding: Holding) -> Bool {
+            if holding.hasAllPieces { return true }
+            return pieceIndex == 0 ? holding.hasEnds : holding.layers.contains(pieceIndex - 1)
+        }
+        var found: [(id: NodeID, microseconds: Int)] = []
+        for known in states {
+            guard let holding = known.signed.state.holding(of: model), has(holding) else {
+                continue
+            }
+            let id = known.signed.record.id
+            found.append((id, roundTrip(id)))
+        }
+        for ad in adHolders.ads(for: model, at: now) where has(ad.holding) {
+            guard !found.contains(where: { $0.id == ad.record.id }) else { continue }
+            found.append((ad.record.id, NodeSettings.unknownRoundTripMicroseconds))
+        }
+        found.sort { ($0.microseconds, $0.id) < ($1.microseconds, $1.id) }
+        return Array(found.map(\.id).filter { $0 != own }.prefix(NodeSettings.pieceSourceCount))
+    }
+
+    /// The number of peers that `nearest` returns.
+    func count(of model: Digest, pieceIndex: Int) -> Int {
+        nearest(of: model, pieceIndex: pieceIndex) { _ in 0 }.count
+    }
+}
