@@ -34,7 +34,7 @@ extension Node {
         guard let manifest = pieceCore.manifest(model)?.manifest,
             gossip.known.count < settings.neighbourhoodLimit
         else { return nil }
-        for ad in adHolders.ads(for: model, at: now)
+        for ad in directory.adHolders.ads(for: model, at: now)
         where gossip.known[ad.record.id] == nil && ad.record.id != id { return nil }
         var nodes = gossip.known.values.map { Neighbor($0.signed.state, $0.signed.record) }
         if !isTransient { nodes.append(Neighbor(gossip.ownState, record)) }

@@ -29,7 +29,7 @@ extension Node {
         for known in gossip.known.values { census.take(known.signed.state, at: now) }
         for id in census.awaitedNodes where sessions.isEstablished(id) { census.meet(id) }
         for block in census.searchedBlocks where !kademlia.isLookingUp(block.topic) {
-            let ads = adHolders.ads(for: block.model, at: now)
+            let ads = directory.adHolders.ads(for: block.model, at: now)
             census.find(ads.map { ($0.record.id, $0.holding) }, of: block)
         }
         let heardStates = census.wantsStates

@@ -61,17 +61,17 @@ extension Node {
 
     /// Stages of a request are lost: they are left out for a while, and others take their parts.
     mutating func stagesLost(_ losses: [StageLoss], of id: RequestID, at now: Instant) {
-        suspects.addSilent(at: now)
+        directory.suspectSilentPeers(at: now)
         for loss in losses
         where [.refused(.layersNotHeld), .refused(.leaving)].contains(loss.cause) {
             // What is known of it is out of date, and would mislead the next choice too.
-            adHolders.remove(loss.node)
+            directory.forgetAds(of: loss.node)
             gossip.askOwnState(of: loss.node, into: &outgoing)
         }
         let sequences = losses.map { knownRecord(of: $0.node)?.sequence ?? 0 }
         for loss in losses where loss.cause == .silent || loss.cause == .unreachable {
             guard let record = knownRecord(of: loss.node) else { continue }
-            suspects.add(record, at: now)
+            directory.suspect(record, at: now)
             // Placement counts it as gone too.
             neighborsChanged = true
         }
@@ -338,7 +338,7 @@ extension Node {
         } else {
             add(gossip.ownState)
         }
-        for ad in adHolders.ads(for: model, at: now) where !ad.holding.layers.isEmpty {
+        for ad in directory.adHolders.ads(for: model, at: now) where !ad.holding.layers.isEmpty {
             // What a node says of itself is newer than its ads.
             guard !candidates.contains(where: { $0.id == ad.record.id }),
                 gossip.known[ad.record.id]?.signed.state.presence ?? .idle == .idle
@@ -422,7 +422,7 @@ extension Node {
         }
         for spare in spares.prefix(NodeSettings.spareAskCountOfAll) {
             guard let record = knownRecord(of: spare) else { continue }
-            suspects.ask(record, at: now)
+            directory.probed(record, at: now)
             gossip.askOwnState(of: spare, into: &outgoing)
         }
     }

@@ -29,7 +29,7 @@ extension Node {
         guard !helpers.isEmpty || !reach.anchors.isEmpty,
             reachability.wantsChannel(to: record.id, isUrgent: isUrgent, at: now)
         else { return }
-        book.add(record)
+        directory.learn(record)
         for helper in helpers { outgoing.send(.openChannel(target: record.id), to: helper) }
         guard !isAnchorHere || isRepeated else { return }
         let others = reach.anchors.filter { anchor in

@@ -244,7 +244,7 @@ extension Node {
             }
             let holders = gossip.known.values
                 .filter { !$0.signed.state.holdings.isEmpty }.map(\.signed.record.id)
-            let named = adHolders.holders.keys.filter { !holders.contains($0) }
+            let named = directory.adHolders.holders.keys.filter { !holders.contains($0) }
             let asked = Array((named + holders).prefix(NodeSettings.manifestAskCount))
             pieceCore.findManifest(attempt.query, from: asked, at: now, into: &outgoing)
             var lookup: LookupID?
@@ -268,7 +268,7 @@ extension Node {
     // MARK: pieces
 
     func pieceSources(at now: Instant) -> PieceSources {
-        PieceSources(own: id, states: gossip.known.values, adHolders: adHolders, now: now)
+        PieceSources(own: id, states: gossip.known.values, adHolders: directory.adHolders, now: now)
     }
 
     /// Adds newly discovered holders to the downloads in progress.

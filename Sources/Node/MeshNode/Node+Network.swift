@@ -17,8 +17,8 @@ extension Node {
         tellAddresses(at: now)
         sessions.showPath(at: now, into: &outbox)
         gossip.networkChanged(at: now)
-        unreachable.removeAll()
-        if sessions.establishedPeers.isEmpty, !isLeaving { bootstrap.restart(at: now) }
+        directory.networkChanged(
+            needsPeers: sessions.establishedPeers.isEmpty && !isLeaving, at: now)
         fireOwn(at: now, into: &outbox)
         settle(at: now, into: &outbox)
     }
@@ -39,7 +39,7 @@ extension Node {
     /// Whether the node has bootstrap peers on the internet, but hears from nobody there. A
     /// firewall that drops UDP looks like this.
     public var isCutOffFromInternet: Bool {
-        bootstrap.isInternetSilent
+        directory.isInternetSilent
             && !sessions.establishedPeers.contains { sessions.address(of: $0)?.isPrivate == false }
     }
 
@@ -69,19 +69,5 @@ extension Node {
             return
         }
         changeRecord(addresses: told, at: now)
-    }
-}
-
-/// What a node has found out about the network around it, for its owner to read.
-public struct NetworkFindings: Hashable, Sendable {
-    /// Another node has the key of this one: a data folder was copied. To everybody the two are one
-    /// node, which is now here, now there.
-    public private(set) var isKeyUsedElsewhere = false
-    /// Where the other one answered.
-    public private(set) var otherUser: PeerAddress?
-
-    mutating func keyUsedElsewhere(at address: PeerAddress) {
-        isKeyUsedElsewhere = true
-        otherUser = address
     }
 }

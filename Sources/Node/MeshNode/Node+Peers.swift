@@ -20,7 +20,7 @@ extension Node {
         _ addresses: [PeerAddress], at now: Instant, into outbox: inout Outbox
     ) {
         for address in addresses where !reachability.isLocal(address) {
-            bootstrap.add(address, at: now)
+            directory.addBootstrapPeer(address, at: now)
         }
         fireOwn(at: now, into: &outbox)
         settle(at: now, into: &outbox)
@@ -34,7 +34,7 @@ extension Node {
             record.isAuthentic(suite: settings.suite, puzzleBitCount: settings.puzzleBitCount)
         }
         for record in records.prefix(Limits.seedCount) where record.id != id && isGood(record) {
-            book.add(record)
+            directory.learn(record)
             dial(record, at: now, into: &outbox)
         }
         settle(at: now, into: &outbox)
@@ -43,7 +43,7 @@ extension Node {
     /// Leaves in order: peers hear of it at once, stages end with a reason, sessions close.
     public mutating func leave(at now: Instant, into outbox: inout Outbox) {
         isLeaving = true
-        bootstrap.removeAll()
+        directory.stopBootstrapping()
         pipelines.server.refuseAll(into: &outgoing)
         gossip.leave(at: now, into: &outgoing)
         settle(at: now, into: &outbox)
@@ -151,10 +151,7 @@ extension Node {
                 gossip.join(through: record, at: now, into: &outgoing)
             }
         case .foundAds(let lookup, let ads):
-            for ad in ads {
-                book.add(ad.record)
-                adHolders.add(ad, at: now)
-            }
+            directory.learn(ads, at: now)
             catalog.searches.lookupEnded(lookup, hasFoundHolders: !ads.isEmpty)
             reportMissingManifests()
             searchManifests(at: now)
@@ -182,12 +179,17 @@ extension Node {
     /// A visitor has no neighbours that tell it of changes: while it has requests, one peer after
     /// another is asked.
     mutating func refreshVisitor(at now: Instant) {
-        guard deadlines.refresh <= now else { return }
-        deadlines.refresh = requests.isEmpty ? .never : now + NodeSettings.visitorRefreshInterval
-        let peers = sessions.establishedPeers
-        guard !requests.isEmpty, !peers.isEmpty else { return }
-        refreshCount += 1
-        gossip.askStates(of: peers[refreshCount % peers.count], at: now, into: &outgoing)
+        let peer = directory.takeRefreshPeer(
+            among: sessions.establishedPeers, hasRequests: !requests.isEmpty, at: now)
+        if let peer { gossip.askStates(of: peer, at: now, into: &outgoing) }
+    }
+
+    /// Whether a node failed to reply when asked, and has not been heard of since.
+    func isSuspected(
+        _ record: NodeRecord, for time: Interval = NodeSettings.suspicionTime, at now: Instant
+    ) -> Bool {
+        directory.isSuspected(
+            record, heardAt: gossip.known[record.id]?.heardAt, for: time, at: now)
     }
 
     // MARK: messages
@@ -205,7 +207,7 @@ extension Node {
                 return
             }
             // A request may need the peer now; the DHT can wait.
-            if message.module == .kademlia, unreachable.isResting(record, at: now) {
+            if message.module == .kademlia, directory.isBackingOff(from: record, at: now) {
                 return kademlia.peerUnreachable(peer, at: now, into: &outgoing)
             }
             dial(record, at: now, into: &outbox)
@@ -227,7 +229,7 @@ extension Node {
         if peer == id { return record }
         let candidates = [
             gossip.record(of: peer), kademlia.record(of: peer), sessions.record(of: peer),
-            book[peer],
+            directory.record(of: peer),
         ]
         return candidates.compactMap { $0 }.max { $0.sequence < $1.sequence }
     }
@@ -249,17 +251,18 @@ extension Node {
         case .reachedByStranger(let peer, let origin):
             reachability.called(by: peer, from: origin, at: now)
         case .unreachable(let peer):
-            if let record = knownRecord(of: peer) { unreachable.add(record, at: now) }
+            if let record = knownRecord(of: peer) {
+                directory.handshakeFailed(with: record, at: now)
+            }
             peerUnreachable(peer, at: now)
         case .introduced(let record, let address):
-            bootstrap.note(isSilent: false, at: address)
-            book.add(record)
+            directory.introduced(record, at: address)
             sessions.connect(to: record, address: address, at: now, into: &outbox)
         case .silent(let address):
-            bootstrap.note(isSilent: true, at: address)
+            directory.inquiryTimedOut(at: address)
             note(ofPeer: .bootstrapSilent(address), at: now)
-        case .reachedSelf(let address): bootstrap.remove(address)
-        case .keyUsed(let address): findings.keyUsedElsewhere(at: address)
+        case .reachedSelf(let address): directory.reachedSelf(at: address)
+        case .keyUsed(let address): directory.keyUsedElsewhere(at: address)
         case .observed(let address, let voter): observed(address, by: voter, at: now)
         }
     }
@@ -267,9 +270,7 @@ extension Node {
     private mutating func established(
         _ record: NodeRecord, _ address: PeerAddress, at now: Instant
     ) {
-        book.add(record)
-        bootstrap.isSatisfied = true
-        unreachable.remove(record.id)
+        directory.sessionEstablished(with: record)
         let roundTrip = sessions.roundTrip(to: record.id)
         kademlia.peerEstablished(
             record, address: address, roundTrip: roundTrip, at: now, into: &outgoing)
@@ -290,7 +291,7 @@ extension Node {
         guard reason != .idle, reason != .evicted else { return }
         // Gossip tells nodes who has left; a visitor sees only this.
         if isTransient, reason == .left, let record = knownRecord(of: peer) {
-            suspects.add(record, at: now)
+            directory.suspect(record, at: now)
         }
         pieceCore.peerGone(peer, at: now, into: &outgoing)
         pipelines.peerLost(peer, at: now, into: &outgoing)
@@ -302,13 +303,12 @@ extension Node {
         gossip.peerUnreachable(peer, at: now, into: &outgoing)
         pieceCore.peerGone(peer, at: now, into: &outgoing)
         pipelines.peerLost(peer, at: now, into: &outgoing)
-        adHolders.remove(peer)
+        directory.forgetAds(of: peer)
         restartBootstrapIfAlone(at: now)
     }
 
     private mutating func restartBootstrapIfAlone(at now: Instant) {
-        guard bootstrap.isSatisfied, sessions.establishedPeers.isEmpty, !isLeaving else { return }
-        bootstrap.restart(at: now)
+        if sessions.establishedPeers.isEmpty, !isLeaving { directory.becameIsolated(at: now) }
     }
 
     /// A whole message of an authenticated peer, as a session would deliver it: for drivers that
@@ -324,7 +324,7 @@ extension Node {
     private mutating func route(
         _ bytes: [UInt8], from peer: NodeID, at now: Instant, into outbox: inout Outbox
     ) {
-        heard(from: peer)
+        if directory.heard(from: peer) { neighborsChanged = true }
         guard let first = bytes.first, let kind = MessageKind(rawValue: first) else {
             counters.unknownKinds += 1
             return
@@ -367,66 +367,6 @@ extension Node {
         pipelines.client.update(record: record)
         stateChanged = true
     }
-}
-
-/// Holders that the DHT named and gossip does not know.
-struct AdHolders: Sendable {
-    struct Holder: Sendable {
-        var ad: Ad
-        /// When this sequence was first seen: a holder that lives publishes the next one soon.
-        var seenAt: Instant
-        var goodUntil: Instant
-    }
-
-    private(set) var holders = OrderedTable<NodeID, [Holder]>()
-
-    /// Keeps an authentic ad; a later one of the same node for the same model replaces it.
-    mutating func add(_ ad: Ad, at now: Instant) {
-        var known = holders[ad.record.id] ?? []
-        let isKnown = known.contains {
-            $0.ad.holding.model == ad.holding.model && $0.ad.sequence >= ad.sequence
-                && $0.goodUntil > now
-        }
-        if isKnown { return }
-        known.removeAll { $0.ad.holding.model == ad.holding.model || $0.goodUntil <= now }
-        let lifetime = Interval.seconds(
-            Int(min(ad.lifetimeSeconds, NodeSettings.adHolderSeconds)))
-        known.append(Holder(ad: ad, seenAt: now, goodUntil: now + lifetime))
-        if !holders.contains(ad.record.id), holders.count >= Limits.adHolderCount { return }
-        holders[ad.record.id] = Array(known.suffix(Limits.modelsPerNode))
-    }
-
-    mutating func remove(_ id: NodeID) { holders[id] = nil }
-
-    /// Live ads for a model, in the order of their holders' ids.
-    func ads(for model: Digest, at now: Instant, youngerThan age: Interval = .hours(1)) -> [Ad] {
-        holders.values.flatMap { known in
-            known.filter {
-                $0.ad.holding.model == model && $0.goodUntil > now && now.since($0.seenAt) < age
-            }.map(\.ad)
-        }
-    }
-}
-
-/// Records of nodes that are neither neighbours nor in the routing table, newest kept.
-struct RecordBook: Sendable {
-    private var records = OrderedTable<NodeID, NodeRecord>()
-    private var order: [NodeID] = []
-
-    /// Keeps an authentic record; the oldest one makes room.
-    mutating func add(_ record: NodeRecord) {
-        if let known = records[record.id] {
-            if known.sequence < record.sequence { records[record.id] = record }
-            return
-        }
-        if order.count >= Limits.recordBookCount {
-            records[order.removeFirst()] = nil
-        }
-        records[record.id] = record
-        order.append(record.id)
-    }
-
-    subscript(id: NodeID) -> NodeRecord? { records[id] }
 }
 
 extension OutgoingMessage {

@@ -24,7 +24,7 @@ extension Node {
         var neighbors: [Neighbor] = []
         neighbors.reserveCapacity(known.count)
         for index in known.indices
-        where suspects.isEmpty || !isSuspected(known[index].signed.record, at: now) {
+        where !directory.hasSuspects || !isSuspected(known[index].signed.record, at: now) {
             neighbors.append(
                 Neighbor(known[index].signed.state, known[index].signed.record))
         }
@@ -43,7 +43,9 @@ extension Node {
         for (model, missing) in questions {
             guard let count = catalog[model]?.manifest.manifest.layerCount else { continue }
             var isFar = Array(repeating: false, count: count)
-            for ad in adHolders.ads(for: model, at: now, youngerThan: NodeSettings.farAdAge) {
+            for ad in directory.adHolders.ads(
+                for: model, at: now, youngerThan: NodeSettings.farAdAge)
+            {
                 let layers = ad.holding.layers
                 guard ad.record.id != id, layers.upper <= count else { continue }
                 for layer in layers.range { isFar[layer] = true }
@@ -60,6 +62,27 @@ extension Node {
                     urgent: false, at: now, into: &outgoing)
             }
         }
+    }
+
+    /// Handles a client's report that layers are missing. The node probes their supposed holders,
+    /// and reconsiders its own layers once those have had time to reply.
+    mutating func layersWanted(_ model: Digest, _ layers: LayerRange, at now: Instant) {
+        guard presence == .idle, !isLeaving, let entry = catalog[model], entry.isServed,
+            entry.loaded?.contains(layers) != true
+        else { return }
+        let holders = gossip.known.values.map(\.signed).filter { signed in
+            signed.state.presence == .idle
+                && signed.state.holding(of: model)?.layers.overlaps(layers) == true
+        }
+        for peer in directory.probeHolders(holders.map(\.record), of: model, at: now) {
+            gossip.askOwnState(of: peer, into: &outgoing)
+        }
+    }
+
+    mutating func lookAtWantedLayers(at now: Instant) {
+        guard let model = directory.takeProbedModel(at: now) else { return }
+        tellPlacement(at: now)
+        placement.urge(model, at: now)
     }
 
     mutating func handle(_ event: PlacementEvent, at now: Instant) {

@@ -40,9 +40,7 @@ extension Node {
         } else {
             emit(.requestFailed(id, .unknownModel))
         }
-        if isTransient {
-            deadlines.refresh = min(deadlines.refresh, now + NodeSettings.visitorRefreshInterval)
-        }
+        if isTransient { directory.startRefreshing(at: now) }
         settle(at: now, into: &outbox)
         return id
     }
@@ -167,7 +165,7 @@ extension Node {
             noteStage(work, at: now)
             emit(.stage(work))
         case .meet(let record):
-            book.add(record)
+            directory.learn(record)
             // The handshake, and any hole punching, overlap with opening the chain. A session with
             // the peer's earlier life is replaced.
             dial(record, at: now, into: &outbox)

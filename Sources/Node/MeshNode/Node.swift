@@ -27,21 +27,13 @@ public struct Node: ~Copyable, Core {
     var pipelines: PipelineCore
     var outgoing = MessageQueue()
     var effects = Ring<NodeEffect>(capacity: Limits.nodeEffectCount)
-    /// Records of nodes met on the way that no table keeps: chain members, ad holders.
-    var book = RecordBook()
-    var bootstrap: Bootstrap
-    var unreachable = UnreachablePeers()
+    var directory: PeerDirectory
     var reachability: ReachabilityCore
     var uplink = UplinkMonitor()
-    public internal(set) var findings = NetworkFindings()
     var catalog: ModelCatalog
-    var adHolders = AdHolders()
-    var suspects = SuspectedNodes()
     var accounts = PeerRateLimiter()
     private var peerNotes = TokenBucket(
         burst: Limits.peerNotes.burst, each: Limits.peerNotes.interval, at: .origin)
-    /// Peers asked by a visitor for what they know, one after another.
-    var refreshCount = 0
     var requests = OrderedTable<RequestID, RoutedRequest>()
     /// By the request that the shell knows.
     var checks = OrderedTable<RequestID, CheckedRequest>()
@@ -101,8 +93,8 @@ public struct Node: ~Copyable, Core {
             keys: keys, record: record, puzzleBitCount: settings.puzzleBitCount,
             firstNumber: settings.firstSequence, allowsPrefixCache: settings.allowsPrefixCache,
             bufferByteLimit: settings.bufferByteLimit)
-        bootstrap = Bootstrap(
-            random: random.split(), isImpatient: settings.flags.contains(.transient))
+        directory = PeerDirectory(
+            random: random.split(), isClient: settings.flags.contains(.transient))
         self.random = random.split()
         catalog = ModelCatalog(
             diskByteLimit: settings.diskByteLimit, firstSequence: settings.firstSequence)
@@ -114,6 +106,7 @@ public struct Node: ~Copyable, Core {
     }
 
     public var id: NodeID { keys.id }
+    public var findings: NetworkFindings { directory.findings }
     public var isTransient: Bool { settings.flags.contains(.transient) }
 
     public mutating func nextEffect() -> NodeEffect? { effects.popFirst() }
@@ -150,7 +143,7 @@ public struct Node: ~Copyable, Core {
         var earliest = min(sessions.nextDeadline, kademlia.nextDeadline)
         earliest = min(earliest, min(gossip.nextDeadline, placement.nextDeadline))
         earliest = min(earliest, min(pieceCore.nextDeadline, pipelines.nextDeadline))
-        earliest = min(earliest, min(bootstrap.nextDeadline, suspects.nextDeadline))
+        earliest = min(earliest, directory.nextDeadline)
         return min(earliest, min(searchDeadline, deadlines.earliest))
     }
 
@@ -277,8 +270,6 @@ struct NodeDeadlines: Sendable {
     var far: Instant
     /// When a node whose owner is back gives its layers back.
     var release = Instant.never
-    /// When a visitor with a request asks for states again.
-    var refresh = Instant.never
 
     init(start: Instant) {
         measure = start + NodeSettings.roundTripSampleInterval
@@ -288,15 +279,14 @@ struct NodeDeadlines: Sendable {
     }
 
     var earliest: Instant {
-        min(
-            min(min(measure, placement), min(far, release)), min(min(publish, seeds), refresh))
+        min(min(min(measure, placement), min(far, release)), min(publish, seeds))
     }
 }
 
 /// What the node does by its own clock: measures, looks again, goes on searching.
 extension Node {
     mutating func fireOwn(at now: Instant, into outbox: inout Outbox) {
-        for address in bootstrap.due(at: now) {
+        for address in directory.takeDueBootstrapPeers(at: now) {
             sessions.inquire(address, at: now, into: &outbox)
         }
         if deadlines.measure <= now {

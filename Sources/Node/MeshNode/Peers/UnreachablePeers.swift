@@ -1,11 +1,12 @@
 internal import Identity
 internal import Primitives
 
-/// Peers with which no session came about. The DHT names nodes long after they are gone: the longer
-/// one was silent, the more rarely it is called for what a node does at rest.
+/// Exponential backoff for peers whose handshakes failed. The DHT keeps returning nodes long after
+/// they are gone, so background traffic dials them less and less often.
 struct UnreachablePeers: Sendable {
     private struct Silence: Sendable {
-        /// Of its record: one that was started anew has a higher one, and is called at once.
+        /// The sequence number of the peer's record. A restarted peer has a higher one, and is
+        /// dialed at once.
         var sequence: UInt64
         var failureCount = 0
         var restsUntil = Instant.origin
@@ -13,7 +14,7 @@ struct UnreachablePeers: Sendable {
 
     private var silences = OrderedTable<NodeID, Silence>()
 
-    /// A handshake failed. At the limit the one that rests least makes room.
+    /// Records a failed handshake. If the table is full, the backoff that ends first is evicted.
     mutating func add(_ record: NodeRecord, at now: Instant) {
         var silence = silences[record.id] ?? Silence(sequence: record.sequence)
         if silence.sequence < record.sequence { silence = Silence(sequence: record.sequence) }

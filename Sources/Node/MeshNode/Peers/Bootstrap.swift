@@ -1,9 +1,9 @@
 import Primitives
 
-/// First contacts: addresses that were given, asked again until somebody answers.
+/// The retry schedule for bootstrap peers.
 ///
-/// Somebody may name all machines of a firm, of which few are on: a few are asked at a time, and
-/// the more there are, the longer a silent one waits for its next turn.
+/// The list may name every machine of a company, with few of them running. Only a few addresses are
+/// tried at a time, and the backoff grows with the length of the list.
 struct Bootstrap: Sendable {
     private struct Contact: Sendable {
         var address: PeerAddress
@@ -15,15 +15,15 @@ struct Bootstrap: Sendable {
 
     private var contacts: [Contact] = []
     private var random: SeededRandom
-    /// The longest time between two tries at a few contacts.
+    /// The maximum backoff for a short list.
     private let longestWait: Interval
-    /// Not before this are the next ones asked.
+    /// The earliest time for the next batch of attempts.
     private var nextTurn = Instant.origin
-    /// Set while the node has peers: contacts are asked rarely, so that two halves of a swarm that
-    /// began apart meet once a contact of one is up in the other.
+    /// Whether the node has peers. Bootstrap peers are then still tried occasionally, so that two
+    /// halves of a swarm that started separately can merge.
     var isSatisfied = false
 
-    /// - Parameter isImpatient: for a visitor, behind which a person waits.
+    /// - Parameter isImpatient: True for a client, where a user is waiting.
     init(random: SeededRandom, isImpatient: Bool) {
         self.random = random
         longestWait =
@@ -61,7 +61,7 @@ struct Bootstrap: Sendable {
     mutating func remove(_ address: PeerAddress) { contacts.removeAll { $0.address == address } }
     mutating func removeAll() { contacts = [] }
 
-    /// The addresses to ask now, those first that were asked least; each is asked later and later.
+    /// Returns the addresses to try now, least tried first, and increases their backoff.
     mutating func due(at now: Instant) -> [PeerAddress] {
         guard nextTurn <= now else { return [] }
         let waiting = contacts.indices.filter { contacts[$0].nextTry <= now }.sorted {
@@ -85,7 +85,7 @@ struct Bootstrap: Sendable {
         return min(.seconds(1 << min(tryCount, 12)), longest)
     }
 
-    /// Begins anew after the last peer was lost, or where the machine is in another network.
+    /// Resets the backoff, after the last peer was lost or the network changed.
     mutating func restart(at now: Instant) {
         isSatisfied = false
         for index in contacts.indices {

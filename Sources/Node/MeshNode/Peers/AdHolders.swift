@@ -1,0 +1,42 @@
+internal import Identity
+internal import Primitives
+internal import Wire
+
+/// The provider records returned by DHT lookups. They reveal holders beyond the reach of gossip.
+struct AdHolders: Sendable {
+    struct Holder: Sendable {
+        var ad: Ad
+        /// When this sequence number was first seen. A live holder soon publishes the next one.
+        var seenAt: Instant
+        var goodUntil: Instant
+    }
+
+    private(set) var holders = OrderedTable<NodeID, [Holder]>()
+
+    /// Adds an authenticated provider record, replacing an older one for the same node and model.
+    mutating func add(_ ad: Ad, at now: Instant) {
+        var known = holders[ad.record.id] ?? []
+        let isKnown = known.contains {
+            $0.ad.holding.model == ad.holding.model && $0.ad.sequence >= ad.sequence
+                && $0.goodUntil > now
+        }
+        if isKnown { return }
+        known.removeAll { $0.ad.holding.model == ad.holding.model || $0.goodUntil <= now }
+        let lifetime = Interval.seconds(
+            Int(min(ad.lifetimeSeconds, NodeSettings.adHolderSeconds)))
+        known.append(Holder(ad: ad, seenAt: now, goodUntil: now + lifetime))
+        if !holders.contains(ad.record.id), holders.count >= Limits.adHolderCount { return }
+        holders[ad.record.id] = Array(known.suffix(Limits.modelsPerNode))
+    }
+
+    mutating func remove(_ id: NodeID) { holders[id] = nil }
+
+    /// The unexpired provider records for a model, ordered by node ID.
+    func ads(for model: Digest, at now: Instant, youngerThan age: Interval = .hours(1)) -> [Ad] {
+        holders.values.flatMap { known in
+            known.filter {
+                $0.ad.holding.model == model && $0.goodUntil > now && now.since($0.seenAt) < age
+            }.map(\.ad)
+        }
+    }
+}
