@@ -37,7 +37,7 @@ extension Node {
     ) {
         guard let manifest = pieceCore.manifest(request.model)?.manifest else {
             requests[id] = nil
-            tell(.requestFailed(id, .unknownModel), of: id)
+            report(.failed(.unknownModel), of: id)
             return
         }
         var choice = ChainChoice.missing([])
@@ -78,7 +78,8 @@ extension Node {
         let hasOpened = pipelines.client.hasOpened(id)
         let outagePatience = settings.outagePatience
         let late = losses.filter { $0.cause == .silent || $0.cause == .stuck }.map(\.node)
-        if hasOpened { remember(.late, of: late.filter { isStranger($0) }) }
+        let strangers = late.filter { isStranger($0) }
+        if hasOpened { apply(verifier.timedOut(strangers), at: now) }
         requests.update(id) { request in
             request.lost(losses, sequences: sequences, hasOpened: hasOpened, at: now)
             if hasOpened, losses.contains(where: { $0.cause == .silent }) {
@@ -212,7 +213,7 @@ extension Node {
         let hasWaited = request.beganAt + NodeSettings.lineTellTime <= now
         if hasWaited || pipelines.client.hasOpened(id), !request.hasToldMissing {
             requests.update(id) { $0.hasToldMissing = true }
-            tell(.requestWaiting(id, missing: missing), of: id)
+            report(.waiting(missing: missing), of: id)
         }
         askForLayers(missing, id, at: now)
         guard request.nextSearch <= now else { return }
@@ -231,7 +232,7 @@ extension Node {
         }
         if since + NodeSettings.lineTellTime <= now, !request.hasToldMissing {
             requests.update(id) { $0.hasToldMissing = true }
-            tell(.requestWaiting(id, missing: request.missing), of: id)
+            report(.waiting(missing: request.missing), of: id)
         }
         guard request.nextSearch <= now else { return }
         let chance = Int(random.next() % 256)
@@ -251,7 +252,7 @@ extension Node {
     private mutating func giveUp(_ id: RequestID, _ missing: [LayerRange], at now: Instant) {
         guard let request = requests.remove(id) else { return }
         pipelines.client.cancel(id, into: &outgoing)
-        tell(.requestFailed(id, obstacle(to: request, missing: missing, at: now)), of: id)
+        report(.failed(obstacle(to: request, missing: missing, at: now)), of: id)
     }
 
     /// Where somebody holds the layers, what became of the last stage that was lost; else whether

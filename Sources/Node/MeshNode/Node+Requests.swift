@@ -70,12 +70,13 @@ extension Node {
         embeddings: [PackedRow] = [], mayBeCached: Bool = false, at now: Instant,
         into outbox: inout Outbox
     ) -> Bool {
-        if checks.contains(id) {
+        if verifier.isChecking(id) {
             var step = Step(
                 request: id, index: 0, position: position, rowCount: rowCount,
                 resultCount: resultCount, rows: rows)
             step.embeddings = embeddings
-            let isAdded = add(step, mayBeCached: mayBeCached, toCheck: id, at: now)
+            let isAdded = verifier.add(step, mayBeCached: mayBeCached, to: id)
+            sendUnsentSteps(of: id, at: now)
             settle(at: now, into: &outbox)
             return isAdded
         }
@@ -91,7 +92,7 @@ extension Node {
     public mutating func closeRequest(
         _ id: RequestID, at now: Instant, into outbox: inout Outbox
     ) {
-        for lane in endCheck(of: id) {
+        for lane in endCheck(of: id, at: now) {
             requests[lane] = nil
             pipelines.client.close(lane, paths: { sessions.path(to: $0) }, at: now, into: &outgoing)
         }
@@ -102,7 +103,7 @@ extension Node {
     public mutating func cancelRequest(
         _ id: RequestID, at now: Instant, into outbox: inout Outbox
     ) {
-        for lane in endCheck(of: id) { drop(lane) }
+        for lane in endCheck(of: id, at: now) { drop(lane) }
         settle(at: now, into: &outbox)
     }
 
@@ -157,10 +158,11 @@ extension Node {
         case .stepDone(let step):
             guard requests.contains(step.request) else { return }
             requests.update(step.request) { $0.progressed() }
-            tell(.stepDone(step), of: step.request)
+            report(.stepDone(step), of: step.request)
         case .receipt(let receipt): emit(.receiptArrived(receipt))
         case .hopReport(let report): emit(.hopMeasured(report))
-        case .testimony(let testimony, let peer): take(testimony, from: peer, at: now)
+        case .testimony(let attestation, let peer):
+            apply(verifier.receive(attestation, from: peer, suite: settings.suite), at: now)
         case .stage(let work):
             noteStage(work, at: now)
             emit(.stage(work))
@@ -188,7 +190,7 @@ extension Node {
     private mutating func handle(_ event: PipelineEvent, of id: RequestID, at now: Instant) {
         switch event {
         case .opened:
-            tell(.requestOpened(id, pipelines.client.chain(of: id)), of: id)
+            report(.opened(pipelines.client.chain(of: id)), of: id)
             considerCheck(of: id, at: now)
         case .overdue: askSpares(of: id, at: now)
         case .broken(_, let losses): stagesLost(losses, of: id, at: now)
@@ -209,14 +211,16 @@ extension Node {
             note(.migrated(id, from: source, to: successor))
         case .repaired:
             let chain = pipelines.client.chain(of: id)
-            if requests[id]?.outcome == .trusted, !chain.allSatisfy({ isTrusted($0.node) }) {
+            if requests[id]?.outcome == .trusted,
+                !chain.allSatisfy({ verifier.policy.isTrusted($0.node) })
+            {
                 requests.update(id) { $0.outcome = .unchecked }
             }
-            tell(.requestRepaired(id, chain), of: id)
-        case .rewound: tell(.requestRewound(id), of: id)
+            report(.repaired(chain), of: id)
+        case .rewound: report(.rewound, of: id)
         case .failed(_, let failure):
             requests[id] = nil
-            tell(.requestFailed(id, .failed(failure)), of: id)
+            report(.failed(.failed(failure)), of: id)
         default: break
         }
     }

@@ -1,96 +1,51 @@
 internal import Identity
+internal import Pipelines
 internal import Placement
 public import Primitives
 internal import Sessions
-internal import Trust
 internal import Wire
 
-/// Whom this node lets compute for it, and how far it believes them.
+/// Supplies the `TrustPolicy` with what the sessions know about peers.
 extension Node {
-    /// What outlives a process goes by the calendar: seconds since 1970.
+    /// Sets the wall-clock time, in seconds since 1970, for state that outlives the process.
     public mutating func setCalendar(seconds: UInt64, at now: Instant, into outbox: inout Outbox) {
-        guard seconds != calendarSeconds else { return }
-        calendarSeconds = seconds
+        guard seconds != verifier.policy.calendarSeconds else { return }
+        verifier.setCalendar(seconds: seconds)
         sessions.setCalendar(seconds: seconds, at: now, into: &outbox)
         settle(at: now, into: &outbox)
     }
 
-    func isTrusted(_ peer: NodeID) -> Bool { peer == id || settings.trust.trusted.contains(peer) }
-
-    /// Whether a peer is checked, and chosen by what is remembered of it.
+    /// Whether a peer is subject to checks and is chosen by its reputation.
     func isStranger(_ peer: NodeID) -> Bool {
-        guard !isTrusted(peer) else { return false }
-        if settings.trust.check == .spot || settings.trust.check == .twice { return true }
+        guard !verifier.policy.isTrusted(peer) else { return false }
+        if verifier.policy.checksLocalPeers { return true }
         guard let address = sessions.directAddress(of: peer) else {
             return sessions.hasMetStrangers
         }
-        // With IPv6 the computers of a home have public addresses.
+        // With IPv6, the computers on a home network have public addresses.
         return !address.isPrivate
             && (address.isIPv4 || !record.addresses.contains { $0.high == address.high })
     }
 
-    /// A peer and its network, as far as that is known before it is met.
-    func party(of peer: NodeID) -> Party {
-        let told = knownRecord(of: peer)?.addresses.first
-        return Party(peer, at: sessions.address(of: peer) ?? told)
+    /// The members of a request's chain that are not explicitly trusted.
+    func strangers(in id: RequestID) -> [Party] {
+        pipelines.client.chain(of: id).map(\.node).filter { !verifier.policy.isTrusted($0) }
+            .map { party(of: $0) }
     }
 
-    mutating func remember(_ conduct: Reputation.Conduct, of peers: [NodeID]) {
-        for peer in peers { reputation.note(conduct, of: peer, at: calendarSeconds) }
-        if !peers.isEmpty { emit(.keepReputation(reputation)) }
-    }
-
-    /// Whether a request with these nodes is checked: as often as the least known one has to be.
-    mutating func drawsCheck(of peers: [NodeID]) -> Bool {
-        let trust = settings.trust
-        guard trust.check == .spot || trust.check == .strangers else {
-            return trust.check == .twice
-        }
-        let chances = peers.filter { isStranger($0) }.map {
-            reputation.checksPerMillion(
-                of: $0, least: trust.leastChecksPerMillion, at: calendarSeconds)
-        }
-        guard let chance = chances.max() else { return false }
-        return Int(checkEntropy.nextUInt64() % 1_000_000) < chance
-    }
-
-    /// The candidates that may have a part in a request, with the layers that they may run and the
-    /// speed that is believed of them.
+    /// The candidates that the trust policy allows in a request.
     func vetted(_ candidates: [ChainCandidate], for request: RoutedRequest) -> [ChainCandidate] {
-        let rivals = rivals(ofLane: request.id)
-        let times = candidates.map(\.layerMicroseconds).filter { $0 > 0 }.sorted()
-        let usualTime =
-            times.isEmpty ? ChainSettings().unknownLayerMicroseconds : times[times.count / 2]
-        return candidates.compactMap { candidate in
-            let peer = candidate.id
-            guard !isTrusted(peer) else { return candidate }
-            // It has no second chain that would check a stranger.
-            guard request.outcome != .trusted || settings.trust.check != .twice else { return nil }
-            // One owner may have all of a network, and tell one lie twice.
-            let network = rivals.isEmpty ? nil : party(of: peer).network
-            guard !reputation.isShunned(peer, at: calendarSeconds),
-                !rivals.contains(where: { $0.peer == peer || $0.network == network })
-            else { return nil }
-            var candidate = candidate
-            let (held, kept) = (candidate.holding.layers, settings.trust.privateLayerCount)
-            let (lower, upper) = (max(held.lower, kept), min(held.upper, request.layerCount - kept))
-            guard lower < upper else { return nil }
-            candidate.holding.layers = LayerRange(lower, upper)
-            return isStranger(peer) ? believed(candidate, usualTime: usualTime) : candidate
+        let rivals = verifier.siblings(of: request.id).flatMap {
+            $0.strangers + strangers(in: $0.id)
         }
+        return verifier.policy.vet(
+            candidates, for: request, rivals: rivals, party: { party(of: $0) },
+            isStranger: { isStranger($0) })
     }
 
-    /// A newcomer is taken for no faster than the usual node, and each fault counts like a request
-    /// that it serves. Between nearly equal ones chance decides, once for each process: a chat then
-    /// stays with the nodes that have its KV caches.
-    private func believed(_ told: ChainCandidate, usualTime: Int) -> ChainCandidate {
-        var candidate = told
-        if told.layerMicroseconds == 0 || reputation.isNew(told.id, at: calendarSeconds) {
-            candidate.layerMicroseconds = max(told.layerMicroseconds, usualTime)
-        }
-        var chance = SeededRandom(seed: choiceSeed ^ told.id.raw.first)
-        candidate.layerMicroseconds += chance.below(candidate.layerMicroseconds / 4 + 1)
-        candidate.activeRequestCount += reputation.faultCount(of: told.id, at: calendarSeconds)
-        return candidate
+    /// A peer and its network. Until there is a session, the network comes from the peer's record.
+    private func party(of peer: NodeID) -> Party {
+        let claimed = knownRecord(of: peer)?.addresses.first
+        return Party(peer, at: sessions.address(of: peer) ?? claimed)
     }
 }

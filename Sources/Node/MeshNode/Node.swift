@@ -35,16 +35,7 @@ public struct Node: ~Copyable, Core {
     private var peerNotes = TokenBucket(
         burst: Limits.peerNotes.burst, each: Limits.peerNotes.interval, at: .origin)
     var requests = OrderedTable<RequestID, RoutedRequest>()
-    /// By the request that the shell knows.
-    var checks = OrderedTable<RequestID, CheckedRequest>()
-    var inquests: [FaultAttribution] = []
-    /// What became of their requests, until `settle` hands it on.
-    var laneNews: [(RequestID, NodeEffect)] = []
-    var reputation: Reputation
-    var calendarSeconds: UInt64 = 0
-    /// Nobody may foresee which requests are checked, or whom chance prefers.
-    var checkEntropy: EntropyStream
-    let choiceSeed: UInt64
+    var verifier: Verifier
     var neighborsChanged = false
     var stateChanged = true
     var isLeaving = false
@@ -98,10 +89,7 @@ public struct Node: ~Copyable, Core {
         self.random = random.split()
         catalog = ModelCatalog(
             diskByteLimit: settings.diskByteLimit, firstSequence: settings.firstSequence)
-        reputation = settings.trust.reputation
-        var secret = EntropyStream(seed: Digest.of(entropy.bytes, for: .token).raw)
-        choiceSeed = secret.nextUInt64()
-        checkEntropy = secret
+        verifier = Verifier(own: keys.id, settings: settings.trust, entropy: entropy)
         deadlines = NodeDeadlines(start: now)
     }
 
@@ -209,7 +197,7 @@ public struct Node: ~Copyable, Core {
             handle(event, at: now, into: &outbox)
             hadEvent = true
         }
-        while drainLaneNews(at: now) { hadEvent = true }
+        while advanceVerifier(at: now) { hadEvent = true }
         return hadEvent
     }
 
@@ -316,14 +304,13 @@ extension Node {
         if searchDeadline <= now {
             searchManifests(at: now)
             advanceRequests(at: now)
-            fireInquests(at: now)
+            apply(verifier.fire(at: now), at: now)
         }
     }
 
     /// When a search for a manifest or for a chain goes on.
     var searchDeadline: Instant {
-        var earliest = catalog.searches.nextDeadline
-        for inquest in inquests { earliest = min(earliest, inquest.deadline) }
+        var earliest = min(catalog.searches.nextDeadline, verifier.nextDeadline)
         for request in requests.values { earliest = min(earliest, request.nextDeadline) }
         return earliest
     }

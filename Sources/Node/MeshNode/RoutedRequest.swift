@@ -1,10 +1,10 @@
 internal import Identity
-internal import Pipelines
-internal import Primitives
+package import Pipelines
+package import Primitives
 
 /// What this node remembers of a request of its own to choose stages for it. The chain itself is
 /// the client's.
-struct RoutedRequest: Sendable {
+package struct RoutedRequest: Sendable {
     let id: RequestID
     var model: Digest
     let layerCount: Int
@@ -52,7 +52,7 @@ struct RoutedRequest: Sendable {
     /// The shell knows that layers are missing.
     var hasToldMissing = false
 
-    init(
+    package init(
         _ id: RequestID, model: Digest, layerCount: Int, hiddenSize: Int, positionLimit: Int,
         patience: Interval, at now: Instant
     ) {

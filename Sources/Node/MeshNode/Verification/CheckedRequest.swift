@@ -2,45 +2,47 @@ internal import Identity
 internal import Pipelines
 public import Primitives
 
-/// What is known of whether a request's results are right.
+/// How far a request's results were verified.
 public enum CheckOutcome: Hashable, Sendable {
     case unchecked
-    /// It was to be checked, and there was no second chain, or none to its end.
+    /// A check was due, but no second chain was available, or none lasted to the end.
     case noWitness
-    /// Nobody but this computer and nodes that it trusts had a part.
+    /// Only this node and nodes that it trusts took part.
     case trusted
-    /// Two chains had each result alike. So many others were wrong, with these nodes in them.
+    /// Two chains agreed on every result. `wrongChainCount` other chains were outvoted, and
+    /// `doubted` lists their untrusted members.
     case confirmed(wrongChainCount: Int, doubted: [NodeID])
 }
 
-/// A request that chains without a common node compute side by side, each in a lane of its own.
-/// The arithmetic is exact, so a result is proven when two lanes have the same bytes.
+/// A request that runs as several replicas (lanes) on chains that share no untrusted node. The
+/// arithmetic is deterministic, so a result is confirmed when two replicas return the same bytes.
 struct CheckedRequest: Sendable {
+    /// One replica of the request.
     struct Lane: Sendable {
         let id: RequestID
-        /// Everybody who has had a part in it, but for those who are believed anyway.
+        /// Every untrusted node that has been part of this replica.
         var strangers: [Party] = []
         var sentCount = 0
-        /// Of each result so far.
+        /// The digest of each result so far.
         var digests: [Digest] = []
-        /// Results that wait for another lane's.
+        /// Results that await confirmation by another replica.
         var unproven: [Step] = []
     }
 
-    /// What further lanes are opened from.
+    /// The template for additional replicas.
     let pattern: RoutedRequest
-    /// Whether it fails rather than go on with a single lane.
+    /// Whether the request fails rather than continue with a single replica.
     let isRequired: Bool
     var lanes: [Lane] = []
     var openedCount = 1
-    /// False once it goes on with a single lane.
+    /// False once the request continues with a single replica.
     var isVoting = true
-    /// Of each proven result.
+    /// The digest of each confirmed result.
     private(set) var proofs: [Digest] = []
     private(set) var steps: [Step] = []
-    /// So many first steps may be in the stages' prefix caches.
+    /// The number of leading steps that may be in the stages' prefix caches.
     private(set) var cacheableCount = 0
-    /// The rows of so many first steps are forgotten.
+    /// The number of leading steps whose activations were discarded.
     private var forgottenCount = 0
     private(set) var byteCount = 0
     private var wrongChainCount = 0
@@ -51,20 +53,20 @@ struct CheckedRequest: Sendable {
         self.isRequired = isRequired
     }
 
-    /// Whether another lane could begin with the first step.
+    /// Whether a new replica could start from the first step.
     var hasAllSteps: Bool { forgottenCount == 0 }
 
     var outcome: CheckOutcome {
         isVoting ? .confirmed(wrongChainCount: wrongChainCount, doubted: doubted) : .noWitness
     }
 
-    /// Two lanes have the next result, and it is not the same.
+    /// Whether replicas disagree on the next result.
     var isDisputed: Bool { lanes.count { !$0.unproven.isEmpty } > 1 }
 
-    /// Every lane has spoken, and nothing is proven by that.
+    /// Whether every replica has returned the next result, and no two agree.
     var needsLane: Bool { lanes.allSatisfy { !$0.unproven.isEmpty } }
 
-    /// False where as many steps as may be are under way.
+    /// Appends a step. Returns false if too many steps are in flight.
     mutating func add(_ step: Step, mayBeCached: Bool, isKept: Bool) -> Bool {
         guard steps.count - proofs.count < Limits.stepsInFlight else { return false }
         if mayBeCached, cacheableCount == steps.count { cacheableCount += 1 }
@@ -79,7 +81,7 @@ struct CheckedRequest: Sendable {
         return true
     }
 
-    /// The shell sends all steps again.
+    /// Discards all steps, which the driver will send again.
     mutating func rewind() {
         (steps, proofs, forgottenCount, cacheableCount, byteCount) = ([], [], 0, 0, 0)
     }
@@ -89,7 +91,8 @@ struct CheckedRequest: Sendable {
         if lanes[index].digests.count > proofs.count { lanes[index].unproven.append(result) }
     }
 
-    /// The next result, if it is proven by now. A lane without strangers needs no second one.
+    /// Removes and returns the next result once it is confirmed. A replica without untrusted nodes
+    /// needs no confirmation.
     mutating func nextProven() -> Step? {
         let next = proofs.count
         let voters = lanes.filter { !$0.unproven.isEmpty }
@@ -105,8 +108,8 @@ struct CheckedRequest: Sendable {
         return winner.unproven[0]
     }
 
-    /// Takes out a lane whose latest result that can be judged is wrong. To be called after each
-    /// result and each proof.
+    /// Removes a replica whose latest result that can be judged is wrong. Call this after each
+    /// result and each confirmation.
     mutating func nextOutvoted() -> Lane? {
         let index = lanes.firstIndex { lane in
             let last = min(lane.digests.count, proofs.count) - 1

@@ -1,0 +1,25 @@
+package import Pipelines
+package import Primitives
+
+/// Progress of one of this node's own requests. The update goes to whoever opened the request: the
+/// driver or the `Verifier`.
+package enum RequestUpdate: Hashable, Sendable {
+    case opened([StageAssignment])
+    case waiting(missing: [LayerRange])
+    case repaired([StageAssignment])
+    case rewound
+    case stepDone(Step)
+    case failed(RequestEnd)
+
+    /// The effect that delivers this update to the driver.
+    func effect(for id: RequestID) -> NodeEffect {
+        switch self {
+        case .opened(let chain): .requestOpened(id, chain)
+        case .waiting(let missing): .requestWaiting(id, missing: missing)
+        case .repaired(let chain): .requestRepaired(id, chain)
+        case .rewound: .requestRewound(id)
+        case .stepDone(let step): .stepDone(step)
+        case .failed(let end): .requestFailed(id, end)
+        }
+    }
+}

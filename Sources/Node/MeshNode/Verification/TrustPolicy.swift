@@ -1,0 +1,99 @@
+internal import Identity
+internal import Placement
+internal import Primitives
+internal import Trust
+internal import Wire
+
+/// Decides which peers may compute for this node and how often their results are checked, based on
+/// the owner's settings and on each peer's reputation.
+struct TrustPolicy: Sendable {
+    /// The wall-clock time in seconds since 1970. Reputation uses it because it outlives the
+    /// process.
+    var calendarSeconds: UInt64 = 0
+    private let own: NodeID
+    private let settings: TrustSettings
+    private var reputation: Reputation
+    /// Secret, so that peers can't predict which requests are checked or which nodes are preferred.
+    private var checkEntropy: EntropyStream
+    private let choiceSeed: UInt64
+
+    init(own: NodeID, settings: TrustSettings, entropy: Bytes32) {
+        self.own = own
+        self.settings = settings
+        reputation = settings.reputation
+        var secret = EntropyStream(seed: Digest.of(entropy.bytes, for: .token).raw)
+        choiceSeed = secret.nextUInt64()
+        checkEntropy = secret
+    }
+
+    /// Whether a request fails rather than run unchecked.
+    var requiresCheck: Bool { settings.check == .twice }
+    /// Whether peers on the local network are checked like any others.
+    var checksLocalPeers: Bool { settings.check == .spot || settings.check == .twice }
+
+    func isTrusted(_ peer: NodeID) -> Bool { peer == own || settings.trusted.contains(peer) }
+
+    /// Updates the reputation of some peers, and returns the event that persists it.
+    mutating func record(_ conduct: Reputation.Conduct, of peers: [NodeID]) -> [VerifierEvent] {
+        for peer in peers { reputation.note(conduct, of: peer, at: calendarSeconds) }
+        return peers.isEmpty ? [] : [.keepReputation(reputation)]
+    }
+
+    /// Decides at random whether to check a request. The least established peer sets the odds.
+    mutating func drawsCheck(of strangers: [NodeID]) -> Bool {
+        guard settings.check == .spot || settings.check == .strangers else { return requiresCheck }
+        let chances = strangers.map {
+            reputation.checksPerMillion(
+                of: $0, least: settings.leastChecksPerMillion, at: calendarSeconds)
+        }
+        guard let chance = chances.max() else { return false }
+        return Int(checkEntropy.nextUInt64() % 1_000_000) < chance
+    }
+
+    /// Filters the candidates for a request, restricts them to the layers they may run, and adjusts
+    /// their claimed speed by their reputation.
+    ///
+    /// - Parameters:
+    ///   - rivals: The untrusted members of the request's other replicas.
+    ///   - party: Returns a peer together with its network.
+    ///   - isStranger: Returns whether reputation applies to a peer.
+    func vet(
+        _ candidates: [ChainCandidate], for request: RoutedRequest, rivals: [Party],
+        party: (NodeID) -> Party, isStranger: (NodeID) -> Bool
+    ) -> [ChainCandidate] {
+        let times = candidates.map(\.layerMicroseconds).filter { $0 > 0 }.sorted()
+        let medianTime =
+            times.isEmpty ? ChainSettings().unknownLayerMicroseconds : times[times.count / 2]
+        return candidates.compactMap { candidate in
+            let peer = candidate.id
+            guard !isTrusted(peer) else { return candidate }
+            // A request that began on trusted nodes has no replica to check an untrusted one.
+            guard request.outcome != .trusted || !requiresCheck else { return nil }
+            // One owner may control a whole network, and return the same wrong result twice.
+            let network = rivals.isEmpty ? nil : party(peer).network
+            guard !reputation.isShunned(peer, at: calendarSeconds),
+                !rivals.contains(where: { $0.peer == peer || $0.network == network })
+            else { return nil }
+            var candidate = candidate
+            let (held, kept) = (candidate.holding.layers, settings.privateLayerCount)
+            let (lower, upper) = (max(held.lower, kept), min(held.upper, request.layerCount - kept))
+            guard lower < upper else { return nil }
+            candidate.holding.layers = LayerRange(lower, upper)
+            return isStranger(peer) ? discounted(candidate, medianTime: medianTime) : candidate
+        }
+    }
+
+    /// Assumes that a newcomer is no faster than the median, and counts each fault as one active
+    /// request. Random jitter breaks near ties. It is fixed for the life of the process, so that a
+    /// chat stays on the nodes that have its KV caches.
+    private func discounted(_ claim: ChainCandidate, medianTime: Int) -> ChainCandidate {
+        var candidate = claim
+        if claim.layerMicroseconds == 0 || reputation.isNew(claim.id, at: calendarSeconds) {
+            candidate.layerMicroseconds = max(claim.layerMicroseconds, medianTime)
+        }
+        var jitter = SeededRandom(seed: choiceSeed ^ claim.id.raw.first)
+        candidate.layerMicroseconds += jitter.below(candidate.layerMicroseconds / 4 + 1)
+        candidate.activeRequestCount += reputation.faultCount(of: claim.id, at: calendarSeconds)
+        return candidate
+    }
+}
