@@ -18,11 +18,11 @@ internal import Wire
 extension Node {
     /// Tries every request that lacks stages.
     mutating func advanceRequests(at now: Instant) {
-        for id in requests.keys {
+        for id in router.ids {
             for stage in pipelines.client.leavingStages(of: id, at: now) {
                 chooseSuccessor(of: stage.node, stage.layers, in: id, at: now)
             }
-            guard let request = requests[id], request.needsStages else { continue }
+            guard let request = router[id], request.needsStages else { continue }
             if pipelines.client.hasChain(id) {
                 replaceLostStages(of: id, at: now)
             } else {
@@ -36,7 +36,7 @@ extension Node {
         of id: RequestID, _ request: RoutedRequest, at now: Instant
     ) {
         guard let manifest = pieceCore.manifest(request.model)?.manifest else {
-            requests[id] = nil
+            router.remove(id)
             report(.failed(.unknownModel), of: id)
             return
         }
@@ -49,7 +49,7 @@ extension Node {
         }
         switch choice {
         case .chain(let chain, _):
-            requests.update(id) { $0.needsStages = false }
+            router.stagesChosen(for: id)
             pipelines.client.open(
                 id, model: request.model, chain: assignments(chain),
                 hiddenSize: manifest.hiddenSize, positionLimit: request.positionLimit,
@@ -76,17 +76,10 @@ extension Node {
             neighborsChanged = true
         }
         let hasOpened = pipelines.client.hasOpened(id)
-        let outagePatience = settings.outagePatience
         let late = losses.filter { $0.cause == .silent || $0.cause == .stuck }.map(\.node)
         let strangers = late.filter { isStranger($0) }
         if hasOpened { apply(verifier.timedOut(strangers), at: now) }
-        requests.update(id) { request in
-            request.lost(losses, sequences: sequences, hasOpened: hasOpened, at: now)
-            if hasOpened, losses.contains(where: { $0.cause == .silent }) {
-                request.outage.begin(patience: outagePatience, at: now)
-            }
-            request.ownLayersAt = request.loadsHere ? now + NodeSettings.ownLayersWait : .never
-        }
+        router.stagesLost(losses, sequences: sequences, in: id, hasOpened: hasOpened, at: now)
         replaceLostStages(of: id, at: now)
     }
 
@@ -94,11 +87,11 @@ extension Node {
     /// the parts of the stages beside a gap, or of all, are given away as well, to themselves or to
     /// others.
     private mutating func replaceLostStages(of id: RequestID, at now: Instant) {
-        guard let request = requests[id] else { return }
+        guard let request = router[id] else { return }
         guard request.lossCount <= Limits.repairCount else { return giveUp(id, [], at: now) }
         guard !pipelines.client.gaps(of: id).isEmpty else {
             // Whoever was silent has spoken again.
-            requests.update(id) { $0.needsStages = false }
+            router.stagesChosen(for: id)
             return
         }
         let chain = pipelines.client.chain(of: id)
@@ -107,13 +100,14 @@ extension Node {
         for suspicionTime in [NodeSettings.suspicionTime, .zero] {
             let candidates = chainCandidates(for: request, suspicionTime: suspicionTime, at: now)
                 .filter { isOffline ? $0.id == self.id : !awaited.contains($0.id) }
+            let links = LinkTable(self, to: candidates.map(\.id) + chain.map(\.node), at: now)
             for reach in [0, 1, chain.count] {
                 let gaps = pipelines.client.gaps(of: id, reach: reach)
-                var lacking: [LayerRange] = []
-                let filling = fill(gaps, of: chain, from: candidates, request, &lacking, at: now)
+                let (filling, lacking) = RequestRouter.fill(
+                    gaps, of: chain, from: candidates, for: request, links: links)
                 if reach == 0, missing.isEmpty { missing = lacking }
-                guard let filling, replace(filling, in: id, at: now) else { continue }
-                requests.update(id) { $0.needsStages = false }
+                guard lacking.isEmpty, replace(filling, in: id, at: now) else { continue }
+                router.stagesChosen(for: id)
                 // Where only suspected nodes are left, others are called at the same time.
                 if !missing.isEmpty { askForLayers(missing, id, at: now) }
                 return
@@ -126,46 +120,11 @@ extension Node {
     private mutating func assessOutage(of id: RequestID, at now: Instant)
         -> (awaited: [NodeID], isOffline: Bool)
     {
-        let (silent, heardAt) = (pipelines.client.silentStages(of: id), sessions.lastHeardAt)
-        var (isOffline, isNews) = (false, false)
-        requests.update(id) { request in
-            let wasOffline = request.outage.isOffline
-            isOffline = request.outage.assess(
-                silentSince: silent.map(\.since).min(), heardAt: heardAt, at: now)
-            isNews = isOffline && !wasOffline
-            if isNews { request.nextSpares = now }
-        }
-        // Perhaps nobody else was asked anything: one answer shows that the link works.
-        if isNews { askSpares(of: id, at: now) }
+        let silent = pipelines.client.silentStages(of: id)
+        let (isOffline, isNew) = router.assessOutage(
+            of: id, silentSince: silent.map(\.since).min(), heardAt: sessions.lastHeardAt, at: now)
+        if isNew { askSpares(of: id, at: now) }
         return (silent.map(\.node), isOffline)
-    }
-
-    /// A chain for each gap; nil, and what is missing, where one can't be filled.
-    private func fill(
-        _ gaps: [ChainGap], of current: [StageAssignment], from candidates: [ChainCandidate],
-        _ request: RoutedRequest, _ missing: inout [LayerRange], at now: Instant
-    ) -> [(ChainGap, Chain)]? {
-        let links = LinkTable(self, to: candidates.map(\.id) + current.map(\.node), at: now)
-        var taken = current.indices
-            .filter { place in !gaps.contains { $0.places.contains(place) } }
-            .map { current[$0].node }
-        var settings = ChainSettings()
-        var filling: [(ChainGap, Chain)] = []
-        missing = []
-        for gap in gaps {
-            settings.stageLimit = max(1, Limits.chainStageCount - taken.count)
-            let choice = links.chooseChain(
-                for: request, layers: gap.layers, among: candidates,
-                ends: ChainEnds(from: gap.previous, to: gap.next), excluded: taken,
-                settings: settings)
-            switch choice {
-            case .chain(let chain, _):
-                taken += chain.stages.map(\.id)
-                filling.append((gap, chain))
-            case .missing(let layers): missing += layers
-            }
-        }
-        return missing.isEmpty ? filling : nil
     }
 
     private mutating func replace(
@@ -190,53 +149,23 @@ extension Node {
 
     /// Layers without a holder: the search goes on until patience is over.
     private mutating func wait(for missing: [LayerRange], _ id: RequestID, at now: Instant) {
-        guard let request = requests[id] else { return }
-        let isLoadingHere = loadOwnLayers(missing, for: id, at: now)
-        if !pipelines.client.silentStages(of: id).isEmpty,
-            request.outage.until > request.patienceEnd
-        {
-            requests.update(id) { $0.patienceEnd = $0.outage.until }
-            return wait(for: missing, id, at: now)
+        guard let request = router[id] else { return }
+        var stall = RequestRouter.Stall()
+        stall.isLoadingHere = loadOwnLayers(missing, for: id, at: now)
+        stall.hasOpened = pipelines.client.hasOpened(id)
+        stall.hasSilentStages = !pipelines.client.silentStages(of: id).isEmpty
+        stall.areHoldersBusy = request.lineSince != nil && areHeld(missing, for: request, at: now)
+        for event in router.wait(for: missing, in: id, stall, random: &random, at: now) {
+            switch event {
+            case .giveUp: giveUp(id, missing, at: now)
+            case .releaseSeats: pipelines.client.giveBack(id, into: &outgoing)
+            case .reportWaiting: report(.waiting(missing: missing), of: id)
+            case .recruitHolders: askForLayers(missing, id, at: now)
+            case .searchHolders:
+                searchHolders(of: request.model, missing: missing, at: now)
+                meetRegion(for: request, at: now)
+            }
         }
-        guard request.patienceEnd > now || isLoadingHere else {
-            return giveUp(id, missing, at: now)
-        }
-        requests.update(id) { request in
-            request.missing = missing
-            // However large they are, nobody else is quicker.
-            if isLoadingHere { request.patienceEnd = now + request.patience }
-        }
-        if request.lineSince != nil, areHeld(missing, for: request, at: now) {
-            return standInLine(id, at: now)
-        }
-        // At the beginning holders may be found in a moment.
-        let hasWaited = request.beganAt + NodeSettings.lineTellTime <= now
-        if hasWaited || pipelines.client.hasOpened(id), !request.hasToldMissing {
-            requests.update(id) { $0.hasToldMissing = true }
-            report(.waiting(missing: missing), of: id)
-        }
-        askForLayers(missing, id, at: now)
-        guard request.nextSearch <= now else { return }
-        requests.update(id) { $0.nextSearch = now + NodeSettings.holderSearchInterval }
-        searchHolders(of: request.model, missing: missing, at: now)
-        meetRegion(for: request, at: now)
-    }
-
-    /// Every holder of some layers has as many requests as it takes. Places at other stages are
-    /// given back meanwhile: chains that wait for each other's places would wait for good. One that
-    /// has computed something keeps its caches for a moment.
-    private mutating func standInLine(_ id: RequestID, at now: Instant) {
-        guard let request = requests[id], let since = request.lineSince else { return }
-        if !pipelines.client.hasOpened(id) || since + NodeSettings.lineKeepTime <= now {
-            pipelines.client.giveBack(id, into: &outgoing)
-        }
-        if since + NodeSettings.lineTellTime <= now, !request.hasToldMissing {
-            requests.update(id) { $0.hasToldMissing = true }
-            report(.waiting(missing: request.missing), of: id)
-        }
-        guard request.nextSearch <= now else { return }
-        let chance = Int(random.next() % 256)
-        requests.update(id) { $0.waitForTurn(chance: chance, at: now) }
     }
 
     /// Whether somebody idle holds each of these layers, be it one that refused a moment ago.
@@ -250,7 +179,7 @@ extension Node {
 
     /// Ends a request with what is in its way.
     private mutating func giveUp(_ id: RequestID, _ missing: [LayerRange], at now: Instant) {
-        guard let request = requests.remove(id) else { return }
+        guard let request = router.remove(id) else { return }
         pipelines.client.cancel(id, into: &outgoing)
         report(.failed(obstacle(to: request, missing: missing, at: now)), of: id)
     }
@@ -378,22 +307,15 @@ extension Node {
     mutating func chooseSuccessor(
         of leaver: NodeID, _ layers: LayerRange, in id: RequestID, at now: Instant
     ) {
-        guard let request = requests[id] else { return }
+        guard let request = router[id] else { return }
         let current = pipelines.client.chain(of: id)
         guard let place = current.firstIndex(where: { $0.node == leaver && $0.layers == layers })
         else { return }
         let candidates = chainCandidates(for: request, at: now)
         let links = LinkTable(self, to: candidates.map(\.id) + current.map(\.node), at: now)
-        var ends = ChainEnds(from: place > 0 ? current[place - 1].node : nil)
-        ends.to = place + 1 < current.count ? current[place + 1].node : nil
-        var settings = ChainSettings()
-        settings.stageLimit = 1
-        let choice = links.chooseChain(
-            for: request, layers: layers, among: candidates, ends: ends,
-            excluded: current.map(\.node), settings: settings)
-        guard case .chain(let chain, _) = choice, let successor = chain.stages.first,
-            let record = knownRecord(of: successor.id)
-        else { return }
+        let successor = RequestRouter.successor(
+            at: place, of: current, from: candidates, for: request, links: links)
+        guard let successor, let record = knownRecord(of: successor) else { return }
         pipelines.client.migrate(
             id, from: leaver, to: StageAssignment(record: record, layers: layers), at: now,
             into: &outgoing)
@@ -405,23 +327,12 @@ extension Node {
     /// their places are asked at the same time whether they live: when a stage is lost, no time is
     /// lost with others that are gone as well.
     mutating func askSpares(of id: RequestID, at now: Instant) {
-        guard let request = requests[id], request.nextSpares <= now, request.lineSince == nil
-        else { return }
-        requests.update(id) { $0.nextSpares = now + NodeSettings.spareAskInterval }
-        let chain = pipelines.client.chain(of: id)
-        let candidates = chainCandidates(for: request, at: now)
-            .filter { candidate in
-                candidate.id != self.id && !chain.contains { $0.node == candidate.id }
-            }
-            .map { (roundTrip: roundTripMicroseconds($0.id), id: $0.id, layers: $0.holding.layers) }
-            .sorted { ($0.roundTrip, $0.id) < ($1.roundTrip, $1.id) }
-        var spares: [NodeID] = []
-        for stage in chain {
-            for candidate in candidates.filter({ $0.layers.overlaps(stage.layers) })
-                .prefix(NodeSettings.spareAskCount)
-            where !spares.contains(candidate.id) { spares.append(candidate.id) }
+        guard let request = router.takeSpareTurn(of: id, at: now) else { return }
+        let candidates = chainCandidates(for: request, at: now).filter { $0.id != self.id }
+        let spares = RequestRouter.spares(for: pipelines.client.chain(of: id), from: candidates) {
+            roundTripMicroseconds($0)
         }
-        for spare in spares.prefix(NodeSettings.spareAskCountOfAll) {
+        for spare in spares {
             guard let record = knownRecord(of: spare) else { continue }
             directory.probed(record, at: now)
             gossip.askOwnState(of: spare, into: &outgoing)
@@ -430,26 +341,19 @@ extension Node {
 
     /// Asks one node more for each part that is missing, and those asked before how they stand.
     mutating func askForLayers(_ missing: [LayerRange], _ id: RequestID, at now: Instant) {
-        guard let request = requests[id], pipelines.client.hasChain(id), request.nextWanted <= now
+        guard pipelines.client.hasChain(id),
+            let request = router.takeRecruitingTurn(of: id, at: now)
         else { return }
-        requests.update(id) { $0.nextWanted = now + NodeSettings.wantedLayersInterval }
         for node in request.wantedFrom { gossip.askOwnState(of: node, into: &outgoing) }
-        var asked = request.wantedFrom
         let chain = pipelines.client.chain(of: id).map(\.node)
-        for layers in missing where asked.count < NodeSettings.wantedLayersAskCount {
-            let candidates = possibleHolders(for: request, beside: chain + asked, at: now)
-            guard let node = candidates.first else { break }
+        let candidates = possibleHolders(for: request, at: now).filter { !chain.contains($0) }
+        for (node, layers) in router.recruit(candidates, for: missing, in: id) {
             pipelines.client.askToHold(layers, of: request.model, by: node, into: &outgoing)
-            asked.append(node)
         }
-        requests.update(id) { $0.wantedFrom = asked }
     }
 
-    /// Idle nodes that serve the model and have no part in the chain, those without work first,
-    /// then those whose layers others hold too, then the nearest.
-    private func possibleHolders(
-        for request: RoutedRequest, beside others: [NodeID], at now: Instant
-    ) -> [NodeID] {
+    /// The idle nodes that serve a request's model and could load other layers of it, best first.
+    private func possibleHolders(for request: RoutedRequest, at now: Instant) -> [NodeID] {
         var states = gossip.known.values.map(\.signed.state)
         if !isTransient { states.append(gossip.ownState) }
         states.removeAll { state in
@@ -458,25 +362,9 @@ extension Node {
             else { return true }
             return request.isResting(record, at: now) || isSuspected(record, at: now)
         }
-        func isCovered(_ state: NodeState) -> Bool {
-            let layers = state.holding(of: request.model)?.layers ?? LayerRange(0, 0)
-            return layers.range.allSatisfy { layer in
-                states.contains { other in
-                    other.id != state.id
-                        && other.holding(of: request.model)?.layers.contains(layer) ?? false
-                }
-            }
+        return RequestRouter.rankRecruits(states, for: request.model) {
+            $0 == id ? 0 : roundTripMicroseconds($0)
         }
-        return states.filter { !others.contains($0.id) }.map { state in
-            (
-                id: state.id, isBusy: state.activeRequestCount > 0, isCovered: isCovered(state),
-                roundTrip: state.id == id ? 0 : roundTripMicroseconds(state.id)
-            )
-        }.sorted { one, other in
-            if one.isBusy != other.isBusy { return other.isBusy }
-            if one.isCovered != other.isCovered { return one.isCovered }
-            return (one.roundTrip, one.id) < (other.roundTrip, other.id)
-        }.map(\.id)
     }
 }
 

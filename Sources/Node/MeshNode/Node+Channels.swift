@@ -21,7 +21,7 @@ extension Node {
         }
         let isRepeated = reachability.isWanted(record.id, at: now)
         let isUrgent =
-            isTransient || stageCount > 0 || !requests.isEmpty || kademlia.hasUrgentLookup
+            isTransient || stageCount > 0 || !router.isEmpty || kademlia.hasUrgentLookup
             || gossip.activePeers.contains(record.id)
         let askedCount = isUrgent || isRepeated ? Int.max : 1
         let helpers = helpers(to: record).prefix(askedCount)

@@ -11,7 +11,7 @@ extension Node {
 
     /// How far a request's results were verified. Call this before closing the request.
     public func checkOutcome(of id: RequestID) -> CheckOutcome {
-        verifier.outcome(of: id) ?? requests[id]?.outcome ?? .unchecked
+        verifier.outcome(of: id) ?? router[id]?.outcome ?? .unchecked
     }
 
     /// Delivers an update to whoever opened the request: the verifier or the driver.
@@ -32,9 +32,9 @@ extension Node {
 
     /// Decides whether to check a request that has its chain but no steps yet.
     mutating func considerCheck(of id: RequestID, at now: Instant) {
-        guard let request = requests[id], !request.isAuxiliary else { return }
+        guard let request = router[id], !request.isAuxiliary else { return }
         let strangers = strangers(in: id)
-        guard !strangers.isEmpty else { return requests.update(id) { $0.outcome = .trusted } }
+        guard !strangers.isEmpty else { return router.setOutcome(.trusted, of: id) }
         let checked = strangers.map(\.peer).filter { isStranger($0) }
         guard verifier.drawsCheck(of: checked) else { return }
         let replica = verifier.beginCheck(
@@ -45,7 +45,7 @@ extension Node {
             open(replica, loadsHere: false, at: now)
         } else {
             verifier.abandonCheck(of: id)
-            requests.update(id) { $0.outcome = .noWitness }
+            router.setOutcome(.noWitness, of: id)
         }
     }
 
@@ -73,10 +73,9 @@ extension Node {
                 if let rerun = verifier.beginRerun(id, of: replica, at: now) {
                     open(rerun, at: now)
                 }
-            case .promote(let id, let patience):
-                requests.update(id) { $0 = $0.waiting(patience, at: now) }
+            case .promote(let id, let patience): router.setPatience(patience, of: id, at: now)
             case .requestAttestations(let id):
-                requests[id] = nil
+                router.remove(id)
                 pipelines.client.question(id, into: &outgoing)
             case .cancel(let id): drop(id)
             }

@@ -11,14 +11,11 @@ extension Node {
     mutating func loadOwnLayers(
         _ missing: [LayerRange], for id: RequestID, at now: Instant
     ) -> Bool {
-        guard settings.runsOwnLayers, let request = requests[id] else { return false }
-        if request.ownLayersAt <= now {
-            requests.update(id) { $0.ownLayersAt = .never }
-            if let layer = missing.first?.lower {
-                let events = catalog.loadOwnLayers(
-                    around: layer, of: request.model, memoryByteCount: settings.memoryByteCount)
-                apply(events, at: now)
-            }
+        guard settings.runsOwnLayers, let request = router[id] else { return false }
+        if router.takeOwnLayersTurn(of: id, at: now), let layer = missing.first?.lower {
+            let events = catalog.loadOwnLayers(
+                around: layer, of: request.model, memoryByteCount: settings.memoryByteCount)
+            apply(events, at: now)
         }
         return catalog[request.model]?.isLoading == true
     }

@@ -139,7 +139,7 @@ extension Node {
             // Who asked for a model before it knew anybody asks again.
             if isTransient { catalog.searches.retryAll(at: now) }
             emit(.statesArrived(from: peer, count: count))
-            if requests.values.contains(where: \.outage.isOffline) { advanceRequests(at: now) }
+            if router.isOffline { advanceRequests(at: now) }
         }
     }
 
@@ -180,7 +180,7 @@ extension Node {
     /// another is asked.
     mutating func refreshVisitor(at now: Instant) {
         let peer = directory.takeRefreshPeer(
-            among: sessions.establishedPeers, hasRequests: !requests.isEmpty, at: now)
+            among: sessions.establishedPeers, hasRequests: !router.isEmpty, at: now)
         if let peer { gossip.askStates(of: peer, at: now, into: &outgoing) }
     }
 

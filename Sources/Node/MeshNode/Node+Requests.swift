@@ -27,7 +27,7 @@ extension Node {
         without avoided: [NodeID] = [], at now: Instant, into outbox: inout Outbox
     ) -> RequestID {
         let id = pipelines.client.newRequest()
-        if requests.values.count(where: { !$0.isAuxiliary }) >= Limits.entryRequestCount {
+        if router.isFull {
             emit(.requestFailed(id, .tooMany))
         } else if let manifest = pieceCore.manifest(model)?.manifest {
             var request = RoutedRequest(
@@ -47,15 +47,12 @@ extension Node {
 
     /// - Parameter loadsHere: whether this node may load what others lack.
     mutating func open(_ request: RoutedRequest, loadsHere: Bool = true, at now: Instant) {
-        var request = request
-        request.loadsHere = loadsHere && settings.runsOwnLayers
-        if request.loadsHere { request.ownLayersAt = now + NodeSettings.ownLayersWait }
-        requests[request.id] = request
+        router.add(request, loadsHere: loadsHere, at: now)
         advanceRequests(at: now)
     }
 
     mutating func drop(_ id: RequestID) {
-        requests[id] = nil
+        router.remove(id)
         pipelines.client.cancel(id, into: &outgoing)
     }
 
@@ -80,7 +77,7 @@ extension Node {
             settle(at: now, into: &outbox)
             return isAdded
         }
-        guard requests.contains(id) else { return false }
+        guard router.contains(id) else { return false }
         let isSent = pipelines.step(
             id, position: position, rowCount: rowCount, resultCount: resultCount, rows: rows,
             embeddings: embeddings, mayBeCached: mayBeCached, at: now, into: &outgoing)
@@ -93,7 +90,7 @@ extension Node {
         _ id: RequestID, at now: Instant, into outbox: inout Outbox
     ) {
         for lane in endCheck(of: id, at: now) {
-            requests[lane] = nil
+            router.remove(lane)
             pipelines.client.close(lane, paths: { sessions.path(to: $0) }, at: now, into: &outgoing)
         }
         settle(at: now, into: &outbox)
@@ -109,7 +106,7 @@ extension Node {
 
     /// What a request of this node waits for; nil where it waits for nothing.
     public func obstacle(to id: RequestID, at now: Instant) -> RequestEnd? {
-        guard let request = requests[id], request.needsStages else { return nil }
+        guard let request = router[id], request.needsStages else { return nil }
         return obstacle(to: request, missing: request.missing, at: now)
     }
 
@@ -154,10 +151,10 @@ extension Node {
             .rewound(let id), .failed(let id, _), .leaving(let id, _, _),
             .successorLost(let id, _, _), .migrated(let id, _, _):
             // One that was closed or given up meanwhile is of no concern.
-            if requests.contains(id) { handle(event, of: id, at: now) }
+            if router.contains(id) { handle(event, of: id, at: now) }
         case .stepDone(let step):
-            guard requests.contains(step.request) else { return }
-            requests.update(step.request) { $0.progressed() }
+            guard router.contains(step.request) else { return }
+            router.stepDone(in: step.request)
             report(.stepDone(step), of: step.request)
         case .receipt(let receipt): emit(.receiptArrived(receipt))
         case .hopReport(let report): emit(.hopMeasured(report))
@@ -202,24 +199,20 @@ extension Node {
             }
         case .successorLost(_, let node, let cause):
             let sequence = knownRecord(of: node)?.sequence ?? 0
-            requests.update(id) { $0.rest(node, sequence: sequence, after: cause, at: now) }
+            router.successorLost(node, sequence: sequence, cause: cause, in: id, at: now)
         case .migrated(_, let source, let successor):
             // It may come in time for a stage that was lost already.
-            if pipelines.client.gaps(of: id).isEmpty {
-                requests.update(id) { $0.needsStages = false }
-            }
+            if pipelines.client.gaps(of: id).isEmpty { router.stagesChosen(for: id) }
             note(.migrated(id, from: source, to: successor))
         case .repaired:
             let chain = pipelines.client.chain(of: id)
-            if requests[id]?.outcome == .trusted,
-                !chain.allSatisfy({ verifier.policy.isTrusted($0.node) })
-            {
-                requests.update(id) { $0.outcome = .unchecked }
+            if !chain.allSatisfy({ verifier.policy.isTrusted($0.node) }) {
+                router.strangerJoined(id)
             }
             report(.repaired(chain), of: id)
         case .rewound: report(.rewound, of: id)
         case .failed(_, let failure):
-            requests[id] = nil
+            router.remove(id)
             report(.failed(.failed(failure)), of: id)
         default: break
         }

@@ -34,7 +34,7 @@ public struct Node: ~Copyable, Core {
     var accounts = PeerRateLimiter()
     private var peerNotes = TokenBucket(
         burst: Limits.peerNotes.burst, each: Limits.peerNotes.interval, at: .origin)
-    var requests = OrderedTable<RequestID, RoutedRequest>()
+    var router: RequestRouter
     var verifier: Verifier
     var neighborsChanged = false
     var stateChanged = true
@@ -90,6 +90,8 @@ public struct Node: ~Copyable, Core {
         catalog = ModelCatalog(
             diskByteLimit: settings.diskByteLimit, firstSequence: settings.firstSequence)
         verifier = Verifier(own: keys.id, settings: settings.trust, entropy: entropy)
+        router = RequestRouter(
+            runsOwnLayers: settings.runsOwnLayers, outagePatience: settings.outagePatience)
         deadlines = NodeDeadlines(start: now)
     }
 
@@ -310,8 +312,6 @@ extension Node {
 
     /// When a search for a manifest or for a chain goes on.
     var searchDeadline: Instant {
-        var earliest = min(catalog.searches.nextDeadline, verifier.nextDeadline)
-        for request in requests.values { earliest = min(earliest, request.nextDeadline) }
-        return earliest
+        min(catalog.searches.nextDeadline, min(verifier.nextDeadline, router.nextDeadline))
     }
 }

@@ -136,7 +136,7 @@ extension Node {
     /// How many rows a step of the prompt should have at most. A stage passes a step on only once
     /// it has all of it, so on a slow link small steps let the hops overlap.
     public func stepRowLimit(of id: RequestID, at now: Instant) -> Int {
-        guard let request = requests[id], !pipelines.client.prefixCacheUse(of: id).isHashing,
+        guard let request = router[id], !pipelines.client.prefixCacheUse(of: id).isHashing,
             let hop = slowestHop(of: request, includesEntry: true, at: now)
         else { return .max }
         // A record may understate an uplink. Only so many steps are in flight, so steps that are
@@ -149,7 +149,7 @@ extension Node {
 
     /// About how long the slowest measured uplink of the chain takes for the prompt's activations.
     public func promptUploadTime(of id: RequestID, at now: Instant) -> Interval {
-        guard let request = requests[id],
+        guard let request = router[id],
             let hop = slowestHop(of: request, includesEntry: false, at: now),
             hop.isMeasured
         else { return .zero }

@@ -2,54 +2,55 @@ internal import Identity
 package import Pipelines
 package import Primitives
 
-/// What this node remembers of a request of its own to choose stages for it. The chain itself is
-/// the client's.
+/// The routing state of one of this node's own requests. The chain itself belongs to the pipeline
+/// client.
 package struct RoutedRequest: Sendable {
     let id: RequestID
     var model: Digest
     let layerCount: Int
-    /// Those that its chain runs.
+    /// The layers that the chain runs.
     var layers: LayerRange
-    /// Opened by a check or an inquest, and not by the shell.
+    /// Whether the verifier opened the request, rather than the driver.
     var isAuxiliary = false
-    /// While no second chain runs beside it.
+    /// The verification outcome while no replica is running.
     var outcome = CheckOutcome.unchecked
     var positionLimit: Int
     let hiddenSize: Int
     var load = RequestLoad()
-    /// Nodes that must have no part in it.
+    /// Nodes that must not take part.
     var avoided: [NodeID] = []
-    /// It has no chain yet, or has lost stages, and nobody was chosen for them.
+    /// Whether the request has no chain yet, or has lost stages that were not replaced yet.
     var needsStages = true
-    /// Nodes that were lost or refused, left out until then. One that has restarted since has a
-    /// record of a higher sequence, and is not left out.
+    /// Nodes that were lost or refused, and are excluded until the given time. A restarted node has
+    /// a record with a higher sequence number, which ends its exclusion.
     var resting: [(node: NodeID, sequence: UInt64, until: Instant)] = []
-    /// Losses since the last step that came back, and the last one of them. A stage that has no
-    /// room is no loss, however often it says so.
+    /// The number of stages lost since the last completed step. Refusals for lack of capacity don't
+    /// count.
     var lossCount = 0
     var lastLoss: StageLoss?
     var outage = Outage()
-    /// Whether anything was lost since then.
+    /// Whether any stage was lost or refused since the last completed step.
     var isDisturbed = false
-    /// Since when stages say that they have no room, and how often this was taken for an answer.
+    /// When stages first refused for lack of capacity. `turnCount` counts the retries since.
     var lineSince: Instant?
     var turnCount = 0
     let beganAt: Instant
     private(set) var patience: Interval
-    /// When searching ends.
+    /// When the search for stages times out.
     var patienceEnd: Instant
-    /// Layers that it waits for, and when the DHT is asked next for holders.
+    /// The layers without a stage. `nextSearch` is the time of the next search for holders.
     var missing: [LayerRange] = []
     var nextSearch: Instant
-    /// Nodes that were asked to hold what is missing, and when the next one is.
+    /// The nodes that were asked to load missing layers. `nextWanted` is the time of the next
+    /// round.
     var wantedFrom: [NodeID] = []
     var nextWanted = Instant.origin
-    /// When this node itself runs layers that others lack, if it can.
+    /// When this node tries to load the missing layers itself.
     var ownLayersAt = Instant.never
     var loadsHere = false
-    /// When nodes that could take a stage's place are asked next whether they live.
+    /// The earliest time for the next liveness probe of spare nodes.
     var nextSpares = Instant.origin
-    /// The shell knows that layers are missing.
+    /// Whether the current wait has been reported.
     var hasToldMissing = false
 
     package init(
@@ -68,7 +69,7 @@ package struct RoutedRequest: Sendable {
         nextSearch = now
     }
 
-    /// Another request for the same work.
+    /// Creates a replica of another request.
     init(_ id: RequestID, beside other: RoutedRequest, at now: Instant) {
         self.init(
             id, model: other.model, layerCount: other.layerCount, hiddenSize: other.hiddenSize,
@@ -77,12 +78,12 @@ package struct RoutedRequest: Sendable {
         load = other.load
     }
 
-    /// Of one position between two stages.
+    /// The size of one token's activations between two stages.
     var rowByteCount: Int { load.activations.byteCount(of: hiddenSize) }
     /// Whether the last stage returns every row, because the entry runs further layers itself.
     var returnsPrompt: Bool { layers.upper < layerCount }
 
-    /// The same with another patience, from now on.
+    /// Returns a copy with a new timeout that starts now.
     func waiting(_ patience: Interval, at now: Instant) -> RoutedRequest {
         var request = self
         (request.patience, request.patienceEnd) = (patience, now + patience)
@@ -95,14 +96,14 @@ package struct RoutedRequest: Sendable {
         }
     }
 
-    /// When there is something to do without anything arriving.
+    /// When the request next needs attention if no message arrives.
     var nextDeadline: Instant {
         guard needsStages else { return .never }
         let next = min(patienceEnd, min(nextSearch, ownLayersAt))
         return wantedFrom.isEmpty ? next : min(next, nextWanted)
     }
 
-    /// - Parameter sequences: of the lost nodes' records, one for each loss.
+    /// - Parameter sequences: The sequence number of each lost node's record.
     mutating func lost(
         _ losses: [StageLoss], sequences: [UInt64], hasOpened: Bool, at now: Instant
     ) {
@@ -118,9 +119,9 @@ package struct RoutedRequest: Sendable {
         }
     }
 
-    /// Asks again after a while: later each time, and not when all others do.
+    /// Schedules a retry with exponential backoff and jitter.
     ///
-    /// - Parameter chance: 0 to 255.
+    /// - Parameter chance: A random number from 0 to 255.
     mutating func waitForTurn(chance: Int, at now: Instant) {
         let longest = NodeSettings.turnTimes.upperBound.milliseconds
         let time = min(longest, NodeSettings.turnTimes.lowerBound.milliseconds << UInt64(turnCount))
@@ -129,7 +130,7 @@ package struct RoutedRequest: Sendable {
         nextSearch = now + .milliseconds(Int(time) * (256 + chance) / 256)
     }
 
-    /// Does without a node for a while, as long as it does not restart.
+    /// Excludes a node for a while, or until it restarts.
     mutating func rest(
         _ node: NodeID, sequence: UInt64, after cause: LossCause, at now: Instant
     ) {
@@ -150,7 +151,7 @@ package struct RoutedRequest: Sendable {
 }
 
 extension LossCause {
-    /// Whether the stage is well, and has no place or memory just now.
+    /// Whether the stage is healthy but currently out of seats or memory.
     var isFull: Bool {
         switch self {
         case .refused(.busy), .refused(.memory), .failed(.memory): true
@@ -158,7 +159,7 @@ extension LossCause {
         }
     }
 
-    /// How long a request does without such a node; nil where nothing speaks against it.
+    /// How long a request avoids the node, or nil if the node was not at fault.
     var rest: Interval? {
         switch self {
         case .givenUp: nil

@@ -1,0 +1,220 @@
+package import Pipelines
+package import Primitives
+
+/// Tracks this node's own requests, and decides how long they wait for stages, which nodes they
+/// avoid, and when they search, queue or fail.
+///
+/// The router performs no I/O and calls no other core. The chains themselves belong to the pipeline
+/// client, so the caller passes in what the router needs to know about them.
+package struct RequestRouter: Sendable {
+    /// The circumstances of a request for which no chain was found.
+    package struct Stall: Sendable {
+        /// Whether the chain has been complete before.
+        package var hasOpened = false
+        /// Whether a stage has gone silent and may still come back.
+        package var hasSilentStages = false
+        /// Whether the missing layers have holders that refused only for lack of capacity.
+        package var areHoldersBusy = false
+        /// Whether this node is loading layers of the model itself.
+        package var isLoadingHere = false
+
+        package init() {}
+    }
+
+    private var requests = OrderedTable<RequestID, RoutedRequest>()
+    private let runsOwnLayers: Bool
+    private let outagePatience: Interval
+
+    /// The parameters are the `NodeSettings` of the same names.
+    package init(runsOwnLayers: Bool, outagePatience: Interval) {
+        self.runsOwnLayers = runsOwnLayers
+        self.outagePatience = outagePatience
+    }
+
+    subscript(id: RequestID) -> RoutedRequest? { requests[id] }
+    func contains(_ id: RequestID) -> Bool { requests.contains(id) }
+    var ids: [RequestID] { requests.keys }
+    var isEmpty: Bool { requests.isEmpty }
+    /// Whether the driver has as many open requests as allowed. Replicas and reruns don't count.
+    var isFull: Bool { requests.values.count { !$0.isAuxiliary } >= Limits.entryRequestCount }
+    /// Whether any request is waiting for this node's own connection to come back.
+    var isOffline: Bool { requests.values.contains(where: \.outage.isOffline) }
+
+    package var nextDeadline: Instant {
+        requests.values.reduce(.never) { min($0, $1.nextDeadline) }
+    }
+
+    // MARK: life cycle
+
+    /// - Parameter loadsHere: Whether this node may load layers that no peer holds.
+    package mutating func add(_ request: RoutedRequest, loadsHere: Bool, at now: Instant) {
+        var request = request
+        request.loadsHere = loadsHere && runsOwnLayers
+        if request.loadsHere { request.ownLayersAt = now + NodeSettings.ownLayersWait }
+        requests[request.id] = request
+    }
+
+    @discardableResult
+    mutating func remove(_ id: RequestID) -> RoutedRequest? { requests.remove(id) }
+
+    /// Records that every layer of a request has a stage.
+    package mutating func stagesChosen(for id: RequestID) {
+        requests.update(id) { $0.needsStages = false }
+    }
+
+    /// Records a completed step, which resets the request's failover state.
+    mutating func stepDone(in id: RequestID) { requests.update(id) { $0.progressed() } }
+
+    /// Replaces a request's timeout and restarts it.
+    mutating func setPatience(_ patience: Interval, of id: RequestID, at now: Instant) {
+        requests.update(id) { $0 = $0.waiting(patience, at: now) }
+    }
+
+    /// Records why a request runs without a replica.
+    mutating func setOutcome(_ outcome: CheckOutcome, of id: RequestID) {
+        requests.update(id) { $0.outcome = outcome }
+    }
+
+    /// Records that failover has brought an untrusted node into a request's chain.
+    mutating func strangerJoined(_ id: RequestID) {
+        if requests[id]?.outcome == .trusted { setOutcome(.unchecked, of: id) }
+    }
+
+    // MARK: failover
+
+    /// Excludes lost stages for a while, and marks the request as needing replacements.
+    ///
+    /// - Parameter sequences: The sequence number of each lost node's record.
+    package mutating func stagesLost(
+        _ losses: [StageLoss], sequences: [UInt64], in id: RequestID, hasOpened: Bool,
+        at now: Instant
+    ) {
+        requests.update(id) { [outagePatience] request in
+            request.lost(losses, sequences: sequences, hasOpened: hasOpened, at: now)
+            if hasOpened, losses.contains(where: { $0.cause == .silent }) {
+                request.outage.begin(patience: outagePatience, at: now)
+            }
+            request.ownLayersAt = request.loadsHere ? now + NodeSettings.ownLayersWait : .never
+        }
+    }
+
+    /// Temporarily excludes a node that failed to take over a migrating stage.
+    mutating func successorLost(
+        _ node: NodeID, sequence: UInt64, cause: LossCause, in id: RequestID, at now: Instant
+    ) {
+        requests.update(id) { $0.rest(node, sequence: sequence, after: cause, at: now) }
+    }
+
+    /// Decides whether failover must wait because this node's own connection seems to be down. When
+    /// that is first noticed, a probe of spare nodes becomes due: one reply would disprove it.
+    ///
+    /// - Parameters:
+    ///   - silentSince: When the first stage that is still silent was probed.
+    ///   - heardAt: When the last packet from any peer arrived.
+    mutating func assessOutage(
+        of id: RequestID, silentSince: Instant?, heardAt: Instant, at now: Instant
+    ) -> (isOffline: Bool, isNew: Bool) {
+        var (isOffline, isNew) = (false, false)
+        requests.update(id) { request in
+            let wasOffline = request.outage.isOffline
+            isOffline = request.outage.assess(silentSince: silentSince, heardAt: heardAt, at: now)
+            isNew = isOffline && !wasOffline
+            if isNew { request.nextSpares = now }
+        }
+        return (isOffline, isNew)
+    }
+
+    // MARK: waiting
+
+    /// Decides what a request does about layers for which it found no stage.
+    package mutating func wait(
+        for missing: [LayerRange], in id: RequestID, _ stall: Stall, random: inout SeededRandom,
+        at now: Instant
+    ) -> [RouterEvent] {
+        guard var request = requests[id] else { return [] }
+        defer { requests[id] = request }
+        if stall.hasSilentStages {
+            request.patienceEnd = max(request.patienceEnd, request.outage.until)
+        }
+        guard request.patienceEnd > now || stall.isLoadingHere else { return [.giveUp] }
+        request.missing = missing
+        // However long the load takes, no other node would be ready sooner.
+        if stall.isLoadingHere { request.patienceEnd = now + request.patience }
+        if let since = request.lineSince, stall.areHoldersBusy {
+            return Self.queue(&request, since: since, stall, random: &random, at: now)
+        }
+        var events: [RouterEvent] = []
+        // A new request often finds holders within moments, so its wait is reported late.
+        let hasWaited = request.beganAt + NodeSettings.lineTellTime <= now
+        if hasWaited || stall.hasOpened, !request.hasToldMissing {
+            request.hasToldMissing = true
+            events.append(.reportWaiting)
+        }
+        events.append(.recruitHolders)
+        guard request.nextSearch <= now else { return events }
+        request.nextSearch = now + NodeSettings.holderSearchInterval
+        return events + [.searchHolders]
+    }
+
+    /// Queues a request whose holders are all at capacity. It releases its other seats, because
+    /// chains that wait for each other's seats would deadlock. A chain that has opened keeps
+    /// its KV caches for a moment first.
+    private static func queue(
+        _ request: inout RoutedRequest, since: Instant, _ stall: Stall, random: inout SeededRandom,
+        at now: Instant
+    ) -> [RouterEvent] {
+        var events: [RouterEvent] = []
+        if !stall.hasOpened || since + NodeSettings.lineKeepTime <= now {
+            events.append(.releaseSeats)
+        }
+        if since + NodeSettings.lineTellTime <= now, !request.hasToldMissing {
+            request.hasToldMissing = true
+            events.append(.reportWaiting)
+        }
+        if request.nextSearch <= now {
+            request.waitForTurn(chance: Int(random.next() % 256), at: now)
+        }
+        return events
+    }
+
+    /// Returns true, once per wait, when this node should load a request's missing layers itself.
+    package mutating func takeOwnLayersTurn(of id: RequestID, at now: Instant) -> Bool {
+        guard let request = requests[id], request.ownLayersAt <= now else { return false }
+        requests.update(id) { $0.ownLayersAt = .never }
+        return true
+    }
+
+    /// Returns the request if its spare nodes should be probed now, and schedules the next probe.
+    mutating func takeSpareTurn(of id: RequestID, at now: Instant) -> RoutedRequest? {
+        guard let request = requests[id], request.nextSpares <= now, request.lineSince == nil
+        else { return nil }
+        requests.update(id) { $0.nextSpares = now + NodeSettings.spareAskInterval }
+        return request
+    }
+
+    /// Returns the request if it should recruit holders now, and schedules the next round.
+    mutating func takeRecruitingTurn(of id: RequestID, at now: Instant) -> RoutedRequest? {
+        guard let request = requests[id], request.nextWanted <= now else { return nil }
+        requests.update(id) { $0.nextWanted = now + NodeSettings.wantedLayersInterval }
+        return request
+    }
+
+    /// Assigns each missing range to the best candidate that has not been asked yet.
+    ///
+    /// - Parameter candidates: Nodes outside the chain, best first.
+    package mutating func recruit(
+        _ candidates: [NodeID], for missing: [LayerRange], in id: RequestID
+    ) -> [(node: NodeID, layers: LayerRange)] {
+        var recruits: [(node: NodeID, layers: LayerRange)] = []
+        requests.update(id) { request in
+            for layers in missing where request.wantedFrom.count < NodeSettings.wantedLayersAskCount
+            {
+                let asked = request.wantedFrom
+                guard let node = candidates.first(where: { !asked.contains($0) }) else { break }
+                request.wantedFrom.append(node)
+                recruits.append((node, layers))
+            }
+        }
+        return recruits
+    }
+}
