@@ -2,12 +2,12 @@ internal import Kademlia
 public import Primitives
 public import Wire
 
-/// Estimates a whole swarm from a part of it, for an observer. This value decides whom to ask what,
-/// and what follows from the answers; `Node.advance` carries questions and answers.
+/// Estimates the size and health of a swarm from a sample. The census decides which queries to send
+/// and interprets the replies; `Node.advance` carries both.
 ///
-/// It has three parts: lookups of places spread over the key space say how many nodes there are;
-/// each node found there is asked for its state; and for blocks of layers of which these nodes are
-/// too few holders, ads are searched and the holders met.
+/// It has three phases. Lookups spread over the key space estimate the node count. Each node found
+/// is then asked for its state. Finally, for blocks of layers with too few holders in the sample,
+/// provider records are looked up and their holders contacted.
 public struct Census: Sendable {
     enum Question: Hashable, Sendable {
         case nodes(near: NodeID)
@@ -23,16 +23,16 @@ public struct Census: Sendable {
     private enum Phase: Sendable { case places, states, holders, done }
 
     let settings: CensusSettings
-    /// Time runs from the first question on.
+    /// The time of the first query.
     private var startedAt: Instant?
     private var phase = Phase.places
     private var places: Places
-    /// The state of each node that was found, once it has come, and when.
+    /// The states received from the nodes found, and when the first one arrived.
     private var states = OrderedTable<NodeID, NodeState>()
     private var statesAt = Instant.never
-    /// Nodes that answered, and whether their state was asked for.
+    /// The nodes that responded, and whether each was asked for its state.
     private var met = OrderedTable<NodeID, Bool>()
-    /// Nodes that are being met, and until when that is waited for.
+    /// The nodes being contacted, and the timeout of each.
     private var awaited = OrderedTable<NodeID, Instant>()
     private var silent = OrderedTable<NodeID, Bool>()
     private var statesEnd = Instant.never
@@ -44,12 +44,12 @@ public struct Census: Sendable {
         places = Places(count: settings.placeCount, seed: seed)
     }
 
-    /// Whether this observer has found somebody to ask.
+    /// Whether the observer has found a peer to query.
     public var hasBegun: Bool { startedAt != nil }
     public var isDone: Bool { phase == .done }
 
-    /// Whether it wants to hear states now. While it meets strangers it does not: a visitor asks
-    /// each for all states that it knows.
+    /// Whether gossip should be running. It is off while many new nodes are contacted, because a
+    /// client would ask each of them for all its states.
     var wantsStates: Bool { phase == .states }
 
     // MARK: answers
@@ -59,19 +59,19 @@ public struct Census: Sendable {
         places.see(sight, at: now)
     }
 
-    /// A node's state. One that was not met yet is only known by hearsay.
+    /// Records a node's state. A node that has not responded itself is known only secondhand.
     mutating func take(_ state: NodeState, at now: Instant) {
         guard phase == .states else { return }
         if met.contains(state.id) {
             if states[state.id] == nil { statesAt = min(statesAt, now) }
             states[state.id] = state
         } else if places.isWhole, awaited[state.id] == nil, !silent.contains(state.id) {
-            // In a small swarm nobody is left out whom the lookups did not find.
+            // In a small swarm, nodes that the lookups missed are contacted too.
             awaited[state.id] = .never
         }
     }
 
-    /// Nodes that it waits for a session with.
+    /// The nodes with which a session is awaited.
     var awaitedNodes: [NodeID] { awaited.keys }
 
     mutating func meet(_ id: NodeID) {
@@ -79,7 +79,7 @@ public struct Census: Sendable {
         if phase == .states { met[id] = false } else { search.end(id, isReached: true) }
     }
 
-    /// Blocks whose ads are being looked for.
+    /// The blocks whose provider records are being looked up.
     var searchedBlocks: [LayerBlock] { search.searchedBlocks }
 
     mutating func find(_ holdings: [(holder: NodeID, holding: Holding)], of block: LayerBlock) {
@@ -88,9 +88,9 @@ public struct Census: Sendable {
 
     // MARK: questions
 
-    /// What to ask now; nothing while answers are awaited.
+    /// Returns the queries to send now, which is none while replies are awaited.
     ///
-    /// - Parameter byteCount: what the census has cost so far.
+    /// - Parameter byteCount: The traffic of the census so far.
     mutating func next(byteCount: Int, at now: Instant) -> [Question] {
         let time = now.since(startedAt ?? now)
         startedAt = startedAt ?? now
@@ -141,22 +141,22 @@ public struct Census: Sendable {
         return questions
     }
 
-    /// Whether every state has come, or was waited for long enough.
+    /// Whether every state has arrived or timed out.
     private func isHeard(at now: Instant) -> Bool {
         if now >= statesEnd { return true }
-        // In a small swarm neighbours have a second to name others.
+        // In a small swarm, neighbors get one second to report further nodes.
         let isEarly = places.isWhole && statesEnd.since(now) + .seconds(1) > settings.answerTime
         return awaited.isEmpty && states.count == met.count && !isEarly
     }
 
-    // MARK: what came out
+    // MARK: results
 
-    /// What is known so far; nil where too few lookups have ended.
+    /// The results so far, or nil if too few lookups have finished.
     public func report(at now: Instant) -> SwarmReport? {
         guard let foundAt = places.firstSeenAt, !places.answered.isEmpty else { return nil }
         let isWhole = places.isWhole
         let density = isWhole ? nil : places.density
-        // Some nodes answered, and nobody knows of which part they are all.
+        // Some nodes responded, but it is unknown what fraction of the swarm they are.
         guard isWhole || density != nil else { return nil }
         let all = isWhole ? max(met.count, places.answered.count) : places.answered.count
         var nodeCount =
@@ -185,23 +185,23 @@ public struct Census: Sendable {
     }
 }
 
-/// What a census found out about a swarm.
+/// The results of a `Census`.
 public struct SwarmReport: Sendable {
-    /// Whether these are all nodes, and not a sample.
+    /// Whether the figures are a full count rather than a sample.
     public var isCounted: Bool
-    /// Nodes that can be reached from here.
+    /// The number of nodes that are reachable from here.
     public var nodeCount: Estimate
-    /// The same by another method; nil where all were counted.
+    /// A second estimate of the node count by another method, or nil for a full count.
     public var zoneNodeCount: Estimate?
-    /// Whether the two differ by more than chance explains.
+    /// Whether the two estimates differ by more than sampling error explains.
     public var isDisputed: Bool
-    /// Of the nodes that others name, those that did not answer.
+    /// The fraction of nodes named by others that did not respond.
     public var silentShare: Estimate?
     public var idleShare: Estimate?
-    /// What all idle nodes together can compute.
+    /// The combined throughput of all idle nodes.
     public var tokensPerSecond: Estimate?
     public var models: [ModelRisk] = []
-    /// Since the first answer that a figure of nodes, or of states, rests on.
+    /// The age of the oldest reply behind the node counts, and behind the figures based on states.
     public var nodesAge = Interval.zero
     public var statesAge = Interval.zero
 
@@ -216,8 +216,8 @@ public struct SwarmReport: Sendable {
 }
 
 extension NodeState {
-    /// What the node adds to the swarm while it is idle: a token takes a pass through each layer of
-    /// a model. A node with layers of several models has its time for one of them.
+    /// The throughput that the node contributes while idle, given that a token passes through every
+    /// layer of a model. A node with several models divides its time among them.
     public var tokensPerSecond: Double {
         let layerCounts = holdings.filter { !$0.layers.isEmpty }.map(\.layerCount)
         guard presence == .idle, layerMicroseconds > 0, !layerCounts.isEmpty else { return 0 }
@@ -226,18 +226,18 @@ extension NodeState {
     }
 }
 
-/// The places in the key space that a census looks at, and whom it found there.
+/// The points in the key space that a census samples, and the nodes found near them.
 struct Places: Sendable {
     private let count: Int
     private var random: SeededRandom
-    /// What the first bits of all targets are changed by.
+    /// A random mask for the leading bits of all targets.
     private let mask: UInt64
     private var targets: [NodeID] = []
-    /// Lookups that ended, and what those of them saw that found anybody.
+    /// The number of finished lookups, and the results of those that found any node.
     private var endedCount = 0
     private var sights = OrderedTable<NodeID, LookupSample>()
     private(set) var firstSeenAt: Instant?
-    /// Whether these are all nodes: each part of the key space was seen to its edge.
+    /// Whether all nodes were found, because the lookups covered the entire key space.
     private(set) var isWhole = false
     private(set) var answered: [NodeID] = []
     private var mayBegin = true
@@ -249,7 +249,7 @@ struct Places: Sendable {
         mask = random.next()
     }
 
-    /// So many are looked at in the smallest swarm.
+    /// The minimum number of lookups, even in the smallest swarm.
     private static let leastCount = 4
 
     mutating func see(_ sight: LookupSample, at now: Instant) {
@@ -263,8 +263,8 @@ struct Places: Sendable {
         isWhole = isWhole || coversAll
     }
 
-    /// The first 2^n targets lie one in each 2^n-th part of the key space, for every n. So a swarm
-    /// that is small enough is seen as a whole when a lookup around each saw beyond its part.
+    /// For every n, the first 2^n targets fall into distinct 2^n-ths of the key space. A small
+    /// swarm is therefore fully covered once each lookup has seen beyond its own part.
     private var coversAll: Bool {
         var (partCount, bitCount) = (Self.leastCount, 2)
         while partCount <= targets.count {
@@ -282,17 +282,17 @@ struct Places: Sendable {
         return false
     }
 
-    /// As many nodes as a lookup of an ordinary node's settings finds.
+    /// The number of nodes that a lookup returns with default settings.
     private var nearestCount: Int { KademliaSettings().closestCount }
 
-    /// Targets to look for now.
+    /// Returns the targets to look up now.
     mutating func next(atOnce limit: Int, mayBegin: Bool) -> [NodeID] {
         self.mayBegin = mayBegin || targets.count < Self.leastCount
         var new: [NodeID] = []
         while self.mayBegin, !isWhole, targets.count < count,
             targets.count - endedCount < limit
         {
-            // The number's bits, the last one first: what comes next lies in the largest gap.
+            // Bit reversal puts each new target into the largest gap.
             let number = UInt64(targets.count)
             var reversed: UInt64 = 0
             for bit in 0..<count.trailingZeroBitCount where number >> UInt64(bit) & 1 == 1 {
@@ -312,11 +312,11 @@ struct Places: Sendable {
         isWhole || (endedCount == targets.count && (targets.count == count || !mayBegin))
     }
 
-    /// Of those nearest to a place a lookup finds every one up to this, even where a third of all
-    /// nodes are gone; farther ones it may miss.
+    /// A lookup reliably finds this many of the nodes nearest to its target, even if a third of all
+    /// nodes are gone. It may miss more distant ones.
     private static let surelyFoundCount = 10
 
-    /// Nil where no lookup found enough nodes.
+    /// The density estimate, or nil if no lookup found enough nodes.
     var density: KeySpaceDensity? {
         let distances = sights.values.map { sight in
             sight.answered.prefix(Self.surelyFoundCount).map {

@@ -1,11 +1,10 @@
-/// A figure of a whole, estimated from a part of it.
+/// An estimate for a whole swarm from a sample, with its confidence interval.
 public struct Estimate: Hashable, Sendable {
     public var value: Double
-    /// The truth lies between these in 95 of 100 cases or more; both are the value where all were
-    /// counted.
+    /// The bounds of a confidence interval of at least 95%. Both equal `value` for a full count.
     public var low: Double
     public var high: Double
-    /// Nodes that it rests on.
+    /// The number of nodes in the sample.
     public var sampleCount: Int
 
     public init(value: Double, low: Double, high: Double, sampleCount: Int) {
@@ -15,17 +14,16 @@ public struct Estimate: Hashable, Sendable {
         self.sampleCount = sampleCount
     }
 
-    /// A whole that was counted.
+    /// Creates the result of a full count.
     init(exactly value: Double, sampleCount: Int) {
         self.init(value: value, low: value, high: value, sampleCount: sampleCount)
     }
 
-    /// Standard errors on either side. 1.96 would hold 95 percent of a normal variable, and no
-    /// more than that on average; these are only nearly normal.
+    /// The half-width of an interval in standard errors. The usual 1.96 gives only 95% on average
+    /// for a normal variable, and these variables are only approximately normal.
     static let normalWidth = 2.5
 
-    /// The share of all that `count` of `sampleCount` stand for (Wilson 1927): sound also where
-    /// none or all do.
+    /// Estimates a proportion with the Wilson (1927) score interval, which also holds at 0 and 1.
     static func share(_ count: Int, of sampleCount: Int) -> Estimate? {
         guard sampleCount > 0 else { return nil }
         let size = Double(sampleCount)
@@ -39,7 +37,7 @@ public struct Estimate: Hashable, Sendable {
             high: count == sampleCount ? 1 : min(1, middle + width), sampleCount: sampleCount)
     }
 
-    /// What all nodes have together, from what each node of a sample has and how many there are.
+    /// Estimates a total from per-node samples and the estimated node count.
     static func total(_ parts: [Double], of nodeCount: Estimate) -> Estimate? {
         guard !parts.isEmpty else { return nil }
         let size = Double(parts.count)
@@ -49,11 +47,11 @@ public struct Estimate: Hashable, Sendable {
             return Estimate(exactly: total, sampleCount: parts.count)
         }
         let spread = parts.reduce(0) { $0 + ($1 - mean) * ($1 - mean) } / max(size - 1, 1)
-        // The relative errors of the number of nodes and of the mean, as if independent.
+        // Combine the relative errors of the node count and the mean as if they were independent.
         let ofCount = (nodeCount.high - nodeCount.low) / (2 * normalWidth * nodeCount.value)
         let ofMean = spread.squareRoot() / (mean * size.squareRoot())
         let width = normalWidth * (ofCount * ofCount + ofMean * ofMean).squareRoot()
-        // e^width: what few nodes have most of is spread more like a log-normal variable.
+        // Approximate e^width, because a quantity dominated by a few nodes is closer to log-normal.
         var factor = 1 + width / 64
         for _ in 0..<6 { factor *= factor }
         return Estimate(
@@ -61,17 +59,17 @@ public struct Estimate: Hashable, Sendable {
     }
 }
 
-/// How many nodes there are, from how densely they lie around places chosen by chance.
+/// Estimates the node count from the density of node IDs around random points in the key space.
 ///
-/// Node ids are spread evenly. So the number of nodes, times the share of the key space that is no
-/// farther from a place than its k-th nearest node, is a Gamma(k) variable.
+/// Node IDs are uniformly distributed. The node count, times the fraction of the key space that is
+/// no farther from a point than its k-th nearest node, is therefore a Gamma(k) variable.
 struct KeySpaceDensity: Sendable {
-    /// For each place, how far its nearest nodes are, as shares of the key space, nearest first;
-    /// as many for each.
+    /// For each point, the distances of its `nearestCount` nearest nodes in ascending order, as
+    /// fractions of the key space.
     private let distances: [[Double]]
     private let nearestCount: Int
 
-    /// Nil without a place, or where one has no more nodes around it than the lookup found.
+    /// Fails if there are no points, or if a point doesn't have exactly `nearestCount` distances.
     init?(_ distances: [[Double]], nearestCount: Int) {
         guard !distances.isEmpty, distances.allSatisfy({ $0.count == nearestCount }) else {
             return nil
@@ -80,8 +78,8 @@ struct KeySpaceDensity: Sendable {
         self.nearestCount = nearestCount
     }
 
-    /// The median over all places: ids that somebody placed closely beside a few of them don't move
-    /// it.
+    /// The estimate from the median over all points, which resists IDs crafted to be near a few of
+    /// them.
     var nodeCount: Estimate {
         let farthest = distances.map { $0[nearestCount - 1] }.sorted()
         let middle = farthest.count / 2
@@ -95,18 +93,19 @@ struct KeySpaceDensity: Sendable {
             high: quantile(width) / median, sampleCount: farthest.count * nearestCount)
     }
 
-    /// A quantile of Gamma(k), for that of a normal variable (Wilson and Hilferty 1931).
+    /// Converts a normal quantile to the Gamma(k) quantile (Wilson and Hilferty 1931).
     private func quantile(_ normal: Double) -> Double {
         let shape = Double(nearestCount)
         let root = 1 - 1 / (9 * shape) + normal / (3 * shape.squareRoot())
         return shape * root * root * root
     }
 
-    /// Nodes that a zone is to have: so few that nearly every zone is seen as a whole.
+    /// The expected number of nodes per zone, small enough that a lookup sees nearly every zone in
+    /// full.
     private static let nodesPerZone = 6.0
 
-    /// The same from a census: every node counts that lies in a zone of a fixed size around one of
-    /// the places. Ids placed closely beside some of them do move this.
+    /// A second estimate, from counting the nodes in a fixed-size zone around each point. Unlike
+    /// `nodeCount`, it is affected by IDs crafted to be near some of the points.
     var zoneNodeCount: Estimate {
         let size = Self.nodesPerZone / nodeCount.value
         var count = 0.0
@@ -114,7 +113,7 @@ struct KeySpaceDensity: Sendable {
             if place[nearestCount - 1] > size {
                 count += Double(place.count { $0 <= size })
             } else {
-                // More than the lookup saw: as many as lie there at this density.
+                // The zone extends beyond what the lookup saw, so extrapolate at the same density.
                 count += Double(nearestCount - 1) * size / max(place[nearestCount - 1], 1e-300)
             }
         }
@@ -125,9 +124,9 @@ struct KeySpaceDensity: Sendable {
             high: (count + 2 + width) / whole, sampleCount: Int(min(count, 1e9)))
     }
 
-    /// Whether the two differ by more than three standard errors of their ratio. Both come from the
-    /// same places, so that it varies less than either: by 0.4 / sqrt(places) at most, as
-    /// simulated.
+    /// Whether the two estimates differ by more than three standard errors of their ratio. Both use
+    /// the same points, so the ratio varies less than either: by at most 0.4 / sqrt(points) in
+    /// simulation.
     var isDisputed: Bool {
         let error = 0.4 / Double(distances.count).squareRoot()
         let ratio = zoneNodeCount.value / nodeCount.value

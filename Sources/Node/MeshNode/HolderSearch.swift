@@ -9,48 +9,48 @@ struct LayerBlock: Hashable, Sendable {
     var topic: NodeID { Topic.layers(of: model, block: number) }
 }
 
-/// How many nodes hold the layers of a model, so that it can be seen what is about to be lost.
+/// The replication of a model's layers, which shows whether any are at risk of being lost.
 public struct ModelRisk: Sendable {
     public var model: Digest
     public var layerCount: Int
-    /// For each block of layers the holders that can be reached of its rarest layer, up to
-    /// `CensusSettings.holderGoal`; nil where the census had no time or bytes left to search.
+    /// For each block, the number of reachable holders of its rarest layer, capped at
+    /// `CensusSettings.holderGoal`. Nil if the census ran out of time or traffic.
     public var leastHolderCounts: [Int?]
-    /// Holders that answered.
+    /// The number of holders that responded.
     public var holderCount: Int
 }
 
-/// Finds out which layers have few holders. A sample can't show that: what it lacks may be held
-/// elsewhere. So each block of layers that the sample leaves in doubt is searched by its topic, and
-/// who is named there is met.
+/// Finds the layers that have few holders. A sample can't show that, because layers missing from it
+/// may be held elsewhere. Each doubtful block is therefore looked up by its topic, and the holders
+/// listed there are contacted.
 struct HolderSearch: Sendable {
     private enum Progress: Sendable {
         case waiting, searched, found, done
-        /// There were no bytes, or there was no time, for it.
+        /// The census ran out of time or traffic.
         case skipped
     }
 
     private struct Model: Sendable {
         var layerCount: Int
-        /// Layers of the nodes that answered.
+        /// The layers of the nodes that responded.
         var holders = OrderedTable<NodeID, LayerRange>()
-        /// Layers of those that others named, and of those of them that are being met.
+        /// The layers of holders named by the DHT, before and while they are contacted.
         var named = OrderedTable<NodeID, LayerRange>()
         var asked = OrderedTable<NodeID, LayerRange>()
     }
 
     private var models = OrderedTable<Digest, Model>()
     private var blocks: [(block: LayerBlock, progress: Progress)] = []
-    /// Nodes whose own word is known: their ads may be older.
+    /// Nodes whose own state is known, which supersedes their provider records.
     private var heard: Set<NodeID> = []
     private let goal: Int
-    /// Searches at once.
+    /// The number of concurrent searches.
     private let searchCount = 4
 
-    /// With nothing to search.
+    /// Creates an empty search.
     init() { goal = 0 }
 
-    /// - Parameter states: of nodes that answered.
+    /// - Parameter states: The states of the nodes that responded.
     init(_ states: [NodeState], settings: CensusSettings) {
         goal = settings.holderGoal
         heard = Set(states.map(\.id))
@@ -60,7 +60,7 @@ struct HolderSearch: Sendable {
             counts[holding.layerCount] = (counts[holding.layerCount] ?? 0) + 1
             claims[holding.model] = counts
         }
-        // Those that most nodes have; how many layers a model has is what most of them say.
+        // Take the most widespread models, each with the layer count that most nodes claim.
         let ranked = claims.keys.sorted { one, other in
             let counts = [one, other].map { claims[$0]?.values.reduce(0, +) ?? 0 }
             return counts[0] != counts[1] ? counts[0] > counts[1] : one < other
@@ -97,7 +97,7 @@ struct HolderSearch: Sendable {
         blocks.filter { $0.progress == .searched }.map(\.block)
     }
 
-    /// The search for a block has ended.
+    /// Records the result of the search for a block.
     mutating func find(_ holdings: [(holder: NodeID, holding: Holding)], of block: LayerBlock) {
         for (holder, holding) in holdings where holding.model == block.model {
             guard !holding.layers.isEmpty, !heard.contains(holder) else { continue }
@@ -111,7 +111,7 @@ struct HolderSearch: Sendable {
         }
     }
 
-    /// A node that is being met answers, or does not.
+    /// Records whether a contacted node responded.
     mutating func end(_ id: NodeID, isReached: Bool) {
         for index in models.keys.indices {
             models.update(at: index) { model in
@@ -121,7 +121,7 @@ struct HolderSearch: Sendable {
         }
     }
 
-    /// What to ask now.
+    /// Returns the queries to send now.
     mutating func next(maySearch: Bool, mayMeet: Bool) -> [Census.Question] {
         var questions: [Census.Question] = []
         for index in blocks.indices {
@@ -149,7 +149,7 @@ struct HolderSearch: Sendable {
         return questions
     }
 
-    /// Of those that were named, as many as may bring every layer of a block to the goal.
+    /// Enough of the named holders to bring every layer of a block to the goal.
     private func holdersToMeet(for block: LayerBlock) -> [NodeID] {
         guard let model = models[block.model] else { return [] }
         var chosen: [NodeID] = []
@@ -175,14 +175,14 @@ struct HolderSearch: Sendable {
         return first..<min(first + Topic.layersPerBlock, models[block.model]?.layerCount ?? first)
     }
 
-    /// Of the block's rarest layer, up to the goal.
+    /// The number of holders of the block's rarest layer, capped at the goal.
     private func leastHolderCount(of block: LayerBlock) -> Int {
         let holders = models[block.model]?.holders.values ?? []
         let counts = layers(of: block).map { layer in holders.count { $0.contains(layer) } }
         return min(counts.min() ?? 0, goal)
     }
 
-    /// What is known of every model, the one that most nodes have first.
+    /// The results for each model, most widespread first.
     var risks: [ModelRisk] {
         var risks: [ModelRisk] = []
         for (block, progress) in blocks {

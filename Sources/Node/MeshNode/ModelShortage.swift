@@ -6,15 +6,15 @@ internal import Placement
 public import Primitives
 internal import Wire
 
-/// A model that is too large for all nodes that serve it together.
+/// Describes a model that exceeds the combined memory of the nodes that serve it.
 public struct ModelShortage: Hashable, Sendable {
-    /// Weights of all layers.
+    /// The size of the weights of all layers.
     public var neededByteCount: UInt64
-    /// Memory that is lent for them, and by how many nodes.
+    /// The memory available for those weights, and the number of nodes that provide it.
     public var lentByteCount: UInt64
     public var nodeCount: Int
-    /// Weights of the layers that nobody has room for, and so what others would have to lend. More
-    /// than the difference, where what is left at each node is less than a layer.
+    /// The size of the layers that fit nowhere, which is the additional memory needed. It can
+    /// exceed the plain difference, because a node can't use a remainder smaller than a layer.
     public var missingByteCount: UInt64
 
     public init(
@@ -28,8 +28,8 @@ public struct ModelShortage: Hashable, Sendable {
 }
 
 extension Node {
-    /// What is missing for a model; nil where it fits, or where there may be nodes that this one
-    /// doesn't know of. Nodes whose owners use them just now count: they come back.
+    /// The memory shortage for a model, or nil if the model fits or there may be unknown nodes.
+    /// Nodes that are currently not idle count, because they will return.
     public func shortage(of model: Digest, at now: Instant) -> ModelShortage? {
         guard let manifest = pieceCore.manifest(model)?.manifest,
             gossip.known.count < settings.neighbourhoodLimit

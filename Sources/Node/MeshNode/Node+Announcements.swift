@@ -8,13 +8,10 @@ internal import Primitives
 internal import Sessions
 internal import Wire
 
-/// What this node says of itself, also while nobody asks it for anything: its state to its
-/// neighbours as soon as something in it has changed, and its ads to the DHT from time to time.
-///
-/// What the cores send at rest by themselves (probes, keep-alives) is theirs: `Gossip`,
-/// `Pipelines`.
+/// The node's unsolicited announcements: state changes go to its neighbors at once, and provider
+/// records go to the DHT periodically. Probes and keep-alives belong to `Gossip` and `Pipelines`.
 extension Node {
-    /// Signs and pushes what has changed about this node.
+    /// Signs and gossips the node's state if it has changed.
     mutating func publishState(at now: Instant) {
         guard !isTransient else {
             return pipelines.server.setHoldings(
@@ -37,8 +34,8 @@ extension Node {
         if changed { gossip.setState(state, at: now, into: &outgoing) }
     }
 
-    /// Puts this node's ads into the DHT, under each block of layers and under the model's name;
-    /// of a model that many hold, so many of them do as a topic has room for.
+    /// Publishes provider records in the DHT, under each block of layers and under the model's
+    /// name.
     mutating func publishAds(at now: Instant) {
         let isFar = placement.isPartOfMore
         let interval =
@@ -71,7 +68,7 @@ extension Node {
         return near.scaled(by: kademlia.nodeCountEstimate, over: gossip.known.count + 1)
     }
 
-    /// What is spoken for: chosen, announced, or about to be given up.
+    /// The layers that placement has chosen or announced, or is about to release.
     func pendingHoldings(of entries: [ModelEntry]) -> [Holding] {
         let plans = placement.holdings.filter { !$0.isReady }
         return entries.compactMap { entry in

@@ -5,9 +5,9 @@ public import Primitives
 internal import Sessions
 internal import Wire
 
-/// A visitor that estimates the whole swarm (`Census`). It uses messages that every node answers.
+/// Drives a `Census` from a client, using only messages that every node answers.
 extension Node {
-    /// Begins a census. To be called before this visitor meets anybody.
+    /// Starts a census. Call this before the client meets any peer.
     public mutating func beginCensus(
         _ settings: CensusSettings = CensusSettings(), at now: Instant
     ) -> Census {
@@ -16,14 +16,14 @@ extension Node {
         return Census(settings: settings, seed: random.next())
     }
 
-    /// Hands on what was answered since the last call, and asks what the census wants to know next.
-    /// To be called often until the census is done.
+    /// Passes new replies to the census and sends its next queries. Call this frequently until the
+    /// census is done.
     ///
-    /// - Parameter byteCount: what this visitor sent and received so far.
+    /// - Parameter byteCount: The bytes that this client has sent and received so far.
     public mutating func advance(
         _ census: inout Census, byteCount: Int, at now: Instant, into outbox: inout Outbox
     ) {
-        // Before it knows anybody, a lookup would end at once.
+        // Without any peer, a lookup would end immediately.
         guard census.hasBegun || !sessions.establishedPeers.isEmpty else { return }
         for sight in kademlia.takeSights() { census.see(sight, at: now) }
         for known in gossip.known.values { census.take(known.signed.state, at: now) }
@@ -59,8 +59,8 @@ extension Node {
         }
     }
 
-    /// A visitor asks everybody whom it meets for all states that they know: up to 60 kB each. A
-    /// census meets hundreds, so its gossip has ended while it does.
+    /// Suspends gossip. A client normally asks each new peer for all its states, up to 60 kB each,
+    /// and a census meets hundreds of peers.
     private mutating func restGossip(at now: Instant) { gossip.leave(at: now, into: &outgoing) }
 
     private mutating func resumeGossip() {
@@ -72,7 +72,8 @@ extension Node {
 }
 
 extension NodeSettings {
-    /// Of a visitor that takes a census. It does nothing at rest that its lookups don't do anyway.
+    /// The settings for a client that takes a census. Background DHT maintenance is all but
+    /// disabled, because the census's own lookups do that work.
     public static func visitor(swarm: SwarmKey, firstSequence: UInt64) -> NodeSettings {
         var settings = NodeSettings(swarm: swarm, firstSequence: firstSequence)
         settings.flags = [.transient]

@@ -9,14 +9,13 @@ internal import Sessions
 internal import Trust
 internal import Wire
 
-/// Who runs the layers of this node's own requests: at their beginning, and when a stage is lost or
-/// leaves on the way.
+/// Finds stages for this node's own requests, both initially and when a stage is lost or leaves.
 ///
-/// The nodes to choose from are those known to hold layers of the model; `chooseChain` in Placement
-/// finds the quickest chain of them. How it is put in place is the client's part (ChainRepair.swift
-/// in Pipelines).
+/// This file gathers the candidates from gossip and the DHT. `chooseChain` in Placement finds the
+/// fastest chain among them, `RequestRouter` decides what to do if there is none, and the pipeline
+/// client installs the chain (ChainRepair.swift in Pipelines).
 extension Node {
-    /// Tries every request that lacks stages.
+    /// Retries every request that lacks stages.
     mutating func advanceRequests(at now: Instant) {
         for id in router.ids {
             for stage in pipelines.client.leavingStages(of: id, at: now) {
@@ -31,7 +30,7 @@ extension Node {
         }
     }
 
-    /// The first chain of a request.
+    /// Chooses the initial chain of a request.
     private mutating func chooseStages(
         of id: RequestID, _ request: RoutedRequest, at now: Instant
     ) {
@@ -59,12 +58,12 @@ extension Node {
         }
     }
 
-    /// Stages of a request are lost: they are left out for a while, and others take their parts.
+    /// Excludes a request's lost stages for a while, and looks for replacements.
     mutating func stagesLost(_ losses: [StageLoss], of id: RequestID, at now: Instant) {
         directory.suspectSilentPeers(at: now)
         for loss in losses
         where [.refused(.layersNotHeld), .refused(.leaving)].contains(loss.cause) {
-            // What is known of it is out of date, and would mislead the next choice too.
+            // The node's known state is stale and would mislead the next choice too.
             directory.forgetAds(of: loss.node)
             gossip.askOwnState(of: loss.node, into: &outgoing)
         }
@@ -72,7 +71,7 @@ extension Node {
         for loss in losses where loss.cause == .silent || loss.cause == .unreachable {
             guard let record = knownRecord(of: loss.node) else { continue }
             directory.suspect(record, at: now)
-            // Placement counts it as gone too.
+            // Placement must treat the node as gone too.
             neighborsChanged = true
         }
         let hasOpened = pipelines.client.hasOpened(id)
@@ -83,14 +82,13 @@ extension Node {
         replaceLostStages(of: id, at: now)
     }
 
-    /// Fills the gaps of a chain with nodes that have no part in it yet. Where that is not possible
-    /// the parts of the stages beside a gap, or of all, are given away as well, to themselves or to
-    /// others.
+    /// Fills the gaps in a chain with nodes from outside it. If that fails, the layers of the
+    /// adjacent stages, and finally of all stages, are reassigned too, possibly to the same nodes.
     private mutating func replaceLostStages(of id: RequestID, at now: Instant) {
         guard let request = router[id] else { return }
         guard request.lossCount <= Limits.repairCount else { return giveUp(id, [], at: now) }
         guard !pipelines.client.gaps(of: id).isEmpty else {
-            // Whoever was silent has spoken again.
+            // The silent stages have responded again.
             router.stagesChosen(for: id)
             return
         }
@@ -108,7 +106,8 @@ extension Node {
                 if reach == 0, missing.isEmpty { missing = lacking }
                 guard lacking.isEmpty, replace(filling, in: id, at: now) else { continue }
                 router.stagesChosen(for: id)
-                // Where only suspected nodes are left, others are called at the same time.
+                // The replacements may be suspected nodes, so other holders are recruited in
+                // parallel.
                 if !missing.isEmpty { askForLayers(missing, id, at: now) }
                 return
             }
@@ -116,7 +115,7 @@ extension Node {
         wait(for: missing, id, at: now)
     }
 
-    /// The silent stages that are waited for, and whether this node's own link seems to be down.
+    /// Returns the silent stages, and whether this node's own connection seems to be down.
     private mutating func assessOutage(of id: RequestID, at now: Instant)
         -> (awaited: [NodeID], isOffline: Bool)
     {
@@ -142,12 +141,12 @@ extension Node {
         let assignments = chain.stages.compactMap { stage in
             knownRecord(of: stage.id).map { StageAssignment(record: $0, layers: stage.layers) }
         }
-        // Candidates without a record were left out.
+        // Candidates without a record were filtered out.
         precondition(assignments.count == chain.stages.count)
         return assignments
     }
 
-    /// Layers without a holder: the search goes on until patience is over.
+    /// Lets the router decide what a request does about layers without a stage.
     private mutating func wait(for missing: [LayerRange], _ id: RequestID, at now: Instant) {
         guard let request = router[id] else { return }
         var stall = RequestRouter.Stall()
@@ -168,7 +167,7 @@ extension Node {
         }
     }
 
-    /// Whether somebody idle holds each of these layers, be it one that refused a moment ago.
+    /// Whether each of these layers has an idle holder, counting those that recently refused.
     func areHeld(
         _ layers: [LayerRange], for request: RoutedRequest, at now: Instant
     ) -> Bool {
@@ -177,15 +176,15 @@ extension Node {
         return chainCandidates(for: all, suspicionTime: .zero, at: now).covers(layers)
     }
 
-    /// Ends a request with what is in its way.
+    /// Fails a request with its current obstacle.
     private mutating func giveUp(_ id: RequestID, _ missing: [LayerRange], at now: Instant) {
         guard let request = router.remove(id) else { return }
         pipelines.client.cancel(id, into: &outgoing)
         report(.failed(obstacle(to: request, missing: missing, at: now)), of: id)
     }
 
-    /// Where somebody holds the layers, what became of the last stage that was lost; else whether
-    /// nodes load them, or could hold them, were they idle.
+    /// Explains why layers have no stage. If they have holders, the reason is the last lost stage.
+    /// Otherwise it is the state of the nodes that could hold them.
     func obstacle(
         to request: RoutedRequest, missing: [LayerRange], at now: Instant
     ) -> RequestEnd {
@@ -201,7 +200,7 @@ extension Node {
         }
         let allowed = vetted(held.filter { isInRegion($0.id) }, for: request)
         if held.covers(missing), !allowed.covers(missing) { return .holdersNotAllowed(missing) }
-        // However many are loading, it will not be enough.
+        // A shortage takes precedence, because waiting for loads can't resolve it.
         if let shortage = shortage(of: request.model, at: now) { return .modelTooLarge(shortage) }
         let states = gossip.known.values.map(\.signed.state)
         let loading = states.filter { state in
@@ -226,7 +225,7 @@ extension Node {
         return .holdersNotIdle(missing, nodeCount: others.count, first.presence)
     }
 
-    /// Another model of the same name that these nodes serve instead.
+    /// A different model with the same name that these nodes serve instead.
     private func namesake(of model: Digest, among states: [NodeState]) -> Digest? {
         let served = states.flatMap(\.holdings).map(\.model)
         guard !served.contains(model), let name = pieceCore.manifest(model)?.manifest.name else {
@@ -235,9 +234,10 @@ extension Node {
         return served.first { pieceCore.manifest($0)?.manifest.name == name }
     }
 
-    /// Everybody known to hold layers and not resting: neighbours first, then whom the DHT named.
+    /// The holders that are eligible for a request: those known from gossip, then those from the
+    /// DHT.
     ///
-    /// - Parameter suspicionTime: how long those are left out that did not answer when asked.
+    /// - Parameter suspicionTime: How long a node is excluded after it failed to reply.
     func chainCandidates(
         for request: RoutedRequest, suspicionTime: Interval = NodeSettings.suspicionTime,
         at now: Instant
@@ -269,7 +269,7 @@ extension Node {
             add(gossip.ownState)
         }
         for ad in directory.adHolders.ads(for: model, at: now) where !ad.holding.layers.isEmpty {
-            // What a node says of itself is newer than its ads.
+            // A node's gossiped state is newer than its provider records.
             guard !candidates.contains(where: { $0.id == ad.record.id }),
                 gossip.known[ad.record.id]?.signed.state.presence ?? .idle == .idle
             else { continue }
@@ -296,14 +296,14 @@ extension Node {
                 topic: Topic.layers(of: model, block: block), wanted: Limits.holderAdCount,
                 urgent: true, at: now, into: &outgoing)
         }
-        // A visitor knows only what it was told: it asks again.
+        // A client receives no gossip pushes, so it polls.
         if isTransient { askStates(at: now) }
     }
 
-    // MARK: a stage that leaves
+    // MARK: migration
 
-    /// Looks for one node that can take over what another leaves; where there is none, the stage
-    /// serves as long as it may, and is replaced when it is gone.
+    /// Looks for one node to take over from a leaving stage. If there is none, the stage serves as
+    /// long as it can and is replaced once it is gone.
     mutating func chooseSuccessor(
         of leaver: NodeID, _ layers: LayerRange, in id: RequestID, at now: Instant
     ) {
@@ -321,11 +321,10 @@ extension Node {
             into: &outgoing)
     }
 
-    // MARK: asking others
+    // MARK: spares and recruits
 
-    /// A step is overdue and its stages are asked how far they have come. Nodes that could take
-    /// their places are asked at the same time whether they live: when a stage is lost, no time is
-    /// lost with others that are gone as well.
+    /// Probes possible replacements while a step is overdue, so that a failover wastes no time on
+    /// nodes that are gone too.
     mutating func askSpares(of id: RequestID, at now: Instant) {
         guard let request = router.takeSpareTurn(of: id, at: now) else { return }
         let candidates = chainCandidates(for: request, at: now).filter { $0.id != self.id }
@@ -339,7 +338,7 @@ extension Node {
         }
     }
 
-    /// Asks one node more for each part that is missing, and those asked before how they stand.
+    /// Asks one more node to load each missing range, and polls the nodes asked earlier.
     mutating func askForLayers(_ missing: [LayerRange], _ id: RequestID, at now: Instant) {
         guard pipelines.client.hasChain(id),
             let request = router.takeRecruitingTurn(of: id, at: now)

@@ -5,16 +5,16 @@ public import Primitives
 internal import Reachability
 internal import Sessions
 
-/// How this node meets peers that nobody can call, and lets others meet: channels through common
-/// peers (Protocol.md, "Reachability").
+/// NAT traversal: reaches peers behind NAT through relay circuits at common peers, and opens such
+/// circuits for others (see reachability in Protocol.md).
 extension Node {
-    // MARK: asking
+    // MARK: requesting circuits
 
-    /// Asks peers that may know another one to open a channel to it; where there is none, its
-    /// anchors are called first.
+    /// Asks peers that may know the target to open a relay circuit to it. If none of them is one of
+    /// the target's home relays, those are contacted too.
     ///
-    /// Each channel costs all three some packets, so several are asked at once only where somebody
-    /// may be waiting, or where one has not been enough.
+    /// Each circuit costs all three nodes some packets, so several peers are asked at once only if
+    /// the connection is urgent or an earlier attempt failed.
     mutating func askForChannel(to record: NodeRecord, at now: Instant, into outbox: inout Outbox) {
         guard let reach = record.reach, record.id != id, !isLeaving, needsChannel(to: record) else {
             return
@@ -40,7 +40,7 @@ extension Node {
         }
     }
 
-    /// Whether a relay may help with a peer that is being dialled or has gone silent.
+    /// Whether a relay may help with a peer that is being dialed or has gone silent.
     ///
     /// A public node or one on the LAN is usually just far away or busy, so it gets two direct
     /// tries first. After those it may have lost its port mapping, have no IP version in common
@@ -62,9 +62,9 @@ extension Node {
         }
     }
 
-    /// Peers that may have a session with the owner of a record: its anchors, then links, then
-    /// those that relay without a tight limit. While a peer may still answer directly, only those
-    /// on the internet can know more than this node.
+    /// The peers that may have a session with a record's owner: its home relays, then gossip
+    /// neighbors, then peers that relay without a tight limit. While the target may still answer
+    /// directly, only peers on the internet can know more than this node.
     private func helpers(to record: NodeRecord) -> [NodeID] {
         let anchors = record.reach?.anchors ?? []
         let asksLAN =
@@ -87,7 +87,8 @@ extension Node {
         return ranked.prefix(Limits.channelHelperCount).map(\.1)
     }
 
-    /// A session has come about: with the anchor of a peer that is still waited for?
+    /// Requests circuits from a new peer if it is the home relay of a peer that is still being
+    /// dialed.
     mutating func askForWantedChannels(of record: NodeRecord, at now: Instant) {
         for peer in reachability.wantedPeers(at: now) where !sessions.hasGoodPath(to: peer) {
             guard let anchors = knownRecord(of: peer)?.reach?.anchors,
@@ -115,8 +116,8 @@ extension Node {
         }
     }
 
-    /// Lets two peers meet, and relays between them as far as this node volunteers. Programs on
-    /// this very computer and in its home may have all that they need.
+    /// Opens a circuit between two peers. The circuit is brief unless this node volunteers as a
+    /// relay or the requester is on this computer or the local network.
     private mutating func openChannel(from asker: NodeID, to target: NodeID, at now: Instant) {
         guard !isTransient, reachability.allows(asker, at: now),
             let asking = sessions.record(of: asker), let asked = sessions.record(of: target),
@@ -162,10 +163,10 @@ extension Node {
             at: now, into: &outbox)
     }
 
-    // MARK: anchors
+    // MARK: home relays
 
-    /// Keeps sessions with a few peers that strangers reach, so that these can open channels to
-    /// this node, and names them in the record.
+    /// Maintains sessions with a few publicly reachable peers, the home relays, and lists them in
+    /// the node's record so that they can open circuits to this node.
     mutating func tendAnchors(at now: Instant, into outbox: inout Outbox) {
         guard !isTransient, !isLeaving else { return }
         for peer in reachability.takeDueKnocks(at: now) {
@@ -204,7 +205,8 @@ extension Node {
         outgoing.send(.askKnock(seconds: UInt8(wait.seconds)), to: anchor)
     }
 
-    /// An anchor or a link can't help: the way to them has to stay open meanwhile.
+    /// Measures the NAT mapping timeout. Home relays and gossip neighbors can't assist, because
+    /// their mappings must stay open.
     private mutating func measureMappingLife(with candidates: [RelayCandidate], at now: Instant) {
         if let helper = reachability.mappingLife.helper {
             reachability.mappingLife.look(
@@ -232,10 +234,10 @@ extension MessageQueue {
 }
 
 extension Node {
-    /// Whether what is sent to a peer goes through a third node.
+    /// Whether traffic to a peer goes through a relay.
     public func isRelayed(_ peer: NodeID) -> Bool { sessions.isRelayed(peer) }
-    /// After what silence an anchor gets a packet: what this node's router was found to allow.
+    /// The keep-alive interval for home relays, derived from the measured NAT mapping timeout.
     public var keepAliveInterval: Interval { reachability.keepAliveInterval }
-    /// Where a peer is, as far as there is a session with it.
+    /// A peer's address, if there is a session with it.
     public func address(of peer: NodeID) -> PeerAddress? { sessions.address(of: peer) }
 }

@@ -6,9 +6,9 @@ internal import Sessions
 internal import Trust
 internal import Wire
 
-/// This node as a member of a fleet: it hands on who is shut out, and keeps requests in a region.
+/// Fleet membership: propagates revocations and keeps requests within a region.
 extension Node {
-    /// Everybody whom this node meets gets the list.
+    /// Sends the revocation list to a peer. Every new peer receives it.
     mutating func tellRevocations(to peer: NodeID, at now: Instant, into outbox: inout Outbox) {
         guard let list = sessions.revocations else { return }
         let bytes = [MessageKind.revocations.rawValue] + list.encoded
@@ -27,13 +27,14 @@ extension Node {
         }
     }
 
-    /// By the fleet's word alone, which a node shows when it is met.
+    /// Whether a peer is in the required region, judging only by the fleet certificate from its
+    /// handshake.
     func isInRegion(_ peer: NodeID) -> Bool {
         guard let region = settings.trust.region, peer != id else { return true }
         return sessions.certificate(of: peer)?.region == region
     }
 
-    /// Meets holders that say that they are in the region, to see their certificates.
+    /// Contacts holders that claim to be in the region, to obtain their certificates.
     mutating func meetRegion(for request: RoutedRequest, at now: Instant) {
         guard let region = settings.trust.region else { return }
         let unmet = holders(of: request.model, at: now).map(\.id).filter {

@@ -4,10 +4,10 @@ public import Primitives
 internal import Reachability
 internal import Sessions
 
-/// Where this node is: changes of its machine's network, and what peers say of its address.
+/// Tracks the node's addresses, from local network changes and from what peers observe.
 extension Node {
-    /// Its machine has other addresses than before: another Wi-Fi, a new lease, a VPN. Peers hear
-    /// of it at once, and see where packets come from now.
+    /// Reports that the machine's addresses changed, as with another Wi-Fi network, a new DHCP
+    /// lease or a VPN. Peers are notified at once, and see the new source address.
     public mutating func networkChanged(
         to addresses: [PeerAddress], at now: Instant, into outbox: inout Outbox
     ) {
@@ -23,7 +23,7 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
-    /// The router forwards an address to this node, as it was asked to, or no longer does.
+    /// Reports the external address of the router's port mapping, or nil if the mapping is gone.
     public mutating func portMapped(
         to address: PeerAddress?, at now: Instant, into outbox: inout Outbox
     ) {
@@ -32,8 +32,8 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
-    /// Rises whenever peers give reason to think that the router has lost or moved the port
-    /// mapping. The shell then renews it.
+    /// Increases whenever peers' observations suggest that the router has lost or moved the port
+    /// mapping. The driver then renews the mapping.
     public var portMappingDoubtCount: Int { reachability.portMappingDoubtCount }
 
     /// Whether the node has bootstrap peers on the internet, but hears from nobody there. A
@@ -43,7 +43,7 @@ extension Node {
             && !sessions.establishedPeers.contains { sessions.address(of: $0)?.isPrivate == false }
     }
 
-    /// A peer says how it sees this node.
+    /// Records the address at which a peer sees this node.
     mutating func observed(_ address: PeerAddress, by voter: NodeID, at now: Instant) {
         // A relayed peer only repeats what the relay sees.
         guard !isTransient, let origin = sessions.directAddress(of: voter) else { return }
@@ -60,8 +60,8 @@ extension Node {
         tellAddresses(at: now)
     }
 
-    /// Signs a new record where it would name others than the last one, or another way to reach
-    /// them; the order of addresses alone is no news.
+    /// Signs a new record if the node's addresses or reachability have changed. A different order
+    /// of addresses is not a change.
     mutating func tellAddresses(at now: Instant) {
         let told = reachability.addresses
         reachability.judge(isVolunteer: settings.isRelay && !isLineSpared, at: now)

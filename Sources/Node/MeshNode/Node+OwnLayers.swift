@@ -3,11 +3,11 @@ internal import Placement
 internal import Primitives
 internal import Wire
 
-/// Layers that a visitor runs itself, for its own requests alone: its owner is answered where
-/// others are not idle, hold too little of the model, or are not there at all.
+/// Lets a client run layers for its own requests, so that its owner gets a response even when peers
+/// are busy, hold too little of the model, or don't exist.
 extension Node {
-    /// Loads what is missing of a request's layers, as far as the disk and the memory have it; true
-    /// while layers of its model are being loaded.
+    /// Loads a request's missing layers, as far as they are on disk and fit in memory. Returns
+    /// whether layers of its model are being loaded.
     mutating func loadOwnLayers(
         _ missing: [LayerRange], for id: RequestID, at now: Instant
     ) -> Bool {
@@ -20,7 +20,7 @@ extension Node {
         return catalog[request.model]?.isLoading == true
     }
 
-    /// This node as a stage of its own requests.
+    /// This node as a candidate for its own requests.
     func ownCandidate(for model: Digest) -> ChainCandidate? {
         guard let entry = catalog[model], entry.loaded != nil else { return nil }
         return ChainCandidate(
@@ -28,7 +28,7 @@ extension Node {
             activeRequestCount: stageCount)
     }
 
-    /// Nobody here asks this model any more.
+    /// Unloads the layers that a client loaded for its own requests.
     mutating func giveBackOwnLayers(of model: Digest, at now: Instant) {
         if isTransient { apply(catalog.unloadOwnLayers(of: model), at: now) }
     }

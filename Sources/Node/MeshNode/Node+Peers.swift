@@ -10,12 +10,12 @@ internal import Sessions
 internal import Trust
 public import Wire
 
-/// The peers of this node: how it meets them, what it knows of them, and the way of messages from
-/// the cores to sessions and back.
+/// Connects the `PeerDirectory` to sessions, gossip and the DHT, and routes messages between the
+/// cores and the sessions.
 extension Node {
-    // MARK: verbs of the shell
+    // MARK: driver interface
 
-    /// Addresses to begin with: given by a person, resolved from a name.
+    /// Adds bootstrap peers by address.
     public mutating func meet(
         _ addresses: [PeerAddress], at now: Instant, into outbox: inout Outbox
     ) {
@@ -26,7 +26,7 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
-    /// Records kept on disk from an earlier run.
+    /// Dials peers whose records were persisted by an earlier run.
     public mutating func meet(
         _ records: [NodeRecord], at now: Instant, into outbox: inout Outbox
     ) {
@@ -40,7 +40,7 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
-    /// Leaves in order: peers hear of it at once, stages end with a reason, sessions close.
+    /// Leaves gracefully: notifies peers, ends stages with a reason, and closes sessions.
     public mutating func leave(at now: Instant, into outbox: inout Outbox) {
         isLeaving = true
         directory.stopBootstrapping()
@@ -50,7 +50,7 @@ extension Node {
         sessions.closeAll(at: now, into: &outbox)
     }
 
-    /// Asks a peer for every state it knows: an observer's question.
+    /// Asks a peer for every node state that it knows.
     public mutating func askStates(
         of peer: NodeID, at now: Instant, into outbox: inout Outbox
     ) {
@@ -58,19 +58,20 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
-    /// Asks some peers for every state they know. A visitor forgets what it isn't told again.
+    /// Asks a few peers for every node state that they know. A client's states expire unless
+    /// refreshed.
     public mutating func askStates(at now: Instant, into outbox: inout Outbox) {
         askStates(at: now)
         settle(at: now, into: &outbox)
     }
 
-    /// Makes a session with a node that is known by its state, to measure the way to it.
+    /// Opens a session with a known node, to measure the path to it.
     public mutating func reach(_ peer: NodeID, at now: Instant, into outbox: inout Outbox) {
         if let record = knownRecord(of: peer) { dial(record, at: now, into: &outbox) }
         settle(at: now, into: &outbox)
     }
 
-    /// Looks for a node by its id alone. One that is found is a peer then.
+    /// Looks up a node by ID in the DHT. If found, the node becomes a peer.
     public mutating func lookUp(_ id: NodeID, at now: Instant, into outbox: inout Outbox) {
         _ = kademlia.findNodes(near: id, urgent: true, at: now, into: &outgoing)
         settle(at: now, into: &outbox)
@@ -78,30 +79,31 @@ extension Node {
 
     public func isLookingUp(_ id: NodeID) -> Bool { kademlia.isLookingUp(id) }
 
-    // MARK: what a shell may look at
+    // MARK: queries
 
-    /// Every state known, in the order of ids.
+    /// All known node states, ordered by node ID.
     public var knownStates: [SignedState] { gossip.known.values.map(\.signed) }
     public var ownState: NodeState { gossip.ownState }
-    /// Every state known, and this node's own where it works for others.
+    /// All known node states, plus this node's own unless it is a client.
     public var workingStates: [SignedState] {
         isTransient ? knownStates : knownStates + [gossip.signedState]
     }
     public var peerCount: Int { sessions.establishedPeers.count }
-    /// Requests of this node's own prompts, and those that it serves as a stage.
+    /// The number of this node's own requests, and of those that it serves as a stage.
     public var requestCounts: (own: Int, served: Int) {
         (pipelines.client.requestCount, stageCount)
     }
-    /// Handshakes that this node began, renewals of keys included.
+    /// The number of handshakes that this node initiated, including rekeying.
     public var handshakeCount: UInt64 { sessions.counters.handshakesStarted }
     public var nodeCountEstimate: Int { kademlia.nodeCountEstimate }
-    /// Choices of layers since the start, first ones included.
+    /// The number of times that placement has chosen layers, including initial choices.
     public var placementMoveCount: Int { placement.moveCount }
     public func roundTrip(to peer: NodeID) -> Interval? { sessions.roundTrip(to: peer) }
     public func manifest(_ model: Digest) -> SignedManifest? { pieceCore.manifest(model) }
     public func hasPeer(_ peer: NodeID) -> Bool { sessions.isEstablished(peer) }
 
-    /// Measured round trip, else predicted by coordinates, else a guess; microseconds.
+    /// The round-trip time in microseconds: measured, else predicted from coordinates, else a
+    /// default.
     func roundTripMicroseconds(_ peer: NodeID) -> Int {
         if let measured = sessions.roundTrip(to: peer) { return Int(measured.microseconds) }
         guard let known = gossip.known[peer] else {
@@ -136,7 +138,7 @@ extension Node {
             }
         case .neighborDown(let peer): note(ofPeer: .lost(peer), at: now)
         case .statesAnswered(let peer, let count):
-            // Who asked for a model before it knew anybody asks again.
+            // A client may have started a search before it knew any holders.
             if isTransient { catalog.searches.retryAll(at: now) }
             emit(.statesArrived(from: peer, count: count))
             if router.isOffline { advanceRequests(at: now) }
@@ -161,7 +163,7 @@ extension Node {
         }
     }
 
-    /// Names of the models around are learnt from their holders, so that people can use them.
+    /// Fetches the manifests of a peer's models, so that users can refer to them by name.
     private mutating func learnManifests(_ state: NodeState, at now: Instant) {
         for holding in state.holdings where pieceCore.manifest(holding.model) == nil {
             pieceCore.findManifest(
@@ -169,15 +171,14 @@ extension Node {
         }
     }
 
-    /// Asks some peers for all the states they know.
+    /// Asks a few peers for every node state that they know.
     mutating func askStates(at now: Instant) {
         for peer in sessions.establishedPeers.prefix(NodeSettings.stateAskCount) {
             gossip.askStates(of: peer, at: now, into: &outgoing)
         }
     }
 
-    /// A visitor has no neighbours that tell it of changes: while it has requests, one peer after
-    /// another is asked.
+    /// Polls one peer for node states, if a client with open requests is due to.
     mutating func refreshVisitor(at now: Instant) {
         let peer = directory.takeRefreshPeer(
             among: sessions.establishedPeers, hasRequests: !router.isEmpty, at: now)
@@ -206,7 +207,7 @@ extension Node {
                 peerUnreachable(peer, at: now)
                 return
             }
-            // A request may need the peer now; the DHT can wait.
+            // Only DHT traffic backs off. A request may need the peer now.
             if message.module == .kademlia, directory.isBackingOff(from: record, at: now) {
                 return kademlia.peerUnreachable(peer, at: now, into: &outgoing)
             }
@@ -220,12 +221,12 @@ extension Node {
             return
         }
         counters.messagesRefused += 1
-        // Reported as lost now: nobody else would miss the step before a timeout.
+        // Report the loss now, or the step would only be missed after a timeout.
         if message.priority == .activation { pipelines.peerLost(peer, at: now, into: &outgoing) }
     }
 
     func knownRecord(of peer: NodeID) -> NodeRecord? {
-        // A node may be a stage of its own requests, the only holder of some layer at that.
+        // A node can be a stage of its own requests, and may even be a layer's only holder.
         if peer == id { return record }
         let candidates = [
             gossip.record(of: peer), kademlia.record(of: peer), sessions.record(of: peer),
@@ -289,7 +290,7 @@ extension Node {
         kademlia.peerClosed(peer, at: now, into: &outgoing)
         gossip.peerClosed(peer, at: now, into: &outgoing)
         guard reason != .idle, reason != .evicted else { return }
-        // Gossip tells nodes who has left; a visitor sees only this.
+        // Nodes learn of departures through gossip, but a client sees only the closed session.
         if isTransient, reason == .left, let record = knownRecord(of: peer) {
             directory.suspect(record, at: now)
         }
@@ -311,8 +312,8 @@ extension Node {
         if sessions.establishedPeers.isEmpty, !isLeaving { directory.becameIsolated(at: now) }
     }
 
-    /// A whole message of an authenticated peer, as a session would deliver it: for drivers that
-    /// have their own sessions, and for who tries what hostile peers may say.
+    /// Delivers a complete message from an authenticated peer, bypassing sessions. This is for
+    /// drivers with their own sessions, and for tests of hostile peers.
     public mutating func receive(
         message bytes: [UInt8], from peer: NodeID, at now: Instant, into outbox: inout Outbox
     ) {
@@ -320,7 +321,7 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
-    /// Gives a whole message to the module its first byte names.
+    /// Dispatches a message to the module that its first byte selects.
     private mutating func route(
         _ bytes: [UInt8], from peer: NodeID, at now: Instant, into outbox: inout Outbox
     ) {
@@ -330,7 +331,7 @@ extension Node {
             return
         }
         let party = sessions.party(of: peer)
-        // A visitor lends nothing, and gets what it has asked for.
+        // A client serves no one and receives what it requested, so it needs no rate limit.
         let isFree = peer == id || isTransient
         guard isFree || accounts.admits(kind, byteCount: bytes.count, from: party, at: now) else {
             counters.overdrawn += 1
@@ -347,7 +348,7 @@ extension Node {
         case .pipelines:
             pipelines.receive(
                 bytes, from: party, paths: { sessions.path(to: $0) }, at: now, into: &outgoing)
-        // Its acknowledgements were all that its sender wanted.
+        // The sender only needs the transport's acknowledgments.
         case .reachability where kind == .uplinkProbe: break
         case .reachability where kind == .revocations:
             receiveRevocations(bytes, from: peer, at: now, into: &outbox)

@@ -7,10 +7,9 @@ internal import Placement
 public import Primitives
 public import Wire
 
-/// What placement hears of the neighbourhood and of this node, and what follows from its choices.
+/// Feeds placement with the state of the neighborhood, and applies its choices.
 extension Node {
-    /// Placement looks a moment later, once for all that came meanwhile; who waits for holders or
-    /// for pieces looks at once.
+    /// Schedules a batched update for placement. Downloads and waiting requests react at once.
     mutating func neighborhoodChanged(at now: Instant) {
         deadlines.placement = min(deadlines.placement, now + NodeSettings.placementGatherTime)
         offerSources(at: now)
@@ -19,7 +18,7 @@ extension Node {
 
     mutating func tellPlacement(at now: Instant) {
         deadlines.placement = .never
-        // By index, for a whole state is a dozen values to copy.
+        // Iterate by index to avoid copying each state's dozen fields.
         let known = gossip.known.values
         var neighbors: [Neighbor] = []
         neighbors.reserveCapacity(known.count)
@@ -31,8 +30,8 @@ extension Node {
         placement.neighborsChanged(neighbors, at: now)
     }
 
-    /// Asks the DHT for holders of what nobody near holds, where the neighbourhood has no room for
-    /// all, and tells placement whom earlier questions found.
+    /// When the neighborhood can't hold a whole model, asks the DHT for distant holders of the
+    /// missing layers, and passes the results of earlier lookups to placement.
     mutating func askFar(at now: Instant) {
         deadlines.far = now + NodeSettings.farQuestionInterval
         let questions = placement.farQuestions
@@ -108,8 +107,8 @@ extension Neighbor {
 }
 
 extension FailureDomain {
-    /// What a record tells: the prefix of the first address, the region that is claimed. Owners
-    /// are not known from it.
+    /// Derives the domain from a record's first address prefix and claimed region. A record doesn't
+    /// reveal the owner.
     init(of record: NodeRecord) {
         self.init(of: record.id)
         if let address = record.addresses.first { prefix = address.prefix }
@@ -119,11 +118,11 @@ extension FailureDomain {
     }
 }
 
-/// The owner comes back, and goes again.
+/// Handles changes of presence.
 extension Node {
-    /// Takes a new verdict of the owner's sensors. Where the node was idle, it is out of the way:
-    /// its stages migrate or end, its layers are given back, and nothing is fetched for
-    /// others. Where it is idle again, it chooses layers as at its start. Its own requests go on.
+    /// Applies a new presence from the idle sensors. A node that stops being idle migrates or ends
+    /// its stages, releases its layers and stops downloading for others. When it is idle again, it
+    /// chooses layers as it does at startup. Its own requests are unaffected.
     public mutating func setPresence(
         _ presence: Presence, at now: Instant, into outbox: inout Outbox
     ) {
@@ -139,8 +138,8 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
-    /// Whether the line costs its owner money and is to be spared, whatever the verdict: peers are
-    /// told, or they would go on probing at the usual rate.
+    /// Sets whether the connection is metered and should be spared, regardless of presence. Peers
+    /// are notified, or they would keep probing at the usual rate.
     public mutating func setLine(
         isSpared: Bool, at now: Instant, into outbox: inout Outbox
     ) {
@@ -151,7 +150,7 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
-    /// Whether a stage of somebody's request is here, or layers are being fetched or loaded.
+    /// Whether the node is running a stage, or downloading or loading layers.
     public var isWorkingForOthers: Bool {
         stageCount > 0 || catalog.isBusy
     }
@@ -167,7 +166,7 @@ extension Node {
         releaseLayers(at: now)
     }
 
-    /// Gives every layer back, once no stage computes with it any more.
+    /// Releases all served layers once no stage needs them.
     mutating func releaseLayers(at now: Instant) {
         guard deadlines.release <= now else { return }
         deadlines.release = .never

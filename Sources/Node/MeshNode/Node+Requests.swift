@@ -8,19 +8,18 @@ public import Primitives
 internal import Sessions
 internal import Wire
 
-/// Requests of this node's own prompts, and its part as a stage of others': what the shell wants,
-/// and what the pipelines tell. Node+Chains.swift chooses the stages.
+/// The driver's interface to this node's own requests and to its work as a stage, and the handling
+/// of pipeline events. Node+Chains.swift chooses the stages.
 extension Node {
-    // MARK: verbs of the shell, as client
+    // MARK: driver interface, as a client
 
-    /// Looks for a chain that covers the model and opens it; `requestOpened` or `requestFailed`
-    /// follows.
+    /// Finds and opens a chain for a model. Emits `requestOpened` or `requestFailed`.
     ///
     /// - Parameters:
-    ///   - patience: how long to wait for layers that nobody holds, at the beginning and each time
-    ///     when stages are lost.
-    ///   - layers: nil for all of them.
-    ///   - avoided: nodes that must have no part in it.
+    ///   - patience: How long to wait for layers without a holder, initially and after each loss of
+    ///     stages.
+    ///   - layers: The layers to run, or nil for all.
+    ///   - avoided: Nodes that must not take part.
     public mutating func openRequest(
         model: Digest, layers: LayerRange? = nil, positionLimit: Int,
         load: RequestLoad = RequestLoad(), patience: Interval,
@@ -45,7 +44,7 @@ extension Node {
         return id
     }
 
-    /// - Parameter loadsHere: whether this node may load what others lack.
+    /// - Parameter loadsHere: Whether this node may load layers that no peer holds.
     mutating func open(_ request: RoutedRequest, loadsHere: Bool = true, at now: Instant) {
         router.add(request, loadsHere: loadsHere, at: now)
         advanceRequests(at: now)
@@ -56,12 +55,12 @@ extension Node {
         pipelines.client.cancel(id, into: &outgoing)
     }
 
-    /// Sends rows through the chain; false where as many steps as may be are under way.
+    /// Sends activations through the chain. Returns false if too many steps are in flight.
     ///
     /// - Parameters:
-    ///   - resultCount: of these rows the last ones, whose results are wanted.
-    ///   - embeddings: the same rows as the model stores them, if they are embeddings.
-    ///   - mayBeCached: an earlier request may have begun with these rows and all before them.
+    ///   - resultCount: The number of trailing rows whose results are wanted.
+    ///   - embeddings: The same rows in the model's storage format, if they are embeddings.
+    ///   - mayBeCached: Whether an earlier request may share the prefix that ends with these rows.
     public mutating func step(
         _ id: RequestID, position: Int, rowCount: Int, resultCount: Int, rows: [UInt8],
         embeddings: [PackedRow] = [], mayBeCached: Bool = false, at now: Instant,
@@ -85,7 +84,7 @@ extension Node {
         return isSent
     }
 
-    /// Ends a request in order; receipts follow.
+    /// Closes a request gracefully. The stages then send receipts.
     public mutating func closeRequest(
         _ id: RequestID, at now: Instant, into outbox: inout Outbox
     ) {
@@ -96,7 +95,7 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
-    /// Gives a request up at once.
+    /// Cancels a request immediately.
     public mutating func cancelRequest(
         _ id: RequestID, at now: Instant, into outbox: inout Outbox
     ) {
@@ -104,17 +103,17 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
-    /// What a request of this node waits for; nil where it waits for nothing.
+    /// The reason why a request is waiting, or nil if it isn't.
     public func obstacle(to id: RequestID, at now: Instant) -> RequestEnd? {
         guard let request = router[id], request.needsStages else { return nil }
         return obstacle(to: request, missing: request.missing, at: now)
     }
 
-    // MARK: verbs of the shell, as stage
+    // MARK: driver interface, as a stage
 
-    /// Answers the effect `stage`.
+    /// Completes a `stage` effect.
     ///
-    /// - Returns: whether the request is here still; its KV cache is for nobody otherwise.
+    /// - Returns: Whether the request is still open. If not, its KV cache is no longer needed.
     @discardableResult
     public mutating func finish(
         _ result: StageResult, at now: Instant, into outbox: inout Outbox
@@ -124,8 +123,8 @@ extension Node {
         return isHere
     }
 
-    /// Begins to leave for good: stages migrate while they still serve, nothing new is taken.
-    /// `leave` follows when `stageCount` is 0, or at `deadline`.
+    /// Starts a graceful shutdown: stages migrate while they keep serving, and new work is refused.
+    /// Call `leave` when `stageCount` is 0, or at `deadline`.
     public mutating func beginLeaving(
         until deadline: Instant, at now: Instant, into outbox: inout Outbox
     ) {
@@ -138,10 +137,10 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
-    /// Stages of other nodes' requests, and of its own, that are here.
+    /// The number of stages running on this node, including those of its own requests.
     public var stageCount: Int { pipelines.server.stageCount }
 
-    // MARK: what follows
+    // MARK: events
 
     mutating func handle(
         _ event: PipelineEvent, at now: Instant, into outbox: inout Outbox
@@ -150,7 +149,7 @@ extension Node {
         case .opened(let id), .overdue(let id), .broken(let id, _), .repaired(let id),
             .rewound(let id), .failed(let id, _), .leaving(let id, _, _),
             .successorLost(let id, _, _), .migrated(let id, _, _):
-            // One that was closed or given up meanwhile is of no concern.
+            // Ignore requests that were closed or canceled in the meantime.
             if router.contains(id) { handle(event, of: id, at: now) }
         case .stepDone(let step):
             guard router.contains(step.request) else { return }
@@ -165,8 +164,8 @@ extension Node {
             emit(.stage(work))
         case .meet(let record):
             directory.learn(record)
-            // The handshake, and any hole punching, overlap with opening the chain. A session with
-            // the peer's earlier life is replaced.
+            // The handshake, and any hole punching, overlap with opening the chain. A session from
+            // before the peer restarted is replaced.
             dial(record, at: now, into: &outbox)
         case .layersWanted(let model, let layers): layersWanted(model, layers, at: now)
         }
@@ -177,13 +176,13 @@ extension Node {
         case .openCache(let offer): note(ofPeer: .stageOpened(offer.layers), at: now)
         case .closeCache:
             note(ofPeer: .stageClosed, at: now)
-            // The last stage is gone: its layers need not wait any longer.
+            // With the last stage gone, a pending release of layers can happen now.
             if stageCount == 0, deadlines.release != .never { deadlines.release = now }
         case .compute, .exportCache, .importCache: break
         }
     }
 
-    /// What became of the chain of one of this node's own requests.
+    /// Handles an event about the chain of one of this node's own requests.
     private mutating func handle(_ event: PipelineEvent, of id: RequestID, at now: Instant) {
         switch event {
         case .opened:
@@ -193,7 +192,7 @@ extension Node {
         case .broken(_, let losses): stagesLost(losses, of: id, at: now)
         case .leaving(_, let node, let layers):
             chooseSuccessor(of: node, layers, in: id, at: now)
-            // A visitor may have forgotten who there is.
+            // A client's node states may have expired.
             if isTransient, !pipelines.client.leavingStages(of: id, at: now).isEmpty {
                 askStates(at: now)
             }
@@ -201,7 +200,7 @@ extension Node {
             let sequence = knownRecord(of: node)?.sequence ?? 0
             router.successorLost(node, sequence: sequence, cause: cause, in: id, at: now)
         case .migrated(_, let source, let successor):
-            // It may come in time for a stage that was lost already.
+            // A migration can complete in time to replace a stage that was already lost.
             if pipelines.client.gaps(of: id).isEmpty { router.stagesChosen(for: id) }
             note(.migrated(id, from: source, to: successor))
         case .repaired:

@@ -10,11 +10,13 @@ internal import Sessions
 internal import Trust
 public import Wire
 
-/// A whole node without its sockets, clock, disk and arithmetic: the only place where the protocol
-/// cores meet. Epoll drives it in production, virtual time in the simulator.
+/// A complete sans-I/O node: everything except sockets, the clock, the disk and inference. It is
+/// the only place where the protocol cores meet. The driver is an epoll loop in production and
+/// virtual time in the simulator.
 ///
-/// Every verb ends in `settle`: messages become datagrams, and events of one core verbs of another,
-/// until all are quiet. What the shell must do is left in `effects`.
+/// Inputs end in `settle`, which turns messages into datagrams and passes each core's events to the
+/// others until all are quiet. Work for the driver is queued in `effects`. `ModelCatalog`,
+/// `PeerDirectory`, `RequestRouter` and `Verifier` own the state that belongs to no protocol.
 public struct Node: ~Copyable, Core {
     public let keys: NodeKeys
     public internal(set) var record: NodeRecord
@@ -39,7 +41,7 @@ public struct Node: ~Copyable, Core {
     var neighborsChanged = false
     var stateChanged = true
     var isLeaving = false
-    /// What the owner's sensors say; the node works for others while it is idle.
+    /// The state reported by the idle sensors. The node serves others only while it is idle.
     public internal(set) var presence = Presence.idle
     var isLineSpared = false
     var random: SeededRandom
@@ -47,10 +49,9 @@ public struct Node: ~Copyable, Core {
     public internal(set) var counters = NodeCounters()
 
     /// - Parameters:
-    ///   - addresses: where peers can reach the node, as far as it knows by itself; the likeliest
-    ///     first.
-    ///   - entropy: 32 bytes nobody can guess: ephemeral keys follow from them.
-    ///   - seed: chance for everything that needs no secrecy.
+    ///   - addresses: The node's own known addresses, most likely reachable first.
+    ///   - entropy: 32 secret random bytes, from which ephemeral keys are derived.
+    ///   - seed: The seed for all randomness that need not be secret.
     public init(
         keys: NodeKeys, addresses: [PeerAddress], settings: NodeSettings, entropy: Bytes32,
         seed: UInt64, at now: Instant
@@ -115,7 +116,7 @@ public struct Node: ~Copyable, Core {
         if kademlia.nextDeadline <= now { kademlia.fire(at: now, into: &outgoing) }
         if gossip.nextDeadline <= now { gossip.fire(at: now, into: &outgoing) }
         if placement.nextDeadline <= now {
-            // No choice is made on old news.
+            // Flush pending neighborhood changes, so that placement doesn't act on stale data.
             if deadlines.placement != .never { tellPlacement(at: now) }
             placement.fire(at: now)
         }
@@ -137,14 +138,14 @@ public struct Node: ~Copyable, Core {
         return min(earliest, min(searchDeadline, deadlines.earliest))
     }
 
-    /// Lets messages and events flow until every core is quiet.
+    /// Processes messages and events until every core is quiet.
     mutating func settle(at now: Instant, into outbox: inout Outbox) {
         pieceCore.isYielding =
             stageCount > 0 || pipelines.client.requestCount > 0
         var isQuiet = false
         while !isQuiet {
             isQuiet = true
-            // One packet can bring a hundred messages: what each leaves goes before the next.
+            // One packet can carry a hundred messages, so each is fully processed before the next.
             while settleOne(at: now, into: &outbox) { isQuiet = false }
             if neighborsChanged {
                 neighborsChanged = false
@@ -159,15 +160,14 @@ public struct Node: ~Copyable, Core {
         }
     }
 
-    /// One event of the sessions, then all that it led to in the cores; false when there was
-    /// nothing.
+    /// Processes one session event and its consequences. Returns false if there was no work.
     private mutating func settleOne(at now: Instant, into outbox: inout Outbox) -> Bool {
         var hadWork = false
         if let event = sessions.nextEvent() {
             handle(event, at: now, into: &outbox)
             hadWork = true
         }
-        // Events first: they may tell where a message's recipient is now.
+        // Events go first, because they may update the address of a message's recipient.
         if drainCores(at: now, into: &outbox) { hadWork = true }
         while let message = outgoing.next() {
             deliver(message, at: now, into: &outbox)
@@ -176,7 +176,7 @@ public struct Node: ~Copyable, Core {
         return hadWork
     }
 
-    /// Hands on the events of the message cores; true when there was one.
+    /// Dispatches the events of the message cores. Returns whether there were any.
     private mutating func drainCores(at now: Instant, into outbox: inout Outbox) -> Bool {
         var hadEvent = false
         while let event = kademlia.nextEvent() {
@@ -203,8 +203,8 @@ public struct Node: ~Copyable, Core {
         return hadEvent
     }
 
-    /// Whether so many effects wait that the driver must perform them before the next input: what
-    /// one datagram can cause still fits.
+    /// Whether the driver must drain the effects before the next input. While this is false, the
+    /// queue has room for everything that one datagram can cause.
     public var isCrowded: Bool { effects.count > effects.capacity / 2 }
 
     mutating func emit(_ effect: NodeEffect) {
@@ -212,28 +212,29 @@ public struct Node: ~Copyable, Core {
         precondition(added, "the driver must drain effects before an input to a crowded node")
     }
 
-    /// Leaves a line for the log, or drops it where more wait than anybody reads: peers can cause
-    /// as many as they like, and must not take the room of what has to be done.
+    /// Queues a log entry, or drops it if the effect queue is crowded. Peers can trigger any number
+    /// of entries, which must not displace essential effects.
     mutating func note(_ note: NodeLogEntry) {
         if !isCrowded { emit(.note(note)) }
     }
 
-    /// The same for what a peer has caused: nobody fills the owner's disk by the log.
+    /// Queues a log entry triggered by a peer. These are rate-limited so that peers can't fill the
+    /// disk.
     mutating func note(ofPeer news: NodeLogEntry, at now: Instant) {
         if peerNotes.take(at: now) { note(news) } else { counters.notesLeftOut += 1 }
     }
 }
 
-/// What a node dropped or could not do, beyond what its cores count.
+/// The node's own counters of traffic and dropped work. Each core has separate counters.
 public struct NodeCounters: NamedCounters, Hashable {
     public var unknownKinds: UInt64 = 0
     public var messagesWithoutRecord: UInt64 = 0
     public var messagesRefused: UInt64 = 0
     public var malformedChannelMessages: UInt64 = 0
-    /// Messages of peers who had overdrawn an account.
+    /// Messages dropped by the per-peer rate limiter.
     public var overdrawn: UInt64 = 0
     public var notesLeftOut: UInt64 = 0
-    /// Bytes of messages that went into sessions.
+    /// The message bytes handed to sessions.
     public var sent = ModuleTraffic()
 
     public init() {}
@@ -250,15 +251,15 @@ public struct NodeCounters: NamedCounters, Hashable {
     }
 }
 
-/// When the composite itself has something to do.
+/// The timers that belong to the node itself rather than to a core.
 struct NodeDeadlines: Sendable {
     var measure: Instant
     var publish: Instant
     var seeds: Instant
-    /// News of the neighbourhood is gathered for a moment before placement looks at it.
+    /// When placement receives the batched neighborhood changes.
     var placement = Instant.never
     var far: Instant
-    /// When a node whose owner is back gives its layers back.
+    /// When the node releases its layers after it stops being idle.
     var release = Instant.never
 
     init(start: Instant) {
@@ -273,7 +274,7 @@ struct NodeDeadlines: Sendable {
     }
 }
 
-/// What the node does by its own clock: measures, looks again, goes on searching.
+/// The node's own timers: measurements, announcements and searches.
 extension Node {
     mutating func fireOwn(at now: Instant, into outbox: inout Outbox) {
         for address in directory.takeDueBootstrapPeers(at: now) {
@@ -289,7 +290,7 @@ extension Node {
             adoptAgreedAddress(at: now)
             tendAnchors(at: now, into: &outbox)
             tendUplink(at: now)
-            // Load changes too often to be pushed each time.
+            // Load changes too often to gossip every change, so it is sampled here.
             if gossip.ownState.activeRequestCount != stageCount { stateChanged = true }
         }
         if deadlines.placement <= now { tellPlacement(at: now) }
@@ -310,7 +311,7 @@ extension Node {
         }
     }
 
-    /// When a search for a manifest or for a chain goes on.
+    /// When a manifest search, a chain search or a fault attribution next needs attention.
     var searchDeadline: Instant {
         min(catalog.searches.nextDeadline, min(verifier.nextDeadline, router.nextDeadline))
     }

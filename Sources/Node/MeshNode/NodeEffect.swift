@@ -5,100 +5,98 @@ public import Primitives
 public import Trust
 public import Wire
 
-/// What a node wants its shell to do. Each kind has one interpreter in the runtime and one in the
-/// simulator.
+/// A command or result for the node's driver. The runtime and the simulator each interpret these.
 public enum NodeEffect: Sendable {
     // Disk.
 
-    /// Keep a manifest; answer with `Node.manifestStored`.
+    /// Store a manifest, then call `Node.manifestStored`.
     case storeManifest(SignedManifest)
     case readChunk(ReadToken, PieceEntry, index: Int)
     case readChunkList(ReadToken, PieceEntry)
     case storeChunkList(PieceEntry, [Digest])
-    /// A chunk that was checked against its piece's list.
+    /// Store a chunk that was verified against its piece's chunk list.
     case storeChunk(PieceEntry, index: Int, bytes: [UInt8])
-    /// Every chunk of a piece was handed out to be stored. Answer with `Node.pieceStored`.
+    /// All chunks of a piece have been delivered. Finalize it, then call `Node.pieceStored`.
     case completePiece(model: Digest, pieceIndex: Int, PieceEntry)
-    /// Make room: others hold this piece, and it is not needed here now.
+    /// Evict a piece that is unused here and that peers hold.
     case removePiece(PieceEntry)
-    /// Good records to begin with after a restart.
+    /// Persist peer records to bootstrap from after a restart.
     case keepSeeds([NodeRecord])
-    /// What is known of peers now, for later runs.
+    /// Persist the peers' reputation for later runs.
     case keepReputation(Reputation)
-    /// A node has signed a wrong result.
+    /// Persist proof that a node signed a wrong result.
     case keepEvidence(Evidence)
     case keepRevocations(Revocations)
 
     // Layers.
 
-    /// Bring layers into memory, in place of what was loaded of the model before. Answer with
-    /// `Node.layersLoaded`.
+    /// Load layers, replacing any loaded layers of the model, then call `Node.layersLoaded`.
     case load(model: Digest, layers: LayerRange)
     case unload(model: Digest)
 
-    /// A stage's part in a request; answer with `Node.finish`.
+    /// Do a stage's work for a request, then call `Node.finish`.
     case stage(StageWork)
 
     // This node's own requests.
 
     case manifestFound(SignedManifest)
-    /// The nodes around serve models, and neither they nor the DHT know this one.
+    /// Nearby nodes serve models, but neither they nor the DHT know this one.
     case manifestMissing(ManifestQuery)
-    /// A piece the shell asked for with `Node.fetch` is on disk.
+    /// A piece requested with `Node.fetch` is on disk.
     case pieceReady(model: Digest, pieceIndex: Int)
     case pieceFailed(model: Digest, pieceIndex: Int)
     case requestOpened(RequestID, [StageAssignment])
-    /// A request waits for these layers: nobody within reach holds them, or every holder has as
-    /// many requests as it takes. `Node.obstacle` says which.
+    /// A request is waiting for layers, because no reachable node holds them or all holders are at
+    /// capacity. `Node.obstacle` says which.
     case requestWaiting(RequestID, missing: [LayerRange])
-    /// Others have taken the place of lost stages. Nothing is asked of the shell.
+    /// Lost stages were replaced. The driver need not do anything.
     case requestRepaired(RequestID, [StageAssignment])
-    /// All positions must be run anew, from 0: steps under way will not come back.
+    /// The driver must resend all steps from position 0. Steps in flight will not return.
     case requestRewound(RequestID)
     case stepDone(Step)
     case requestFailed(RequestID, RequestEnd)
     case receiptArrived(StageReceipt)
-    /// Comes before the receipt of the stage that sent on this hop.
+    /// A hop's measurements, which precede the receipt of the stage that sent on that hop.
     case hopMeasured(HopReport)
-    /// Peers answered an observer's question: `Node.knownStates` has the rest.
+    /// A peer replied to a request for node states. They are now in `Node.knownStates`.
     case statesArrived(from: NodeID, count: Int)
 
-    /// Worth a line in the log.
+    /// Write a log entry.
     case note(NodeLogEntry)
 }
 
-/// Why a request ended without its answer.
+/// The reason why a request failed, or why it is waiting.
 public enum RequestEnd: Hashable, Sendable {
-    /// Nobody within reach holds these layers.
+    /// No reachable node holds these layers.
     case layersMissing([LayerRange])
-    /// The nodes that serve the model have no room for all of it.
+    /// The nodes that serve the model lack the memory to hold all of it.
     case modelTooLarge(ModelShortage)
-    /// Nodes are fetching or loading layers that are missing.
+    /// Nodes are downloading or loading the missing layers.
     case layersLoading([LayerRange], nodeCount: Int)
-    /// This node is loading them itself.
+    /// This node is loading the missing layers itself.
     case loadingHere([LayerRange])
-    /// Nodes have the model, but work for others only while they are idle; the presence is that of
-    /// one of them.
+    /// Nodes have the model but are not idle. The presence is that of one of them.
     case holdersNotIdle([LayerRange], nodeCount: Int, Presence)
-    /// A stage ended it.
+    /// The pipeline failed.
     case failed(RequestFailure)
-    /// No manifest of the model is here: find it first.
+    /// The model's manifest is unknown. Call `Node.findModel` first.
     case unknownModel
-    /// As many requests as the node serves at once are under way.
+    /// The node has reached its limit of concurrent requests.
     case tooMany
-    /// Those who hold these layers are in another region, not trusted with them, or have lied.
+    /// The holders of these layers are in another region, not trusted with them, or banned.
     case holdersNotAllowed([LayerRange])
-    /// The holders of these layers do not support the activation format, or use another arithmetic.
+    /// The holders of these layers don't support the activation format, or use different
+    /// arithmetic.
     case holdersIncompatible([LayerRange], ActivationFormat)
-    /// It was to be computed twice, and there is no second chain.
+    /// The request had to run twice, but no second chain is available.
     case unconfirmed
-    /// Two chains have different results, and there is no third.
+    /// Two chains disagree, and no third is available to break the tie.
     case disputed
-    /// Nobody holds the model, and nodes around serve another one of its name.
+    /// No node holds the model, but nearby nodes serve a different model with the same name.
     case namesake(pinned: Digest, served: Digest)
 }
 
-/// What a person who watches a node wants to read.
+/// An event for the node's log.
 public enum NodeLogEntry: Hashable, Sendable {
     case met(NodeID, PeerAddress)
     case lost(NodeID)
@@ -106,21 +104,21 @@ public enum NodeLogEntry: Hashable, Sendable {
     case chosen(model: String, LayerRange)
     case fetching(model: String, pieceCount: Int)
     case ready(model: String, LayerRange)
-    /// Pieces could not be read, or what is in them is no layer; it is tried again.
+    /// The pieces were unreadable or held no valid layer. Loading will be retried.
     case loadFailed(model: String, LayerRange)
-    /// The disk has failed under layers that were loaded; they are chosen and checked anew.
+    /// A disk failure affected loaded layers, which will be chosen and verified again.
     case layersLost(model: String)
     case released(model: String)
-    /// Without the request: a log says nothing of who asked.
+    /// The request is omitted so that the log never identifies a client.
     case stageOpened(LayerRange)
     case stageClosed
     case addressLearned(PeerAddress)
     case chunkRefused(root: Digest)
     case evicted(model: String, pieceCount: Int)
-    /// What was chosen does not fit the disk lent for pieces.
+    /// The chosen layers don't fit in the disk space for pieces.
     case diskFull(model: String)
-    /// A stage of a request of this node gave its cache to another node.
+    /// A stage of one of this node's requests moved its KV cache to another node.
     case migrated(RequestID, from: NodeID, to: NodeID)
-    /// The owner is back, or gone.
+    /// The node's presence changed.
     case presence(Presence)
 }

@@ -1,129 +1,130 @@
 public import Primitives
 
-/// What every node does at the same pace.
+/// Timing constants and limits that are the same for every node.
 extension NodeSettings {
-    /// The longest time between two tries at a first contact that does not answer.
+    /// The maximum backoff for a bootstrap peer that doesn't respond.
     static let bootstrapIntervalMaximum = Interval.seconds(30)
-    /// The same for a visitor.
+    /// The same maximum for a client.
     static let visitorContactInterval = Interval.seconds(2)
-    /// How often a node that has peers asks each of its first contacts.
+    /// How often a node that already has peers contacts each bootstrap peer.
     static let bootstrapRestInterval = Interval.minutes(30)
-    /// How often records of peers are written down for the next start.
+    /// How often peer records are persisted for the next start.
     static let seedInterval = Interval.seconds(30)
-    /// How soon they are first written: a node that restarts may have no other way back in.
+    /// The delay before they are first persisted. A restarted node may have no other way to rejoin.
     static let seedWait = Interval.seconds(5)
-    /// How long changes of the neighbourhood are gathered before placement looks at them, unless
-    /// it is about to choose.
+    /// How long neighborhood changes are batched for placement, unless it is about to choose.
     static let placementGatherTime = Interval.milliseconds(100)
     /// How often the network coordinate is updated with the sessions' round trips.
     static let roundTripSampleInterval = Interval.seconds(2)
-    /// How often ads are stored in the DHT again; there they expire after their lifetime.
+    /// How often provider records are republished. The DHT drops them after their lifetime.
     static let adPublishInterval = Interval.minutes(25)
     static let adLifetimeSeconds: UInt32 = 3_600
-    /// The same where the nodes nearby have no room for a whole model: each asks the DHT what
-    /// others far away hold now.
+    /// The interval when nearby nodes can't hold a whole model, and so rely on the DHT to learn
+    /// what distant nodes currently hold.
     static let farAdPublishInterval = Interval.minutes(2)
     static let farAdLifetimeSeconds: UInt32 = 600
-    /// How long the first ad of new layers waits: by then a newcomer knows its neighbourhood.
+    /// The delay before new layers are first advertised, in which a new node learns its
+    /// neighborhood.
     static let adGatherTime = Interval.seconds(3)
-    /// Holders of one layer in the whole swarm that publish ads at a time.
+    /// How many holders of a layer, across the swarm, publish provider records in each round.
     static let advertisersPerLayer = 16
-    /// How long a holder named by an ad is remembered.
+    /// How long a holder from a provider record is remembered.
     static let adHolderSeconds: UInt32 = 600
     /// Peers asked for one piece at a time.
     static let pieceSourceCount = 8
-    /// Peers asked for one manifest at a time, and how long until the next are asked.
+    /// How many peers are asked for a manifest at once, and the retry interval.
     static let manifestAskCount = 16
     static let manifestSearchInterval = Interval.seconds(1)
     /// While layers are missing: how often the DHT is asked for holders, and for how many blocks of
     /// layers.
     static let holderSearchInterval = Interval.milliseconds(500)
     static let holderSearchCount = 8
-    /// While a running request lacks holders of some layers: how often one more node is asked to
-    /// load them, and the nodes asked before for their progress; and how many nodes are asked.
+    /// While a running request lacks holders: how often it asks one more node to load the layers
+    /// and polls the earlier ones, and how many nodes it asks at most.
     static let wantedLayersInterval = Interval.milliseconds(200)
     static let wantedLayersAskCount = 8
-    /// A node that is asked to load layers: how often it considers that, how many of the holders it
-    /// knows it asks first whether they are alive, and how long it waits for their answers.
+    /// For a node that is asked to load layers: how often it considers such a request, how many
+    /// known holders it probes first, and how long it waits for their replies.
     static let wantedLayersRest = Interval.seconds(1)
     static let wantedLayersHolderCount = 16
     static let suspicionAnswerTime = Interval.milliseconds(60)
-    /// When a step is overdue, possible replacements are asked whether they are alive: how many for
-    /// each stage and in all, how often at most, and after what silence a node is not chosen.
+    /// Liveness probes of spare nodes when a step is overdue: how many per stage and in total, the
+    /// minimum interval, and the reply timeout.
     static let spareAskCount = 3
     static let spareAskCountOfAll = 16
     static let spareAskInterval = Interval.seconds(2)
     static let spareAnswerTime = Interval.milliseconds(300)
-    /// How long a node that did not answer such a question is suspected to be gone, unless it is
-    /// heard from: by then gossip has noticed.
+    /// How long a node that missed such a probe stays suspected, unless it is heard from. Gossip
+    /// detects a real failure within this time.
     static let suspicionTime = Interval.seconds(10)
-    /// Where the nodes nearby have no room for a whole model: how often the DHT is asked for
-    /// holders of the missing layers, and the age up to which their ads count.
+    /// When nearby nodes can't hold a whole model: how often the DHT is asked for holders of the
+    /// missing layers, and the maximum age of their provider records.
     static let farQuestionInterval = Interval.seconds(5)
     static let farAdAge = Interval.seconds(150)
-    /// Peers that a visitor asks for the states they know, and how often it asks again while it has
-    /// a request, before these states expire.
+    /// How many peers a client asks for node states, and how often it polls during a request so
+    /// that the states don't expire.
     public static let stateAskCount = 3
     static let visitorRefreshInterval = Interval.milliseconds(2_500)
-    /// A node that a request lost or that refused it is left out of its chain for so long.
+    /// How long a request excludes a node that was lost, or that refused it.
     static let lostNodeRest = Interval.seconds(5)
     static let refusedNodeRest = Interval.milliseconds(500)
-    /// After this node was offline for the first time, its stages get the second to answer again.
+    /// After this node was offline for at least `offlineTime`, its stages get `reconnectTime` to
+    /// respond again.
     static let offlineTime = Interval.seconds(1)
     static let reconnectTime = Interval.seconds(2)
-    /// A peer that was silent for so long will probably stay so while the router is measured.
+    /// A peer that has been silent this long will probably stay silent during a NAT timeout probe.
     static let helperSilence = Interval.seconds(10)
-    /// Unanswered handshake tries after which a peer that should be reachable is dialled through a
-    /// relay. The second one goes to all of its addresses.
+    /// The number of unanswered handshake attempts after which a supposedly reachable peer is
+    /// dialed through a relay. The second attempt goes to all of its addresses.
     static let directTryCount = 2
-    /// Anchors of a node that pays for each byte.
+    /// The number of home relays on a metered connection.
     static let meteredAnchorCount = 2
     /// The round trip that is assumed before one was measured.
     static let unknownRoundTripMicroseconds = 50_000
     /// The uplink of a node that has not measured it, in bytes per second; half if it is metered.
     static let assumedUplinkRate = 1_250_000
-    /// An uplink probe, how often it is repeated at most, and how often a record's claim changes.
+    /// The size of an uplink probe, the minimum interval between probes, and the minimum interval
+    /// between changes of the rate in the node's record.
     static let uplinkProbeByteCount = 128 * 1_024
     static let uplinkProbeInterval = Interval.minutes(10)
     static let uplinkClaimInterval = Interval.seconds(30)
-    /// Sending so much between two looks shows more than a node at rest does.
+    /// Sending this much between two samples is more than background traffic.
     static let uplinkBusyByteCount: UInt64 = 24 * 1_024
     /// The time that a step of a prompt should take on the slowest link of its chain.
     static let stepUploadTime = Interval.milliseconds(250)
-    /// For choosing a chain: what NAT traversal takes, and what a wrong choice by a stale state
-    /// costs on average. Both delay the first token, which weighs as much as so many later ones.
+    /// For choosing a chain: the cost of NAT traversal, and the average cost of a wrong choice
+    /// based on a stale state. Both delay the first token, which weighs as much as `setupStepCount`
+    /// later tokens.
     static let traversalTime = Interval.milliseconds(600)
     static let staleStateTime = Interval.milliseconds(1_500)
     static let setupStepCount = 4
-    /// From so many known states on, gossip keeps only those within two hops current. Those are
-    /// heard of within this time.
+    /// With this many known states or more, gossip keeps only those within two hops current,
+    /// refreshing them within `freshStateAge`.
     static let largeNeighbourhoodCount = 64
     static let freshStateAge = Interval.seconds(30)
-    /// For choosing a chain: the length of a response that may be longer, and how many tokens of a
-    /// prompt a node computes in the time of one generated token.
+    /// For choosing a chain: the cap on the assumed response length, and the number of prompt
+    /// tokens that a node processes in the time of one generated token.
     static let usualResponseCount = 256
     static let promptSpeedup = 8
-    /// How long a peer that could not be reached rests: at first, and at most after it failed again
-    /// and again.
+    /// The initial and maximum backoff for an unreachable peer.
     static let unreachableRest = Interval.seconds(10)
     static let unreachableRestMaximum = Interval.minutes(30)
-    /// First contacts that are asked at once, and after which time others are.
+    /// How many bootstrap peers are contacted at once, and the interval between batches.
     static let firstContactTurnCount = 16
     static let firstContactTurn = Interval.milliseconds(200)
-    /// A request whose stages have no room asks again after such a time, doubled each time up to
-    /// the second one, and up to twice as long by chance.
+    /// The backoff range of a request whose stages are at capacity. The delay doubles with each
+    /// retry, and jitter adds up to 100%.
     static let turnTimes = Interval.milliseconds(500)...Interval.seconds(2)
-    /// How long others have a request's layers to themselves, before a visitor that can runs what
-    /// they lack: by then it has heard of them.
+    /// How long a client waits to hear of holders before it loads missing layers itself.
     static let ownLayersWait = Interval.milliseconds(600)
-    /// How long a request that has begun keeps its other stages while it waits in line.
+    /// How long an opened request keeps its other stages while it is queued.
     static let lineKeepTime = Interval.seconds(2)
-    /// When the shell is told that a request waits in line.
+    /// How long a request waits before the driver is notified.
     static let lineTellTime = Interval.seconds(2)
     /// How long a leaving node waits for the acknowledgements of its last messages.
     public static let leaveTime = Interval.milliseconds(150)
-    /// After the owner came back a node begins no step any more after this time, and keeps no cache
-    /// longer than this.
+    /// Once a node stops being idle, it starts no step after `reclaimServeTime` and keeps no KV
+    /// cache after `reclaimKeepTime`.
     public static let reclaimServeTime = Interval.milliseconds(90)
     public static let reclaimKeepTime = Interval.milliseconds(1_500)
 }

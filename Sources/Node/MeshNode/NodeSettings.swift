@@ -6,46 +6,47 @@ public import Primitives
 public import Sessions
 public import Trust
 
-/// Everything a node is told at its start. Values, so that a simulated node is told the same.
+/// A node's configuration. It consists of plain values, so that simulated nodes use it too.
 public struct NodeSettings: Sendable {
     public var swarm: SwarmKey
     /// `.simulated` only in the simulator.
     public var suite: CryptoSuite
     public var puzzleBitCount: Int
     public var flags: RecordFlags
-    /// The owner's claim of where the node is; at most eight ASCII bytes.
+    /// The region that the owner claims for the node, at most eight ASCII bytes.
     public var region: String
-    /// Where peers reach this node, as its owner says: a published or forwarded port. Empty where
-    /// the node finds that out by itself.
+    /// Addresses configured by the owner, such as a published or forwarded port. If empty, the node
+    /// discovers its addresses.
     public var advertisedAddresses: [PeerAddress]
-    /// Memory lent for weights.
+    /// The memory available for weights.
     public var memoryByteCount: UInt64
-    /// Disk lent for pieces fetched from peers; what was imported by hand does not count. Nil: no
-    /// limit.
+    /// The disk quota for pieces downloaded from peers, or nil for no limit. Manually imported
+    /// models don't count.
     public var diskByteLimit: UInt64?
-    /// At most so many layers of each model; nil leaves it to the memory.
+    /// The maximum number of layers per model. If nil, only memory limits it.
     public var layerLimit: Int?
-    /// Whether a visitor runs layers itself where others can't, for its own requests alone: those
-    /// that its disk has and `memoryByteCount` holds.
+    /// Whether a client runs layers that no peer can, for its own requests only. The layers must be
+    /// on its disk and fit in `memoryByteCount`.
     public var runsOwnLayers = false
-    /// Whether the node relays packets between peers that can't reach each other, while strangers
-    /// reach it and its line is not metered.
+    /// Whether the node relays packets between peers that can't reach each other. It does so only
+    /// while it is publicly reachable and its connection is not metered.
     public var isRelay = true
-    /// Whether this identity may prompt again, so that others do well to keep what its rows left.
+    /// Whether this identity may send more prompts, so that stages should keep a prefix cache for
+    /// it.
     public var allowsPrefixCache: Bool
-    /// How long a request waits at least for a silent stage that nobody can replace: a tunnel or
-    /// a cell handover. It must end before the stages give up on an entry that is offline.
+    /// The minimum time that a request waits for a silent stage with no replacement, as in a tunnel
+    /// or a cell handover. It must expire before the stages give up on an offline entry.
     public var outagePatience = Interval.seconds(40)
     public var sessions: SessionSettings
     public var kademlia: KademliaSettings
     public var gossip: GossipSettings
     public var placement: PlacementSettings
     public var trust = TrustSettings()
-    /// Above every state sequence and request number this identity ever used: wall-clock
-    /// milliseconds at the start.
+    /// A number above every state sequence and request number that this identity has used: the
+    /// wall-clock time at startup, in milliseconds.
     public var firstSequence: UInt64
 
-    /// States of other nodes kept: an observer of a whole swarm wants more than a node does.
+    /// The maximum number of node states kept. An observer of a whole swarm needs more than a node.
     public var neighbourhoodLimit: Int {
         get { gossip.neighbourhoodLimit }
         set { gossip.neighbourhoodLimit = newValue }
@@ -57,13 +58,13 @@ public struct NodeSettings: Sendable {
         set { gossip.isObserver = newValue }
     }
 
-    /// What each buffer for rows and messages may take (`Limits.bufferByteCount`).
+    /// The size limit of each buffer for activations and messages (`Limits.bufferByteCount`).
     public var bufferByteLimit: Int {
         get { sessions.bufferByteLimit }
         set { sessions.bufferByteLimit = newValue }
     }
 
-    /// How long a node without neighbours waits for some before it chooses layers.
+    /// How long a node without neighbors waits for some before it chooses layers.
     public var lonelyWait: Interval {
         get { placement.lonelyWait }
         set { placement.lonelyWait = newValue }

@@ -7,28 +7,29 @@ public import Primitives
 internal import Sessions
 internal import Wire
 
-/// Round-trip times and uplink rates of the nodes of one choice, looked up once. Round trips are
-/// measured from here and predicted by coordinates elsewhere; rates are what records claim.
+/// A snapshot of the round-trip times and uplink rates needed to choose one chain. Round trips from
+/// this node are measured, and others are predicted from coordinates. Rates are the claims in the
+/// nodes' records.
 struct LinkTable {
     private let own: NodeID
     private var peers = OrderedTable<NodeID, Peer>()
-    /// Between nodes whose distance nothing predicts.
+    /// The round-trip time assumed when there is neither a measurement nor a prediction.
     private let unknownRoundTrip: Int
 
     private struct Peer {
-        /// From this node, where there is a session.
+        /// The round-trip time from this node, if there is a session.
         var measuredRoundTrip: Int?
         var coordinate: Coordinate?
         var uplinkRate: Int?
         var isMetered = false
         var reach: Reach?
-        /// The time that is likely to pass before it can accept an offer.
+        /// The expected delay before the peer can accept an offer.
         var setupTime = Interval.zero
     }
 
     init(_ node: borrowing Node, to ids: [NodeID], at now: Instant) {
         own = node.id
-        // On the internet, a node that looks near for want of a measurement is usually far.
+        // On the internet, an unmeasured node is usually far away.
         unknownRoundTrip =
             NodeSettings.unknownRoundTripMicroseconds * (node.sessions.hasMetStrangers ? 4 : 1)
         for id in ids where id != own {
@@ -44,7 +45,7 @@ struct LinkTable {
             reach: node.record.reach)
     }
 
-    /// Microseconds between two nodes; nil stands for this one.
+    /// The round-trip time between two nodes in microseconds. Nil stands for this node.
     func roundTrip(_ one: NodeID?, _ other: NodeID?) -> Int {
         let (first, second) = (one ?? own, other ?? own)
         if first == second { return 0 }
@@ -93,7 +94,7 @@ struct LinkTable {
             transferMicroseconds: { sender, receiver in
                 guard let rate = rate(from: sender, to: receiver) else { return 0 }
                 let row = Int(Interval.sending(request.rowByteCount, at: rate.0).microseconds)
-                // Of a prompt, only the last row returns to the entry.
+                // Only the last row of a prompt returns to the entry.
                 return receiver == nil && !request.returnsPrompt ? row : load.withPromptShare(row)
             },
             positionCount: 1 + (load.withPromptShare(1) - 1) / NodeSettings.promptSpeedup,
@@ -101,7 +102,7 @@ struct LinkTable {
     }
 }
 
-/// What links mean for this node's own requests.
+/// Link estimates for this node's own requests.
 extension Node {
     /// An estimate of how long it takes to get a peer's answer to an offer, beyond a round trip.
     ///

@@ -1,9 +1,10 @@
 internal import Primitives
 
-/// A request's wait for stages that have gone silent.
+/// Tracks a request's wait for stages that have gone silent.
 ///
-/// A replacement has to be sent all activations so far, which takes as long as the prompt did. So
-/// nothing is replaced while this node hears from nobody at all: its own link is probably down.
+/// A replacement needs all activations so far, which takes as long as the prompt did. Nothing is
+/// therefore replaced while this node hears from no peer at all, since its own link is probably
+/// down.
 struct Outage: Sendable {
     /// The request does not fail before this moment while a stage is silent.
     private(set) var until = Instant.origin
@@ -16,11 +17,11 @@ struct Outage: Sendable {
         if until == .origin { until = now + patience }
     }
 
-    /// Whether replacing stages has to wait for this node's own link.
+    /// Returns whether failover must wait for this node's own link.
     ///
     /// - Parameters:
-    ///   - silentSince: when the first stage that is still silent was asked.
-    ///   - heardAt: when the last packet of any peer arrived.
+    ///   - silentSince: When the first stage that is still silent was probed.
+    ///   - heardAt: When the last packet from any peer arrived.
     mutating func assess(silentSince: Instant?, heardAt: Instant, at now: Instant) -> Bool {
         guard let silentSince else {
             offlineSince = nil
