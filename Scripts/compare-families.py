@@ -8,7 +8,8 @@ PYTHON is an interpreter with the package xllamacpp, in which llama.cpp runs. Th
 to the folder once, 13 GB in all; with --write nothing else is done. Mixtures of experts have fewer
 layers than the real model, and as much fewer tokens in their vocabulary, so that every part keeps its
 share of the time. Each program takes the best of a few runs, and the best of all rounds. Prints a row
-of docs/performance.md for each model: our tokens per second divided by llama.cpp's, then both.
+of docs/internals/benchmarks.md for each model: our tokens per second divided by llama.cpp's, then
+both.
 """
 import argparse
 import json

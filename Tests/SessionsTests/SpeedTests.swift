@@ -6,8 +6,8 @@ import TestFigures
 import TestNetwork
 import Testing
 
-/// Benchmarks for docs/performance.md, meaningful only in release builds. `BORED_SPEED_MEBIBYTES`
-/// sets the amount transferred (16 by default).
+/// Benchmarks for docs/internals/benchmarks.md, meaningful only in release builds.
+/// `BORED_SPEED_MEBIBYTES` sets the amount transferred (16 by default).
 @Suite(.serialized)
 struct SpeedTests {
     /// Two cores in one process, connected directly and running in real time.

@@ -92,7 +92,7 @@ enum DemoCommand: Command {
         let store = ModelStore(in: directory)
         try EmbeddedModel.add(to: store, keys: try directory.keys())
         guard let stored = store.models(matching: EmbeddedModel.name).first else {
-            throw CommandError("The embedded model is not in the store.")
+            throw CommandError("The built-in model is not in the store.")
         }
         let model = try TextModel(stored.manifest, store: store)
         let prompt = try model.promptIDs(for: client.operands[0], isRaw: false)

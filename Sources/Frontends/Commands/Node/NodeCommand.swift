@@ -36,7 +36,7 @@ enum NodeCommand: Command {
             .peers, .swarm, .data,
             .init(
                 "model", .list("NAME"),
-                "model to serve, by name or digest (default: the embedded model)"),
+                "model to serve, by name or digest (default: the built-in model)"),
             .init(
                 "memory", .value("SIZE"),
                 "memory for weights (default: half of RAM)"),

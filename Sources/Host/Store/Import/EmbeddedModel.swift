@@ -24,7 +24,7 @@ public enum EmbeddedModel {
     /// An empty owner for the region, whose static bytes never need to be freed.
     private final class Owner: Sendable {}
 
-    /// Imports the embedded model unless the store has it. Replaces the embedded model of another
+    /// Imports the built-in model unless the store has it. Replaces the embedded model of another
     /// version of the program, but never a model of the same name that the user imported.
     ///
     /// If several commands start at once, one imports it and the others wait. All of them wait
@@ -74,7 +74,7 @@ public enum EmbeddedModel {
     /// Parses the embedded GGUF file.
     public static func checkpoint() throws(DataError) -> Checkpoint {
         do { return try GGUF.open(NamedRegion(name: "\(name).gguf", region: region)) } catch {
-            throw DataError("Cannot read the embedded model. \(error)")
+            throw DataError("Cannot read the built-in model. \(error)")
         }
     }
 }
