@@ -4,6 +4,8 @@ SWIFT ?= swift
 MODE = -c release --explicit-target-dependency-import-check error
 BIN = $(shell $(SWIFT) build -c release --show-bin-path)
 SOURCES = Package.swift Sources Tests
+# What `bored --version` shows.
+export BORED_COMMIT := $(shell git describe --always --dirty --exclude '*' 2> /dev/null)
 
 .PHONY: help deps build build-tests test check demo program install install-files install-services
 .PHONY: uninstall python package bench fuzz lint format tidy docs containers ci clean

@@ -55,6 +55,8 @@ func tests(_ name: String, _ imports: [Target.Dependency]) -> Target {
         name: name + "Tests", dependencies: imports + ["TestFigures"], swiftSettings: settings)
 }
 
+let commit = Context.environment["BORED_COMMIT"] ?? ""
+
 let package = Package(
     name: "BoredMesh",
     products: [
@@ -174,7 +176,7 @@ let package = Package(
             ]),
 
         // MARK: Programs
-        program("bored", ["Commands"]),
+        program("bored", ["Commands", "CCommit"]),
         program(
             "bored-bench",
             [
@@ -190,6 +192,8 @@ let package = Package(
             "CKernels", settings: [.unsafeFlags(["-O3"], .when(configuration: .debug))],
             links: ["m"]),
         cModule("CModel"),
+        // Only the executable imports this, so a new commit rebuilds nothing else.
+        cModule("CCommit", settings: [.define("BORED_COMMIT", to: "\"\(commit)\"")]),
         cModule("CLinux", settings: [.define("_GNU_SOURCE")]),
         cModule("CMulticast", ["CLinux"], settings: [.define("_GNU_SOURCE")]),
         // Port mapping with NAT-PMP and UPnP.
@@ -278,7 +282,8 @@ let package = Package(
 // otherwise build and link the tests of every module.
 if let module = Context.environment["BORED_CHECK_MODULE"] {
     var kept: Set<String> = []
-    var pending = [module + "Tests"]
+    // The tests of Commands run the program.
+    var pending = [module + "Tests"] + (module == "Commands" ? ["bored"] : [])
     while let name = pending.popLast() {
         guard kept.insert(name).inserted else { continue }
         let target = package.targets.first { $0.name == name }
@@ -286,8 +291,6 @@ if let module = Context.environment["BORED_CHECK_MODULE"] {
             pending.append(dependency)
         }
     }
-    // These tests run the program.
-    if kept.contains("Commands") { kept.insert("bored") }
     package.targets.removeAll { !kept.contains($0.name) }
     package.products.removeAll { !kept.contains($0.name) }
 }

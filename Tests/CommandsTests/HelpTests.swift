@@ -4,6 +4,16 @@ import Testing
 
 /// Checks that the man pages and completions cover every command specification.
 struct HelpTests {
+    @Test(
+        .built("bored"),
+        .enabled(if: unsafe getenv("BORED_COMMIT")?.pointee ?? 0 != 0, "needs make and Git"))
+    func `the version names the commit that make built`() throws {
+        // The environment does not change while tests run.
+        let commit = unsafe getenv("BORED_COMMIT").map { unsafe String(cString: $0) } ?? ""
+        let output = try ProcessMesh(named: "version").run(["--version"]).output
+        #expect(output.hasPrefix("bored ") && output.hasSuffix(" (\(commit))\n"), "\(output)")
+    }
+
     @Test func `the manual page names every command and every option`() {
         let page = Manual.page(of: Program.specifications).replacing("\\-", with: "-")
         let sections = page.split(separator: "\n.S")

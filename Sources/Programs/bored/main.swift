@@ -1,4 +1,6 @@
+import CCommit
 import Commands
 import Glibc
 
-exit(Program.run())
+// The string is a C literal.
+exit(Program.run(commit: unsafe String(cString: bored_commit())))

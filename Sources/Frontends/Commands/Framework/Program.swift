@@ -46,7 +46,9 @@ public enum Program {
         "BoredMesh: peer-to-peer LLM inference on idle computers."
 
     /// Runs the command given by the process's arguments and returns the exit code.
-    public static func run() -> Int32 {
+    ///
+    /// - Parameter commit: the Git commit that `--version` shows; empty if it is unknown.
+    public static func run(commit: String) -> Int32 {
         Console.fillClosedDescriptors()
         for index in 1..<max(1, Int(CommandLine.argc)) {
             // The arguments are null-terminated and live as long as the process.
@@ -58,14 +60,14 @@ public enum Program {
                 return UsageError.exitCode
             }
         }
-        return run(Array(CommandLine.arguments.dropFirst()))
+        return run(Array(CommandLine.arguments.dropFirst()), commit: commit)
     }
 
     /// Runs one command and returns the exit code.
-    public static func run(_ arguments: [String]) -> Int32 {
+    public static func run(_ arguments: [String], commit: String = "") -> Int32 {
         defer { Console.flush() }
         do {
-            let code = try dispatch(arguments)
+            let code = try dispatch(arguments, commit: commit)
             Console.flush()
             if let reason = Console.failure {
                 throw CommandError("Cannot write the output: \(reason).")
@@ -83,18 +85,18 @@ public enum Program {
         }
     }
 
-    private static func dispatch(_ arguments: [String]) throws -> Int32 {
+    private static func dispatch(_ arguments: [String], commit: String) throws -> Int32 {
         guard let first = arguments.first, first != "--help", first != "-h" else {
             Console.out(Help.overview(specifications, about: about))
             return 0
         }
         if first == "--version" {
-            Console.line("bored \(version)")
+            Console.line("bored \(version)" + (commit.isEmpty ? "" : " (\(commit))"))
             return 0
         }
         // `bored help prompt` is `bored prompt --help`.
         if first == "help", arguments.count > 1, !arguments[1].hasPrefix("-") {
-            return try dispatch(arguments.dropFirst() + ["--help"])
+            return try dispatch(arguments.dropFirst() + ["--help"], commit: commit)
         }
         // Some command names have two words, such as `model import`.
         let group = specifications.filter { $0.name.hasPrefix(first + " ") }
