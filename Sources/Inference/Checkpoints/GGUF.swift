@@ -347,7 +347,7 @@ extension GGUFReader {
         }
         return TensorEntry(
             name: name, shape: shape, type: type,
-            unknownType: type == .unknown ? "GGML type \(number)" : nil, fileIndex: fileIndex,
+            unknownType: type == .unknown ? "GGML's number \(number)" : nil, fileIndex: fileIndex,
             byteRange: start..<start + byteCount)
     }
 }
