@@ -30,7 +30,9 @@ build-tests: deps
 	$(SWIFT) build $(MODE) --build-tests
 
 test: build-tests
-	$(SWIFT) test -c release --skip-build --disable-xctest --quiet
+	$(SWIFT) test -c release --skip-build --disable-xctest --quiet \
+		--event-stream-version 0 --event-stream-output-path .build/test-events.jsonl
+	@! command -v python3 > /dev/null || Scripts/list-skips.py .build/test-events.jsonl
 
 # Each module has its own build directory, so switching between them rebuilds nothing.
 check: deps

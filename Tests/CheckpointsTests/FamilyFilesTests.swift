@@ -3,7 +3,7 @@ import Testing
 
 /// Tests that safetensors directories read the same as the GGUF files that llama.cpp converts them
 /// to.
-@Suite(.enabled(if: ReferenceData.isPresent))
+@Suite(.enabled(if: ReferenceData.isPresent, "needs the models of BORED_REFERENCE"))
 struct FamilyFilesTests {
     static let models = [
         "glm4moe", "minimax2", "qwen35", "qwen35moe", "gptoss", "glmflash", "deepseek3", "gemma4",

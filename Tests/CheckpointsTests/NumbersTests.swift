@@ -17,7 +17,9 @@ struct NumbersTests {
         return try builder.open()
     }
 
-    @Test(.enabled(if: ReferenceData.isPresent), arguments: ["F16", "BF16", "Q8_0"])
+    @Test(
+        .enabled(if: ReferenceData.isPresent, "needs the models of BORED_REFERENCE"),
+        arguments: ["F16", "BF16", "Q8_0"])
     func `blocks widen to the values of gguf-py`(name: String) throws {
         let reference = try ReferenceData.json("reference/quant-blocks.json")
         let all = try #require(reference["vectors"]?.array)
@@ -115,7 +117,7 @@ struct NumbersTests {
         #expect(Region([]).bytes.isEmpty)
     }
 
-    @Test(.enabled(if: ReferenceData.isPresent))
+    @Test(.enabled(if: ReferenceData.isPresent, "needs the models of BORED_REFERENCE"))
     func `every reference GGUF of readable types is read whole`() throws {
         let root = try #require(ReferenceData.root)
         let paths = FileManager.default.enumerator(atPath: root)?.allObjects as? [String] ?? []

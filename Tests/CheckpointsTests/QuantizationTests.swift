@@ -5,7 +5,8 @@ import ModelFiles
 import Testing
 
 /// Compares blocks from ggml's own quantizer with the values that gguf-py decodes.
-@Suite(.enabled(if: ReferenceData.isPresent)) struct `a quantised tensor` {
+@Suite(.enabled(if: ReferenceData.isPresent, "needs the models of BORED_REFERENCE"))
+struct `a quantised tensor` {
     private struct Vector {
         var type: ElementType
         var number: UInt32

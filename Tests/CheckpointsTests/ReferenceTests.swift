@@ -2,7 +2,7 @@ import Checkpoints
 import Testing
 
 /// Tests the checkpoint readers on the reference models.
-@Suite(.enabled(if: ReferenceData.isPresent))
+@Suite(.enabled(if: ReferenceData.isPresent, "needs the models of BORED_REFERENCE"))
 struct ReferenceTests {
     @Test(arguments: ["random/rand-llama", "random/rand-llama-k", "stories260K"])
     func `GGUF and safetensors of one model hold the same numbers`(path: String) throws {

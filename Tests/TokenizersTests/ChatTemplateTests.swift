@@ -100,7 +100,7 @@ struct ChatTemplateTests {
     }
 
     @Test(
-        .enabled(if: ReferenceData.isPresent),
+        .enabled(if: ReferenceData.isPresent, "needs the models of BORED_REFERENCE"),
         arguments: ["rand-llama", "rand-qwen2", "rand-qwen3"])
     func `rendered chats have the reference's text and ids`(name: String) throws {
         let reference = try ReferenceData.json("reference/\(name).json")

@@ -79,7 +79,7 @@ struct CodingTests {
         }
     }
 
-    @Test(.enabled(if: ReferenceData.isPresent))
+    @Test(.enabled(if: ReferenceData.isPresent, "needs the models of BORED_REFERENCE"))
     func `real tokenizers survive encoding`() throws {
         for (_, path) in ReferenceTests.vocabularies {
             let model = try ReferenceTests.tokenizer(path).model

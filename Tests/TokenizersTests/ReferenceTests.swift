@@ -5,7 +5,7 @@ import TestFigures
 import Testing
 import Tokenizers
 
-@Suite(.enabled(if: ReferenceData.isPresent))
+@Suite(.enabled(if: ReferenceData.isPresent, "needs the models of BORED_REFERENCE"))
 struct ReferenceTests {
     static let vocabularies = [
         ("stories260K", "stories260K/stories260K-F32.gguf"),

@@ -19,7 +19,9 @@ private struct MTPVectors: Decodable {
 }
 
 @Suite struct `the MTP layer of a model` {
-    @Test(.enabled(if: Reference.isPresent), arguments: ["hf", "rand-qwen35moe-F16.gguf"])
+    @Test(
+        .enabled(if: Reference.isPresent, "needs the models of BORED_REFERENCE"),
+        arguments: ["hf", "rand-qwen35moe-F16.gguf"])
     func `drafts what the reference drafts`(file: String) throws {
         let vectors = try Vectors.load(MTPVectors.self, "mtp.json")
         let builder = try PieceBuilder(try Reference.checkpoint("random/rand-qwen35moe/" + file))

@@ -49,7 +49,9 @@ private struct MadeReference: Decodable {
     var cases: [Case]
 }
 
-@Suite(.enabled(if: !MadeModels.names.isEmpty)) struct `a model of any architecture` {
+@Suite(
+    .enabled(if: !MadeModels.names.isEmpty, "needs BORED_MADE_MODELS: Scripts/reference_models.py"))
+struct `a model of any architecture` {
     @Test(arguments: MadeModels.names) func `computes what transformers computes`(path: String)
         throws
     {

@@ -99,7 +99,8 @@ import Transformers
     }
 }
 
-@Suite(.enabled(if: Reference.isPresent)) struct `a reference file's shape` {
+@Suite(.enabled(if: Reference.isPresent, "needs the models of BORED_REFERENCE"))
+struct `a reference file's shape` {
     @Test(arguments: ["random/rand-llama", "random/rand-llama-k", "stories260K"])
     func `is the same from GGUF and from safetensors`(path: String) throws {
         let name = path.split(separator: "/").last ?? ""
@@ -123,7 +124,8 @@ import Transformers
     }
 }
 
-@Suite(.enabled(if: Reference.isPresent)) struct `pieces built from a checkpoint` {
+@Suite(.enabled(if: Reference.isPresent, "needs the models of BORED_REFERENCE"))
+struct `pieces built from a checkpoint` {
     private func pieces(_ path: String) throws -> [[UInt8]] {
         let builder = try PieceBuilder(
             try Reference.checkpoint(path), tokenizerBytes: [1, 2, 3])

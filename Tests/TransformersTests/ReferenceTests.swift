@@ -104,7 +104,8 @@ private let recentFiles = [
     }
 }
 
-@Suite(.enabled(if: Reference.isPresent)) struct `a checkpoint of the reference kit` {
+@Suite(.enabled(if: Reference.isPresent, "needs the models of BORED_REFERENCE"))
+struct `a checkpoint of the reference kit` {
     @Test(arguments: files) func `continues prompts as the reference does`(file: ReferenceFile)
         throws
     {
