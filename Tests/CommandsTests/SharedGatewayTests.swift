@@ -107,6 +107,6 @@ import Testing
     func `a key that no client can send is refused at the start`(key: String) throws {
         let mesh = try ProcessMesh(named: "key")
         let run = try mesh.run(["serve", "--key", key, "--data", mesh.clientData])
-        #expect(run.code == 64 && run.output.contains("--key has a blank or a letter"))
+        #expect(run.code == 64 && run.output.contains("--key contains a space or a character"))
     }
 }
