@@ -16,6 +16,11 @@ public struct PackedRow: Hashable, Sendable {
 
     public let bytes: [UInt8]
 
+    public func hash(into hasher: inout Hasher) {
+        // The buffer is only read during the call. An array would hash one byte at a time.
+        unsafe bytes.withUnsafeBytes { unsafe hasher.combine(bytes: $0) }
+    }
+
     // MARK: packing
 
     /// Packs a row that was rounded to `format`. Any other row is packed as far as it fits exactly.
