@@ -43,9 +43,13 @@ import Testing
         }
     }
 
-    @Test func `a page that is slow to answer is waited for in silence`() throws {
+    /// Both delays are far from the command's timeout of 5 s, so a busy machine changes no outcome.
+    @Test(arguments: [(1, 0), (60, 1)] as [(UInt32, CInt)])
+    func `a page that is slow to answer is waited for in silence`(seconds: UInt32, exitCode: CInt)
+        throws
+    {
         let server = try TestServer { _ in
-            sleep(4)
+            sleep(seconds)
             return .init(#"{"status":"ok"}"#)
         }
         let address = String(server.address.dropFirst("http://".count))
@@ -54,7 +58,7 @@ import Testing
             arguments: ["BROWSER=true", BuiltProgram("bored").path, "page", "--listen", address],
             log: "/dev/null")
         #expect(try #require(restingShares(of: ["page": page.processID])["page"]) < 0.02)
-        #expect(page.wait() == 0)
+        #expect(page.wait() == exitCode << 8)
     }
 
     /// The fraction of a core that each process uses while idle. Takes the lowest of several
