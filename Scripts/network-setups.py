@@ -433,11 +433,15 @@ def udp_blocked(lab: Lab) -> None:
     lab.nft("anna-router", "insert rule inet router forward meta l4proto udp drop")
     node = start_half(lab, "anna")
     wait_for("the node to give up", lambda: " silent " in node.log)
-    done = lab.run("anna", "doctor", "--data", lab.data("anna"), "--json")
-    findings = json.loads(done.stdout)["findings"]
-    finding = next(one for one in findings if one["subject"] == "other nodes")
-    if finding["outcome"] != "fault" or "UDP" not in finding["remedy"]:
-        raise Failure(f"doctor says: {finding['sentence']} {finding['remedy']}")
+
+    def doctor_blames_udp() -> bool:
+        done = lab.run("anna", "doctor", "--data", lab.data("anna"), "--json")
+        findings = json.loads(done.stdout)["findings"]
+        finding = next(one for one in findings if one["subject"] == "other nodes")
+        return finding["outcome"] == "fault" and "UDP" in finding["remedy"]
+
+    # Doctor reads a snapshot of the node's state, which lags a moment behind the log.
+    wait_for("doctor to name blocked UDP", doctor_blames_udp)
 
 
 # MARK: LANs and hosts
