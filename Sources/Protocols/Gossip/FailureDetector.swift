@@ -5,12 +5,12 @@ internal import Wire
 /// Detects dead links with SWIM's direct and indirect probes (Das 2002, section 3.1) and
 /// Lifeguard's local health (Dadgar 2018). Suspicions are never gossiped.
 struct FailureDetector: Sendable {
-    /// The probing state of one link.
+    /// The phase of SWIM failure detection for one gossip neighbor, from idle to suspect.
     private enum Stage {
         case idle
         case waiting(number: UInt32, sentAt: Instant, until: Instant)
-        /// The direct probe timed out. Helpers are probing the peer, and send a nack if they fail
-        /// too.
+        /// A direct liveness probe of a peer timed out. Other neighbors are now probing that peer
+        /// for this node, and each sends a nack if it fails too.
         case indirect(number: UInt32, until: Instant, helperCount: Int, unreachedCount: Int)
         case suspect(number: UInt32, until: Instant)
 
@@ -23,17 +23,17 @@ struct FailureDetector: Sendable {
         }
     }
 
-    /// The liveness and timing state of one link.
+    /// The failure detector's liveness and timing state for one gossip neighbor.
     private struct Link {
         var heardAt: Instant
         var nextProbeAt = Instant.origin
         var stage = Stage.idle
-        /// Consecutive rounds in which only indirect probes reached the peer.
+        /// Consecutive rounds of liveness probes in which a neighbor answered only indirect probes.
         var indirectRoundCount = 0
         var roundTrip = RoundTripEstimator()
     }
 
-    /// A probe sent on behalf of another node.
+    /// A pending SWIM indirect probe, which this node sent on behalf of another node.
     private struct Relay {
         let asker: NodeID
         let askerNumber: UInt32
@@ -41,14 +41,17 @@ struct FailureDetector: Sendable {
         let until: Instant
     }
 
-    /// The result of checking a link's probe timeout.
+    /// The result of checking a neighbor's liveness probe for a timeout: nothing to do, a missed
+    /// probe, or a lost neighbor.
     enum Timeout { case none, missed, lost }
 
-    /// The result of an indirect probe, as derived from a helper's reply.
+    /// The result of a SWIM indirect probe, derived from the reply of the neighbor that sent it on
+    /// this node's behalf.
     enum IndirectResult {
         case none
-        /// A helper reached the peer although this node could not. After too many such rounds the
-        /// link is one-sided and should be dropped.
+        /// An indirect probe through another node reached a neighbor that this node could not reach
+        /// directly. After too many such rounds, the gossip link counts as one-sided and should be
+        /// dropped.
         case reached(NodeID, isOneSided: Bool)
     }
 
@@ -66,7 +69,7 @@ struct FailureDetector: Sendable {
 
     mutating func unwatch(_ peer: NodeID) { links.remove(peer) }
 
-    /// A link's smoothed round-trip time; nil before the first sample.
+    /// The smoothed round-trip time to a gossip neighbor; nil before the first sample.
     func roundTrip(to peer: NodeID) -> Interval? {
         guard let estimator = links[peer]?.roundTrip, estimator.isMeasured else { return nil }
         return estimator.smoothed
@@ -100,10 +103,11 @@ struct FailureDetector: Sendable {
         return earliest
     }
 
-    /// The factor by which local health currently stretches timeouts.
+    /// The factor by which the failure detector stretches its timeouts when this node itself seems
+    /// unhealthy (Lifeguard's local health).
     var patience: Int { health + 1 }
 
-    /// Schedules the link's next probe no later than `latest`.
+    /// Schedules the next liveness probe of a gossip neighbor no later than `latest`.
     mutating func hurry(_ peer: NodeID, until latest: Instant) {
         links.update(peer) { $0.nextProbeAt = min($0.nextProbeAt, latest) }
     }
@@ -112,8 +116,8 @@ struct FailureDetector: Sendable {
         links[peer].map { $0.nextProbeAt <= now } ?? false
     }
 
-    /// Starts a probe and returns its number. The two endpoints take turns, `interval` apart, so
-    /// the next probe is the peer's.
+    /// Starts a liveness probe of a gossip neighbor and returns the probe's number. The two nodes
+    /// take turns, `interval` apart, so the next probe is the neighbor's.
     mutating func beginProbe(
         of peer: NodeID, interval: Interval, at now: Instant, _ context: inout GossipContext
     ) -> UInt32 {
@@ -129,7 +133,8 @@ struct FailureDetector: Sendable {
         return number
     }
 
-    /// Records a probe from the peer, which makes it this node's turn.
+    /// Records a liveness probe from a gossip neighbor. The two nodes take turns, so this schedules
+    /// this node's next probe.
     mutating func probed(
         by peer: NodeID, interval: Interval, at now: Instant, _ context: inout GossipContext
     ) {
@@ -137,7 +142,8 @@ struct FailureDetector: Sendable {
         links.update(peer) { $0.nextProbeAt = next }
     }
 
-    /// The smoothed round trip plus four deviations, clamped, and scaled by local health.
+    /// The timeout of a liveness probe: the smoothed round-trip time plus four deviations, clamped,
+    /// and scaled by Lifeguard's local health multiplier.
     private func timeout(of peer: NodeID, _ settings: GossipSettings) -> Interval {
         var timeout = settings.probeTimeoutMinimum
         if let roundTrip = links[peer]?.roundTrip, roundTrip.isMeasured {
@@ -146,8 +152,8 @@ struct FailureDetector: Sendable {
         return min(timeout, settings.probeTimeoutMaximum) * (health + 1)
     }
 
-    /// Escalates a link whose timeout has expired: from direct probe to indirect probes to
-    /// suspicion.
+    /// Escalates SWIM failure detection for a neighbor whose timeout has expired: from a direct
+    /// probe to indirect probes to suspicion.
     mutating func checkTimeout(
         of peer: NodeID, at now: Instant, _ context: inout GossipContext,
         into outgoing: inout MessageQueue
@@ -255,9 +261,9 @@ struct FailureDetector: Sendable {
 
     // MARK: probes for others
 
-    /// Probes `target` on behalf of a peer that cannot reach it.
+    /// Sends a SWIM indirect probe to `target` on behalf of a peer that cannot reach it.
     ///
-    /// - Parameter isKnown: Whether this node has the target's record, without which it cannot
+    /// - Parameter isKnown: Whether this node has the target's node record, without which it cannot
     ///   dial.
     mutating func relayProbe(
         of target: NodeID, isKnown: Bool, number: UInt32, for peer: NodeID, until: Instant,
@@ -274,8 +280,8 @@ struct FailureDetector: Sendable {
         context.send(probe, to: target, into: &outgoing)
     }
 
-    /// Sends nacks for indirect probes that timed out. Returns each silent target with its
-    /// requester.
+    /// Sends a nack for each SWIM indirect probe that this node ran for a peer and that timed out.
+    /// Returns each silent target with the peer that asked.
     mutating func expireRelays(
         at now: Instant, _ context: inout GossipContext, into outgoing: inout MessageQueue
     ) -> [(silent: NodeID, asker: NodeID)] {
@@ -290,7 +296,8 @@ struct FailureDetector: Sendable {
         return silent
     }
 
-    /// Asks a link to probe an unresponsive peer, so that the link observes the failure for itself.
+    /// Asks a gossip neighbor to probe an unresponsive peer, so that the neighbor observes the
+    /// failure for itself.
     mutating func tell(
         _ link: NodeID, ofSilence peer: NodeID, _ context: inout GossipContext,
         into outgoing: inout MessageQueue
@@ -301,7 +308,8 @@ struct FailureDetector: Sendable {
 
     // MARK: health
 
-    /// Discards pending probes after this node was stalled, since their timeouts mean nothing.
+    /// Discards pending liveness probes after this process was stalled, since their timeouts then
+    /// say nothing about the peers.
     mutating func restart(at now: Instant, _ settings: GossipSettings) {
         worsenHealth(settings)
         for index in links.keys.indices {

@@ -18,20 +18,23 @@ public struct GossipCore: ~Copyable, MessageCore {
     var view = MembershipView()
     var detector: FailureDetector
     var states: StateTable
-    /// The message rate limiter of each peer.
+    /// A rate limiter for each peer's incoming gossip messages.
     private var messageBuckets = OrderedTable<NodeID, TokenBucket>()
-    /// The rate limiter for forwarding joins.
+    /// Limits how often this node forwards a new node's join request to its gossip neighbors.
     var joinBucket = TokenBucket(
         burst: Limits.gossipJoinBurst,
         each: .nanoseconds(1_000_000_000 / Limits.gossipJoinsPerSecond), at: .origin)
     private var expireAt = Instant.origin
-    /// When the neighborhood last changed. Probes become less frequent as this recedes.
+    /// When the gossip neighborhood last changed. The longer ago that was, the less often liveness
+    /// probes are sent.
     private var stirredAt = Instant.origin
     private var hasLeft = false
     private var hasFired = false
 
-    /// - Parameter initialSequence: Greater than any sequence number that this identity has signed.
-    ///   The shell passes wall-clock milliseconds.
+    /// Creates the gossip state machine of a node, with no peers yet.
+    ///
+    /// - Parameter initialSequence: The first sequence number of the node's signed state. It must
+    ///   exceed any that this identity has signed, so the driver passes wall-clock milliseconds.
     public init(
         keys: NodeKeys, record: NodeRecord, settings: GossipSettings = GossipSettings(),
         puzzleBitCount: Int, initialSequence: UInt64, seed: UInt64
@@ -52,21 +55,22 @@ public struct GossipCore: ~Copyable, MessageCore {
     // MARK: queries
 
     public var id: NodeID { context.id }
-    /// The settings in effect, which are adapted while the record has the metered flag.
+    /// The gossip settings in effect, with fewer links and longer intervals while this node is on a
+    /// metered connection.
     public var settings: GossipSettings { context.settings }
     public var counters: GossipCounters { context.counters }
-    /// The states of other nodes, by ID. This node's own state is never included.
+    /// The states of other nodes, learned by gossip, by node ID. This node's own is never included.
     public var known: OrderedTable<NodeID, KnownState> { states.known }
-    /// This node's state as last signed.
+    /// The state that this node announces by gossip (presence, layers, load), as last signed.
     public var ownState: NodeState { states.ownState }
-    /// This node's signed state, for use in replies outside gossip.
+    /// This node's signed gossip state (presence, layers, load), for replies in other protocols.
     public var signedState: SignedState { context.signedState }
-    /// The active view: the peers with which this node has links.
+    /// HyParView's active view: the peers with which this node gossips directly.
     public var activePeers: [NodeID] { view.links.keys }
-    /// The passive view: the peers kept in reserve.
+    /// HyParView's passive view: the peers kept in reserve to replace lost gossip neighbors.
     public var passivePeers: [NodeID] { view.reservePeers }
 
-    /// The newest known record of a peer.
+    /// The newest node record (keys, addresses and flags) that gossip has seen for a peer.
     public func record(of peer: NodeID) -> NodeRecord? {
         guard let told = states.known[peer]?.signed.record else { return context.records[peer] }
         guard let kept = context.records[peer], kept.sequence > told.sequence else { return told }
@@ -77,7 +81,7 @@ public struct GossipCore: ~Copyable, MessageCore {
 
     // MARK: calls from the node
 
-    /// Updates this node's record after its addresses or flags changed.
+    /// Replaces the node record that this node gossips, after its addresses or flags changed.
     public mutating func update(
         record: NodeRecord, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -87,12 +91,12 @@ public struct GossipCore: ~Copyable, MessageCore {
         if !hasLeft { states.ownChanged(at: now, &context, into: &outgoing) }
     }
 
-    /// Retries silent peers immediately after this machine's network changed.
+    /// Retries unreachable gossip peers immediately after this machine's network changed.
     public mutating func networkChanged(at now: Instant) { view.tryAllAgain(at: now) }
 
-    /// Publishes this node's state; the ID, sequence number and coordinate are filled in here. An
-    /// unchanged state is not sent. Up to `pushBurst` changes are sent immediately, and after that
-    /// the latest one every `pushInterval`.
+    /// Publishes this node's state by gossip, filling in its ID, sequence number and network
+    /// coordinate. An unchanged state is not sent. Up to `pushBurst` changes are sent immediately,
+    /// and after that the latest one every `pushInterval`.
     public mutating func setState(
         _ state: NodeState, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -101,8 +105,8 @@ public struct GossipCore: ~Copyable, MessageCore {
         states.ownChanged(at: now, &context, into: &outgoing)
     }
 
-    /// Joins the swarm through a bootstrap peer. Call it once per peer, in any order. Requests a
-    /// link while more are needed, and otherwise adds the peer to the passive view.
+    /// Joins the swarm through a bootstrap peer. Call it once per peer, in any order. Asks the peer
+    /// to become a gossip neighbor while more are needed, and otherwise keeps it in reserve.
     public mutating func join(
         through peer: NodeRecord, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -111,7 +115,8 @@ public struct GossipCore: ~Copyable, MessageCore {
         view.join(through: peer.id, at: now, &context, into: &outgoing)
     }
 
-    /// Handles a newly established session.
+    /// Tells gossip that a transport session with a peer was established, which makes the peer a
+    /// candidate neighbor.
     public mutating func peerEstablished(
         _ record: NodeRecord, address: PeerAddress, at now: Instant,
         into outgoing: inout MessageQueue
@@ -121,8 +126,8 @@ public struct GossipCore: ~Copyable, MessageCore {
         view.connected(to: record.id, &context)
     }
 
-    /// Handles a closed session. The link is dropped, but the peer's state stays as long as any
-    /// node hears from it.
+    /// Tells gossip that the transport session with a peer closed. The peer stops being a neighbor,
+    /// but its state is kept as long as any node hears from it.
     public mutating func peerClosed(
         _ peer: NodeID, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -138,7 +143,8 @@ public struct GossipCore: ~Copyable, MessageCore {
         tell(ofSilence: peer, heardFrom: peer, into: &outgoing)
     }
 
-    /// Handles a failure to establish a session with a peer.
+    /// Tells gossip that dialing a peer failed, so that it drops any link to the peer and backs
+    /// off.
     public mutating func peerUnreachable(
         _ peer: NodeID, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -148,14 +154,15 @@ public struct GossipCore: ~Copyable, MessageCore {
         view.countFailure(of: peer)
     }
 
-    /// Records the session layer's smoothed round-trip time to a peer.
+    /// Records the transport's smoothed round-trip time to a peer, for gossip's probe timeouts and
+    /// network coordinates.
     public mutating func measured(roundTrip: Interval, to peer: NodeID, at now: Instant) {
         detector.measured(roundTrip, to: peer)
         states.measured(roundTrip, to: peer)
     }
 
-    /// Requests every state that a peer knows, without joining its view. The reply arrives as
-    /// `stateChanged` events followed by `statesAnswered`.
+    /// Requests every node state that a peer knows, without becoming its gossip neighbor. The reply
+    /// arrives as `stateChanged` events followed by `statesAnswered`.
     public mutating func askStates(
         of peer: NodeID, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -163,13 +170,14 @@ public struct GossipCore: ~Copyable, MessageCore {
         states.askForAll(peer, at: now, &context, into: &outgoing)
     }
 
-    /// Requests only a peer's own state, as a liveness check.
+    /// Asks a peer for its own signed gossip state, to check that the peer is alive.
     public mutating func askOwnState(of peer: NodeID, into outgoing: inout MessageQueue) {
         guard !hasLeft, peer != id else { return }
         context.send(.askStates([peer.prefix]), to: peer, into: &outgoing)
     }
 
-    /// Announces that this node is leaving. All later input is ignored.
+    /// Announces to all gossip neighbors that this node is leaving the swarm. Gossip ignores all
+    /// later input.
     public mutating func leave(at now: Instant, into outgoing: inout MessageQueue) {
         guard !hasLeft else { return }
         states.signLeaving(&context)
@@ -188,9 +196,10 @@ public struct GossipCore: ~Copyable, MessageCore {
             min(expireAt, detector.nextDeadline), min(view.nextDeadline, states.nextDeadline))
     }
 
-    /// Runs the timers, which produce all unsolicited traffic. On an idle node that means a probe
-    /// with a digest on each link, state refreshes, shuffles, and occasional searches for unknown
-    /// nodes and closer links. The intervals are in `GossipSettings`.
+    /// Runs the gossip timers, which produce all of its unsolicited traffic. On an idle node that
+    /// means a liveness probe to each neighbor, refreshes of the node's state, HyParView shuffles,
+    /// and occasional searches for unknown nodes and closer neighbors. The intervals are in
+    /// `GossipSettings`.
     public mutating func fire(at now: Instant, into outgoing: inout MessageQueue) {
         guard !hasLeft else { return }
         excuseStall(at: now)
@@ -248,8 +257,8 @@ public struct GossipCore: ~Copyable, MessageCore {
         }
     }
 
-    /// Asks the other links to probe an unresponsive peer. Every node that knows the peer thus
-    /// learns quickly, and first-hand, that it is gone.
+    /// Asks this node's other gossip neighbors to probe an unresponsive peer. Every node that knows
+    /// the peer thus learns quickly, and first-hand, that it is gone.
     private mutating func tell(
         ofSilence peer: NodeID, heardFrom asker: NodeID, into outgoing: inout MessageQueue
     ) {
@@ -261,7 +270,7 @@ public struct GossipCore: ~Copyable, MessageCore {
         }
     }
 
-    /// Resets probing to its initial frequency after a change in the neighborhood.
+    /// Resets liveness probes to their initial frequency after the gossip neighborhood changed.
     mutating func stir(at now: Instant) {
         stirredAt = now
         expireAt = min(expireAt, now + settings.probeInterval / 8)
@@ -271,9 +280,11 @@ public struct GossipCore: ~Copyable, MessageCore {
         }
     }
 
-    /// Sends a probe, which carries this node's sequence number and a digest of other states.
+    /// Sends a neighbor a liveness probe, which also carries the version of this node's state and a
+    /// digest of the versions that it has of other nodes' states.
     ///
-    /// - Parameter farCount: The maximum number of digest entries for nodes that are not links.
+    /// - Parameter farCount: The maximum number of digest entries for nodes that are not direct
+    ///   neighbors.
     mutating func probe(
         _ peer: NodeID, farCount: Int, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -292,15 +303,16 @@ public struct GossipCore: ~Copyable, MessageCore {
         return isMetered ? settings.meteredProbeInterval : restInterval(isHidden: isHidden, at: now)
     }
 
-    /// The probe interval of an idle link. Among patient nodes it grows while nothing changes.
+    /// The interval between liveness probes on an idle gossip link. If all known nodes assume that
+    /// quiet neighbors are alive, it grows while nothing changes.
     private func restInterval(isHidden: Bool = false, at now: Instant) -> Interval {
         guard context.hasPatientCompany else { return settings.probeInterval }
         let most = isHidden ? settings.hiddenProbeIntervalMaximum : settings.probeIntervalMaximum
         return max(min(now.since(stirredAt) / 8, most), settings.probeInterval)
     }
 
-    /// Updates `hasPatientCompany`. One impatient neighbor, which expects news of every node every
-    /// few seconds, restores the short intervals.
+    /// Rechecks whether all known nodes tolerate long gossip intervals. A single node that expects
+    /// news of every node every few seconds restores the short intervals.
     private mutating func lookAtCompany(at now: Instant) {
         let isPatient = context.record.isPatient && states.isEverybodyPatient
         guard isPatient != context.hasPatientCompany else { return }
@@ -310,7 +322,8 @@ public struct GossipCore: ~Copyable, MessageCore {
         stir(at: now)
     }
 
-    /// Removes expired marks and states. Runs four times a second, and less often when idle.
+    /// Removes expired node states, gossip requests, backoffs and bans. Runs four times a second,
+    /// and less often when idle.
     private mutating func expire(at now: Instant) {
         expireAt = now + restInterval(at: now) / 8
         view.expire(at: now, settings)
@@ -432,7 +445,8 @@ public struct GossipCore: ~Copyable, MessageCore {
         view.rest(target, until: now + settings.retryInterval * 4)
     }
 
-    /// Handles a link's request to probe a peer that the link cannot reach.
+    /// Handles a gossip neighbor's request for a SWIM indirect probe of a peer that it cannot
+    /// reach.
     private mutating func receiveProbeRequest(
         _ number: UInt32, _ target: NodeID, from peer: NodeID, at now: Instant,
         into outgoing: inout MessageQueue
@@ -459,13 +473,14 @@ public struct GossipCore: ~Copyable, MessageCore {
             until: now + delay + settings.probeTimeoutMinimum, &context, into: &outgoing)
     }
 
-    /// The extra time needed to reach a node behind NAT that is not a link: a relay circuit must be
-    /// opened first.
+    /// The extra time needed to probe a node behind NAT that is not a gossip neighbor: a relay
+    /// circuit must be opened first.
     private func callDelay(of peer: NodeID) -> Interval {
         record(of: peer)?.isHidden == true && !view.isLink(peer) ? settings.channelDelay : .zero
     }
 
-    /// Processes states from a peer. Only new ones are verified and forwarded.
+    /// Processes the signed node states that a peer gossiped. Only new ones are verified and
+    /// forwarded.
     mutating func takeStates(
         _ items: [StateItem], from peer: NodeID, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -498,8 +513,9 @@ public struct GossipCore: ~Copyable, MessageCore {
         return isAuthentic
     }
 
-    /// Verifies a record's signature and proof of work, and stores it if it is new. An outdated
-    /// record is verified too, because it is forwarded along with the state that carried it.
+    /// Verifies a node record's signature and proof of work, and stores the record if it is new. An
+    /// outdated record is verified too, because gossip forwards it along with the node state that
+    /// carried it.
     mutating func verify(_ record: NodeRecord) -> Bool {
         let old = context.records[record.id]
         if let old, old == record { return true }
@@ -514,7 +530,8 @@ public struct GossipCore: ~Copyable, MessageCore {
         return true
     }
 
-    /// Evicts one record, preferably an unreferenced one, searching from a random position.
+    /// Evicts one node record from gossip's full cache, preferably one that is no longer in use,
+    /// searching from a random position.
     private mutating func forgetRecord() {
         let start = context.random.below(context.records.count)
         for offset in 0..<context.records.count {
@@ -534,12 +551,14 @@ struct GossipContext: ~Copyable {
     let keys: NodeKeys
     var record: NodeRecord
     var settings: GossipSettings
-    /// This node's latest signed state, which several messages carry.
+    /// This node's latest signed state (presence, layers, load), which several gossip messages
+    /// carry.
     var signedState: SignedState
     var random: SeededRandom
-    /// Only verified records are stored here.
+    /// Gossip's cache of other nodes' records (keys, addresses and flags). All have been verified.
     var records = OrderedTable<NodeID, NodeRecord>()
-    /// Whether this node and all known nodes assume that quiet neighbors are alive.
+    /// Whether this node and all known nodes assume that quiet neighbors are alive, which allows
+    /// longer gossip intervals.
     var hasPatientCompany = false
     var counters = GossipCounters()
     var events = Ring<GossipEvent>(capacity: Limits.gossipEventCount)
@@ -556,7 +575,7 @@ struct GossipContext: ~Copyable {
     }
 
     var id: NodeID { record.id }
-    /// The number of links from which finding more is no longer urgent.
+    /// The number of gossip neighbors at which finding more is no longer urgent.
     var enoughLinkCount: Int { record.isMetered ? 1 : settings.joinLinkCount }
 
     mutating func send(_ message: GossipMessage, to peer: NodeID, into outgoing: inout MessageQueue)

@@ -6,11 +6,12 @@ public struct GossipCounters: NamedCounters, Hashable {
     public var sent: UInt64 = 0
     public var sentByteCount: UInt64 = 0
     public var malformed: UInt64 = 0
-    /// Records or states with an invalid signature. Their sender is banned.
+    /// Counts gossiped node records and states with an invalid signature. Their sender is banned.
     public var forged: UInt64 = 0
     public var ignored: UInt64 = 0
     public var flooded: UInt64 = 0
-    /// States that were not newer than the known one, or whose owner has left.
+    /// Counts gossiped node states that were no newer than the stored version, or whose node has
+    /// left.
     public var stale: UInt64 = 0
     public var ownStatesEchoed: UInt64 = 0
     public var transientRefused: UInt64 = 0
@@ -55,7 +56,7 @@ public struct GossipCounters: NamedCounters, Hashable {
     }
 }
 
-/// A change in the neighborhood, reported by `GossipCore` to its node.
+/// A change in the set of nearby nodes or in their states, which gossip reports to its node.
 public enum GossipEvent: Hashable, Sendable {
     case stateChanged(NodeID)
     case stateGone(NodeID)

@@ -2,34 +2,37 @@ public import Identity
 public import Primitives
 public import Wire
 
-/// The priority of a link request (HyParView section 4.3).
+/// The priority of a request to become a peer's gossip neighbor (HyParView section 4.3).
 public enum NeighborPriority: UInt8, Sendable {
-    /// Accepted only if a slot is free.
+    /// A low-priority gossip neighbor request, accepted only if the recipient has a free slot.
     case low = 0
-    /// Sent by a node without links. The recipient drops an existing link to make room.
+    /// A high-priority gossip neighbor request, sent by a node that has no neighbors. The recipient
+    /// drops an existing neighbor to make room.
     case high = 1
-    /// Takes a free slot, or replaces a link with more than twice the round-trip time.
+    /// A gossip neighbor request from a nearby node. It takes a free slot, or replaces a neighbor
+    /// with more than twice the round-trip time.
     case near = 2
 }
 
-/// The result carried by a probe reply.
+/// The result carried by the reply to a direct or indirect SWIM liveness probe.
 public enum ProbeOutcome: UInt8, Sendable {
-    /// The sender is answering a direct probe.
+    /// The reply to a direct liveness probe: the probed node itself is answering.
     case alive = 0
-    /// The sender got an answer from the target.
+    /// The reply to a request for an indirect SWIM probe: the probed node answered.
     case reached = 1
-    /// The sender got no answer from the target (Lifeguard's nack).
+    /// The reply to a request for an indirect SWIM probe: the probed node did not answer
+    /// (Lifeguard's nack).
     case unreached = 2
 }
 
-/// One entry of a digest: which version of a node's state the sender has, and how long ago that
-/// node was last heard from.
+/// One entry of a gossip digest: which version of a node's state the sender has, and how long ago
+/// that node was last heard from.
 public struct DigestItem: Hashable, Sendable {
-    /// The first six bytes of the owner's ID.
+    /// The first six bytes of the ID of the node that a gossip digest entry describes.
     public var prefix: UInt64
-    /// The low 32 bits of the state's sequence number.
+    /// The version of a node's state in a gossip digest: the low 32 bits of its sequence number.
     public var sequence: UInt32
-    /// The time since the owner was last heard from, encoded by `Age`.
+    /// The time since the node in a gossip digest entry was last heard from, encoded in one byte.
     public var age: UInt8
 
     public init(prefix: UInt64, sequence: UInt32, age: UInt8) {
@@ -39,11 +42,13 @@ public struct DigestItem: Hashable, Sendable {
     }
 }
 
-/// A signed state in transit, with the sender's information about its owner.
+/// A node's signed state in a gossip message, with how many hops away that node is from the sender
+/// and how long ago it was last heard from.
 public struct StateItem: Hashable, Sendable {
-    /// The number of hops from the owner to the sender; 0 for the sender's own state.
+    /// The number of gossip hops from the node that signed a state to the node that is sending it;
+    /// 0 for the sender's own state.
     public var hopCount: UInt8
-    /// The time since the owner was last heard from, encoded by `Age`.
+    /// The time since the node that signed a gossiped state was last heard from, in one byte.
     public var age: UInt8
     public var signed: SignedState
 
@@ -82,10 +87,11 @@ public enum GossipMessage: Hashable, Sendable {
         number: UInt32, isNeighbor: Bool, sequence: UInt32, links: [DigestItem], far: [DigestItem])
     case probeReply(number: UInt32, ProbeOutcome, links: [DigestItem] = [])
     case probeRequest(number: UInt32, target: NodeID)
-    /// In a reply to a request for all states, `answerCount` is the total number of states across
-    /// all parts of the reply. Otherwise it is nil.
+    /// A gossip message with signed node states. In a reply to a request for all states,
+    /// `answerCount` is the total number across all parts of the reply. Otherwise it is nil.
     case states(answerCount: Int?, [StateItem])
-    /// Requests states by six-byte ID prefix. An empty list requests all states.
+    /// A gossip message that requests the states of nodes by six-byte ID prefix. An empty list
+    /// requests all states.
     case askStates([UInt64])
     case leave(SignedState)
 
@@ -107,7 +113,7 @@ public enum GossipMessage: Hashable, Sendable {
         }
     }
 
-    /// Encodes the message, starting with its kind byte.
+    /// Encodes a gossip message for the wire, starting with the byte that identifies its kind.
     public func encoded() -> [UInt8] {
         var writer = ByteWriter(reserving: 512)
         writer.write(kind.rawValue)
@@ -157,7 +163,7 @@ public enum GossipMessage: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Decodes a message without verifying signatures.
+    /// Decodes a gossip message from its wire format, without verifying signatures.
     public init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = ByteReader(bytes)
         guard let kind = MessageKind(rawValue: try reader.readUInt8()) else { throw .invalid }
@@ -233,7 +239,8 @@ public enum GossipMessage: Hashable, Sendable {
 }
 
 extension NodeID {
-    /// The first six bytes, enough to identify a node among the few hundred that two peers know.
+    /// The first six bytes of a node ID, enough to identify a node among the few hundred that two
+    /// gossiping peers know.
     var prefix: UInt64 { raw.first >> 16 }
 }
 

@@ -2,50 +2,57 @@ internal import Identity
 public import Primitives
 internal import Wire
 
-/// The limits and intervals that trade gossip traffic against detection speed (see Protocol.md).
+/// The limits and intervals that trade gossip traffic against the speed of failure detection (see
+/// Protocol.md).
 ///
 /// A patient node is one whose record says that it assumes quiet neighbors are alive. Several
 /// intervals are longer among such nodes.
 public struct GossipSettings: Sendable {
     // MARK: table sizes
 
-    /// The maximum number of links. Half go to the closest peers and half to random ones.
+    /// The maximum number of direct gossip neighbors (HyParView's active view). Half are the
+    /// closest peers and half are random.
     public var activeLimit = 8
-    /// The maximum number of peers kept in reserve to replace broken links.
+    /// The maximum number of peers kept in reserve to replace lost gossip neighbors (HyParView's
+    /// passive view).
     public var passiveLimit = 96
-    /// The maximum number of states kept. At the limit, nodes that are fewer hops away are
-    /// preferred, then those closer by XOR distance.
+    /// The maximum number of other nodes whose states this node follows by gossip. At the limit,
+    /// nodes that are fewer hops away are preferred, then those closer by XOR distance.
     public var neighbourhoodLimit = 128
-    /// While a node knows no more states than this, it forwards all joins and departures, however
-    /// distant.
+    /// While a node knows no more than this many other nodes, it treats the swarm as small and
+    /// gossips all joins and departures, however distant.
     public var smallSwarmLimit = 64
 
     // MARK: idle traffic (`GossipCore.fire`)
 
-    /// The interval between probes on a link. The endpoints take turns, and each probe carries a
-    /// digest.
+    /// The interval between liveness probes on a gossip link. The two endpoints take turns, and
+    /// each probe carries a digest of known node states.
     public var probeInterval = Interval.seconds(2)
-    /// Among patient nodes, the interval is an eighth of the time since the last change, up to
-    /// this.
+    /// The longest interval between liveness probes among nodes that assume quiet neighbors are
+    /// alive. Below this cap, the interval is an eighth of the time since the neighborhood last
+    /// changed.
     public var probeIntervalMaximum = Interval.seconds(12)
-    /// The maximum if either endpoint is behind NAT, and so also has to pay for relay circuits.
+    /// The longest interval between liveness probes on an idle gossip link if either endpoint is
+    /// behind NAT, and so also has to pay for relay circuits.
     public var hiddenProbeIntervalMaximum = Interval.seconds(16)
-    /// The probe interval if either endpoint is on a metered connection.
+    /// The interval between liveness probes on a gossip link with a metered endpoint.
     public var meteredProbeInterval = Interval.seconds(25)
-    /// The number of digest entries per probe for nodes other than the sender's links.
+    /// How many nodes, besides the sender's direct neighbors, the digest in a gossip probe lists.
     public var digestFarCount = 24
-    /// The corresponding number among patient nodes, and the age beyond which an entry is omitted.
+    /// Among nodes that assume quiet neighbors are alive: how many non-neighbors a gossip digest
+    /// lists, and how long a node can go unheard before the digest omits it.
     public var patientDigestFarCount = 8
     public var patientDigestAge = Interval.seconds(60)
-    /// A node re-signs its state at least this often. The interval starts at `stateRefreshFirst`
-    /// and doubles.
+    /// A node re-signs and gossips its unchanged state at least this often. The interval starts at
+    /// `stateRefreshFirst` and doubles.
     public var stateRefresh = Interval.minutes(5)
     public var stateRefreshFirst = Interval.seconds(20)
-    /// Among patient nodes, the second refresh interval and all later ones.
+    /// Among nodes that assume quiet neighbors are alive, the intervals at which a node re-signs
+    /// its unchanged gossip state: the second interval, and all later ones.
     public var patientStateRefreshSecond = Interval.minutes(4)
     public var patientStateRefresh = Interval.minutes(40)
-    /// The interval between shuffles, which exchange samples of the views. Like `reachOutInterval`,
-    /// it doubles up to its maximum while no link is lost.
+    /// The interval between HyParView shuffles, in which nodes exchange samples of the peers that
+    /// they know. Like `reachOutInterval`, it doubles up to its maximum while no neighbor is lost.
     public var shuffleInterval = Interval.seconds(30)
     public var shuffleIntervalMaximum = Interval.minutes(30)
     public var shuffleActiveCount = 3
@@ -56,94 +63,110 @@ public struct GossipSettings: Sendable {
     static let strangerCount = 8
     public var reachOutInterval = Interval.seconds(5)
     public var reachOutIntervalMaximum = Interval.minutes(10)
-    /// The interval between attempts to replace a link with one of less than half the round-trip
-    /// time. It doubles while no link ends.
+    /// The interval between attempts to replace a gossip neighbor with one at less than half the
+    /// round-trip time. It doubles while no neighbor is dropped.
     public var optimiseInterval = Interval.seconds(10)
     public var optimiseIntervalMaximum = Interval.minutes(10)
     public var optimiseGain = Interval.milliseconds(2)
 
     // MARK: failure detection
 
-    /// Bounds of a probe's timeout; between them it is smoothed RTT + 4 deviations (RFC 6298).
+    /// The bounds of a liveness probe's timeout. Between them, it is the smoothed round-trip time
+    /// plus four deviations (RFC 6298).
     public var probeTimeoutMinimum = Interval.milliseconds(500)
     public var probeTimeoutMaximum = Interval.seconds(3)
-    /// The extra time that dialing takes when a relay has to open a circuit.
+    /// The extra time that gossip allows for dialing a peer when a relay must first open a circuit.
     public var channelDelay = Interval.milliseconds(2_500)
     public var indirectProbeCount = 3
-    /// How long an unresponsive peer stays suspect before its link is dropped.
+    /// How long an unresponsive gossip neighbor stays suspect before it is dropped.
     public var suspicionTimeout = Interval.seconds(3)
-    /// A link is dropped after this many consecutive rounds in which only indirect probes succeed.
+    /// A gossip neighbor is dropped after this many consecutive rounds in which only indirect
+    /// probes, sent through other nodes, reach it.
     public var indirectRoundLimit = 5
-    /// The upper bound of the local health multiplier (Lifeguard's awareness maximum).
+    /// The upper bound of Lifeguard's local health multiplier, which stretches the failure
+    /// detector's timeouts when this node itself seems slow.
     public var healthLimit = 8
 
     // MARK: states
 
-    /// A state expires when no node has heard from its owner for this long.
+    /// A node's gossiped state expires when no other node has heard from it for this long.
     public var stateExpiry = Interval.seconds(9)
-    /// The expiry if the state's owner is on a metered connection.
+    /// How long the gossiped state of a node on a metered connection lasts without news of the
+    /// node.
     public var meteredStateExpiry = Interval.seconds(90)
-    /// The expiry between patient nodes. They notice failures sooner than this: a node that loses a
-    /// neighbor asks others to probe it, and each one that gets no answer drops its state.
+    /// How long a silent node's gossiped state lasts between nodes that assume quiet neighbors are
+    /// alive. They notice failures sooner than this: a node that loses a neighbor asks others to
+    /// probe it, and each one that gets no answer drops its state.
     public var patientStateExpiry = Interval.minutes(10)
-    /// For a client that reports on the mesh. Idle patient nodes go unheard for far longer than
-    /// `stateExpiry`, so it counts their states as fresh whenever a peer sends them.
+    /// Whether this node is a client that only reports on the mesh. Idle nodes with long gossip
+    /// intervals go unheard for far longer than `stateExpiry`, so such a client counts their states
+    /// as fresh whenever a peer sends them.
     public var isObserver = false
-    /// A state expires after this long without a new signature, whatever other nodes report.
+    /// A node's gossiped state expires if the node does not re-sign it within this time, even if
+    /// others report that the node is alive.
     public var signedExpiry = Interval.minutes(15)
-    /// The signature expiry between patient nodes.
+    /// How long a gossiped state lasts without being re-signed, between nodes that assume quiet
+    /// neighbors are alive.
     public var patientSignedExpiry = Interval.hours(2)
-    /// Added to an age at each hop. It exceeds the path delay, so that a second-hand report never
-    /// gets younger.
+    /// Added at each gossip hop to the reported time since a node was last heard from. It exceeds
+    /// the path delay, so that a second-hand report never looks fresher than its source.
     public var hopAllowance = Interval.milliseconds(200)
-    /// The rate limit for changes to this node's state: a burst, then one per `pushInterval`.
+    /// The rate limit for gossiping changes to this node's state: a burst of this many, then one
+    /// per `pushInterval`.
     public var pushBurst = 10
     public var pushInterval = Interval.seconds(1)
-    /// How long states are collected so that they can be forwarded in one message.
+    /// How long gossip collects other nodes' states so that it can forward them in one message.
     public var passOnDelay = Interval.milliseconds(50)
 
     // MARK: new links
 
-    /// A node with this many links, counting pending requests, contacts no more bootstrap peers.
+    /// A node with this many gossip neighbors, counting pending requests, contacts no more
+    /// bootstrap peers.
     public var joinLinkCount = 3
-    /// The random walk lengths of joins and shuffles, and the hop at which a join enters a passive
-    /// view.
+    /// The lengths of HyParView's random walks for joins and shuffles, and the hop at which a
+    /// joining node is added to a passive view.
     public var joinHops = 4
     public var passiveHops = 2
     public var shuffleHops = 3
-    /// The interval at which a node with free slots requests links. It doubles while the node has
-    /// some links and loses none.
+    /// The interval at which a node with room for more gossip neighbors asks peers to become one.
+    /// It doubles while the node has some neighbors and loses none.
     public var promoteInterval = Interval.milliseconds(200)
     public var promoteIntervalMaximum = Interval.minutes(10)
     public var promoteCount = 3
-    /// Once the interval is this long, only one candidate is asked at a time.
+    /// Once the search for more gossip neighbors has backed off to this interval, it asks only one
+    /// candidate at a time.
     static let calmPromoteInterval = Interval.seconds(10)
-    /// How often a node that is far from most known nodes asks one of them for a link. Its links
-    /// must also be this old, so that their digests have revealed the nodes behind them.
+    /// How often a node that is many gossip hops from most known nodes asks one of them to become a
+    /// neighbor. Its existing links must also be this old, so that their digests have revealed the
+    /// nodes behind them.
     public var bridgeInterval = Interval.milliseconds(500)
-    /// A younger link is never replaced, or nodes that join together would keep displacing each
-    /// other.
+    /// A gossip link younger than this is never replaced, or nodes that join together would keep
+    /// displacing each other.
     public var newLinkTime = Interval.milliseconds(700)
-    /// How long to wait before asking a peer again after it refused a link or was lost.
+    /// How long to wait before again asking a peer to be a gossip neighbor, after it refused or was
+    /// lost.
     public var retryInterval = Interval.seconds(5)
-    /// An unreachable bootstrap peer is retried after `retryInterval`, with exponential backoff up
-    /// to this limit.
+    /// The upper limit of the exponential backoff for retrying an unreachable bootstrap peer. The
+    /// backoff starts at `retryInterval`.
     public var silentContactInterval = Interval.minutes(30)
-    /// The timeout of a link request.
+    /// How long to wait for a peer to answer a request to become a gossip neighbor.
     static let requestTime = Interval.seconds(2)
     /// The initial and maximum backoff for a bootstrap peer that is reachable but does not reply.
     static let contactWait = Interval.seconds(2)
     static let contactWaitMaximum = Interval.seconds(30)
-    /// A peer is removed from the passive view after this many consecutive failed attempts.
+    /// A reserve gossip peer (in HyParView's passive view) is forgotten after this many consecutive
+    /// failures to connect.
     static let reserveTryCount = 4
-    /// How long a reply from a contacted peer outside the neighborhood is awaited.
+    /// How long to wait for a reply from a peer outside the gossip neighborhood that was contacted
+    /// to detect a partition.
     static let reachOutRest = Interval.seconds(5)
-    /// How long a peer that forwarded a forgery is ignored.
+    /// How long gossip ignores a peer that sent a node record or state with an invalid signature.
     public var banTime = Interval.minutes(10)
 
     public init() {}
 
-    /// These settings, with fewer links and longer intervals if the node's connection is metered.
+    /// Returns the gossip settings for a node, with fewer neighbors and longer intervals if its
+    /// connection is metered.
     func adapted(to record: NodeRecord) -> GossipSettings {
         guard record.isMetered else { return self }
         var settings = self

@@ -2,49 +2,52 @@ internal import Identity
 internal import Primitives
 internal import Wire
 
-/// A node's partial view of the swarm (HyParView, Leitao 2007): its active links, and a passive
-/// view of peers to replace them with. It only ever receives verified records.
+/// A node's partial view of the swarm (HyParView, Leitao 2007): its direct gossip neighbors
+/// (links), and a passive view of peers to replace them with. It only receives verified records.
 struct MembershipView: Sendable {
-    /// A bootstrap peer. It is retried with exponential backoff while this node has no links.
+    /// A bootstrap peer, retried with exponential backoff while this node has no gossip neighbors.
     private struct Contact {
         var nextTryAt: Instant
         var wait: Interval
-        /// The number of consecutive failed handshakes.
+        /// The number of consecutive failed handshakes with a bootstrap peer.
         var failureCount = 0
     }
 
-    /// The active view: each linked peer, and when the link was made.
+    /// HyParView's active view: each direct gossip neighbor, and when it became one.
     private(set) var links = OrderedTable<NodeID, Instant>()
-    /// The passive view, with each peer's number of failed attempts.
+    /// HyParView's passive view: the reserve gossip peers, each with its count of failed dials.
     private var reserve = OrderedTable<NodeID, Int>()
     private var contacts = OrderedTable<NodeID, Contact>()
-    /// Peers with a pending link request.
+    /// Peers that were asked to become gossip neighbors and have not answered yet.
     private var requested = ExpiringSet<NodeID>(limit: Limits.gossipMarkCount)
-    /// Peers that must not be asked for a link again yet.
+    /// Peers in backoff, which must not yet be asked again to become gossip neighbors.
     private var resting = ExpiringSet<NodeID>(limit: Limits.gossipMarkCount)
-    /// Peers that are ignored because they forwarded a forgery.
+    /// Peers whose gossip is ignored because they sent something with an invalid signature.
     private var banned = ExpiringSet<NodeID>(limit: Limits.gossipMarkCount)
-    /// Peers outside the neighborhood that were sent a shuffle. A reply may reveal a partition.
+    /// Peers outside the gossip neighborhood that were sent a sample of this node's peers (a
+    /// HyParView shuffle). A reply may reveal a network partition.
     private var reachedOut = ExpiringSet<NodeID>(limit: Limits.gossipMarkCount)
 
-    /// The next time and current interval of each periodic task. Intervals grow while nothing
-    /// changes, and are reset to nil when a link is lost.
+    /// The next time and current interval of each periodic task that maintains gossip membership.
+    /// Intervals grow while nothing changes, and are reset to nil when a neighbor is lost.
     private(set) var promoteAt = Instant.origin
     private var promoteGap: Interval?
-    /// The earliest time for the next `bridge`. It is checked when `promoteAt` fires.
+    /// The earliest time at which this node may again ask a distant node to become a gossip
+    /// neighbor, to break up a clique. It is checked when `promoteAt` fires.
     private var bridgeAt = Instant.origin
     private(set) var shuffleAt = Instant.origin
     private var shuffleGap: Interval?
     private(set) var reachOutAt = Instant.origin
     private var reachOutGap: Interval?
-    /// The number of nodes outside the neighborhood that have answered since a link was last lost.
+    /// How many nodes outside the gossip neighborhood have answered since a neighbor was last lost.
+    /// Many of them show that the swarm is large.
     private var strangerCount = 0
     private(set) var optimiseAt = Instant.origin
     private var optimiseGap: Interval?
 
     var nextDeadline: Instant { min(min(promoteAt, shuffleAt), min(reachOutAt, optimiseAt)) }
 
-    /// Shifts the timers after this node was stalled.
+    /// Postpones the gossip membership timers by the time for which this process was stalled.
     mutating func postpone(by time: Interval) {
         promoteAt = promoteAt + time
         shuffleAt = shuffleAt + time
@@ -60,7 +63,7 @@ struct MembershipView: Sendable {
 
     func isRequested(_ peer: NodeID, at now: Instant) -> Bool { requested.contains(peer, at: now) }
 
-    /// Whether the view still needs this peer's record.
+    /// Whether a peer is a gossip neighbor, reserve or bootstrap peer, so its record must be kept.
     func refers(to peer: NodeID) -> Bool {
         links.contains(peer) || reserve.contains(peer) || contacts.contains(peer)
     }
@@ -69,7 +72,7 @@ struct MembershipView: Sendable {
         links.contains(peer) || links.count < settings.activeLimit
     }
 
-    /// Whether the peer may be asked for a link.
+    /// Whether a peer may be asked now to become a gossip neighbor.
     func isCandidate(_ peer: NodeID, at now: Instant, _ context: borrowing GossipContext)
         -> Bool
     {
@@ -78,16 +81,17 @@ struct MembershipView: Sendable {
             && context.records[peer].map { isWorthLink($0, context) } == true
     }
 
-    /// Whether a link is worth its cost. A node with enough links avoids those that would be
-    /// relayed, and those that need a relay circuit to set up and have a metered endpoint.
+    /// Whether a gossip link to a peer is worth its cost. A node with enough links avoids those
+    /// that would be relayed, and those that need a relay circuit to set up and have a metered
+    /// endpoint.
     private func isWorthLink(_ other: NodeRecord, _ context: borrowing GossipContext) -> Bool {
         let own = context.record
         guard other.isHidden, links.count >= context.settings.joinLinkCount else { return true }
         return !own.needsRelay(to: other) && !own.isMetered && !other.isMetered
     }
 
-    /// A link that is relayed because of this node's symmetric NAT, if there are enough other
-    /// links.
+    /// A gossip neighbor that can be dropped because this node's symmetric NAT forces its traffic
+    /// through a relay and there are enough other neighbors.
     func spareRelayedLink(_ context: borrowing GossipContext) -> NodeID? {
         let own = context.record
         guard own.reach?.ipv4 == .hard, links.count > context.settings.joinLinkCount else {
@@ -103,7 +107,7 @@ struct MembershipView: Sendable {
 
     // MARK: view changes
 
-    /// Adds a link. Returns false if it already exists.
+    /// Adds a peer to this node's gossip neighbors. Returns false if it already is one.
     mutating func addLink(to peer: NodeID, at now: Instant) -> Bool {
         requested.remove(peer)
         reserve.remove(peer)
@@ -112,6 +116,9 @@ struct MembershipView: Sendable {
         return true
     }
 
+    /// Moves a gossip neighbor to the reserve (the passive view) and schedules a search for
+    /// another.
+    ///
     /// - Parameter isAgreed: True if one side replaced the link with a better one, false if it was
     ///   lost.
     mutating func removeLink(
@@ -137,7 +144,7 @@ struct MembershipView: Sendable {
 
     mutating func removeAllLinks() { links = OrderedTable() }
 
-    /// Schedules the next search for closer links, with exponential backoff.
+    /// Schedules the next search for lower-latency gossip neighbors, with exponential backoff.
     mutating func scheduleOptimising(at now: Instant, _ context: inout GossipContext) {
         let gap = optimiseGap ?? context.settings.optimiseInterval
         optimiseAt = now + context.random.jittered(gap)
@@ -156,7 +163,7 @@ struct MembershipView: Sendable {
 
     mutating func removeFromReserve(_ peer: NodeID) { reserve.remove(peer) }
 
-    /// Excludes a peer from link requests until `end`.
+    /// Keeps this node from asking a peer to become a gossip neighbor until the given time.
     mutating func rest(_ peer: NodeID, until end: Instant) { resting.insert(peer, until: end) }
 
     mutating func ban(_ peer: NodeID, until end: Instant) {
@@ -171,7 +178,7 @@ struct MembershipView: Sendable {
         if !links.contains(peer) { addToReserve(peer, &context) }
     }
 
-    /// Backs off from a peer with which no session could be established.
+    /// Delays further gossip requests to a peer with which no session could be established.
     mutating func failedToConnect(to peer: NodeID, at now: Instant, _ settings: GossipSettings) {
         requested.remove(peer)
         resting.insert(peer, until: now + settings.retryInterval)
@@ -182,7 +189,8 @@ struct MembershipView: Sendable {
         }
     }
 
-    /// Resets all backoff after a network change, since silent peers may be reachable now.
+    /// Resets the backoff of all gossip peers after a network change, which may make them
+    /// reachable.
     mutating func tryAllAgain(at now: Instant) {
         for peer in contacts.keys {
             contacts[peer] = Contact(nextTryAt: now, wait: GossipSettings.contactWait)
@@ -192,13 +200,14 @@ struct MembershipView: Sendable {
         reachOutAt = min(reachOutAt, now)
     }
 
-    /// Counts a failed attempt, and removes the peer after too many in a row.
+    /// Counts a failed dial of a reserve gossip peer, and forgets the peer after too many in a row.
     mutating func countFailure(of peer: NodeID) {
         guard let failures = reserve[peer] else { return }
         reserve[peer] = failures + 1 < GossipSettings.reserveTryCount ? failures + 1 : nil
     }
 
-    /// Removes expired marks, and backs off from peers that did not answer a link request.
+    /// Removes gossip's expired requests, backoffs and bans, and backs off from peers that did not
+    /// answer a request to become a neighbor.
     mutating func expire(at now: Instant, _ settings: GossipSettings) {
         for peer in requested.removeExpired(at: now) {
             resting.insert(peer, until: now + settings.retryInterval)
@@ -210,8 +219,8 @@ struct MembershipView: Sendable {
 
     // MARK: joining
 
-    /// Joins the swarm through a bootstrap peer. Requests a link while there are few, and otherwise
-    /// adds the peer to the passive view.
+    /// Joins the swarm through a bootstrap peer. Asks it to become a gossip neighbor while this
+    /// node has few, and otherwise keeps it in reserve.
     mutating func join(
         through peer: NodeID, at now: Instant, _ context: inout GossipContext,
         into outgoing: inout MessageQueue
@@ -241,8 +250,8 @@ struct MembershipView: Sendable {
         }
     }
 
-    /// Performs one step of a join's random walk. If this node has a free slot, it asks the new
-    /// node for a link.
+    /// Performs one step of the HyParView random walk that announces a joining node. If this node
+    /// has room for another gossip neighbor, it asks the new node to become one.
     mutating func walk(
         _ newcomer: SignedState, hopsLeft: Int, from peer: NodeID, at now: Instant,
         _ context: inout GossipContext, into outgoing: inout MessageQueue
@@ -272,22 +281,24 @@ struct MembershipView: Sendable {
         context.send(.neighbor(priority, context.signedState), to: peer, into: &outgoing)
     }
 
-    /// Consumes a pending request. Returns whether a reply from this peer was expected.
+    /// Clears the pending gossip neighbor request to a peer. Returns whether its reply was
+    /// expected.
     mutating func takeAnswer(of peer: NodeID) -> Bool {
         requested.remove(peer) || contacts.contains(peer) || links.contains(peer)
     }
 
-    /// Handles a peer's refusal of a link request.
+    /// Handles a peer's refusal to become a gossip neighbor: backs off and keeps it in reserve.
     mutating func refused(by peer: NodeID, at now: Instant, _ context: inout GossipContext) {
         resting.insert(peer, until: now + context.settings.retryInterval)
         addToReserve(peer, &context)
         if links.count < context.enoughLinkCount { promoteAt = now }
     }
 
-    /// Periodically fills free link slots, and retries the bootstrap peers while there are no
-    /// links.
+    /// Periodically asks peers to become gossip neighbors while there is room for more, and retries
+    /// the bootstrap peers while there are no neighbors.
     ///
-    /// - Parameter known: The neighborhood, which supplies candidates along with the passive view.
+    /// - Parameter known: The known nearby nodes, which are candidates along with the reserve
+    ///   peers.
     mutating func promote(
         from known: OrderedTable<NodeID, KnownState>, at now: Instant,
         _ context: inout GossipContext, into outgoing: inout MessageQueue
@@ -321,9 +332,9 @@ struct MembershipView: Sendable {
         }
     }
 
-    /// Breaks up cliques. Nodes that joined together may be linked only to each other, leaving more
-    /// than half of a small swarm over two hops away. Such a node sends a high-priority link
-    /// request to one of the distant nodes.
+    /// Breaks up cliques in the gossip graph. Nodes that joined together may be linked only to each
+    /// other, leaving more than half of a small swarm over two hops away. Such a node sends a
+    /// high-priority neighbor request to one of the distant nodes.
     private mutating func bridge(
         to known: OrderedTable<NodeID, KnownState>, at now: Instant,
         _ context: inout GossipContext, into outgoing: inout MessageQueue
@@ -350,8 +361,8 @@ struct MembershipView: Sendable {
 
     // MARK: shuffles
 
-    /// Periodically sends a sample of both views on a random walk, so that every passive view holds
-    /// nodes from all over the swarm.
+    /// Periodically runs a HyParView shuffle: sends a sample of this node's active and passive
+    /// views on a random walk, so that every passive view holds nodes from all over the swarm.
     mutating func shuffle(
         at now: Instant, _ context: inout GossipContext, into outgoing: inout MessageQueue
     ) {
@@ -367,8 +378,9 @@ struct MembershipView: Sendable {
         context.send(message, to: target, into: &outgoing)
     }
 
-    /// Periodically exchanges samples with a peer outside the neighborhood. This finds the other
-    /// side of a healed partition, and keeps the passive view fresh in a large swarm.
+    /// Periodically exchanges samples of known peers with a node outside the gossip neighborhood.
+    /// This finds the other side of a healed partition, and keeps the reserve peers fresh in a
+    /// large swarm.
     mutating func reachOut(
         beyond known: OrderedTable<NodeID, KnownState>, at now: Instant,
         _ context: inout GossipContext, into outgoing: inout MessageQueue
@@ -394,7 +406,7 @@ struct MembershipView: Sendable {
         context.send(message, to: peer, into: &outgoing)
     }
 
-    /// Whether the neighborhood is expected to contain the whole swarm.
+    /// Whether the swarm seems small enough that this node follows every other node by gossip.
     private func isWhole(
         _ known: OrderedTable<NodeID, KnownState>, _ settings: GossipSettings
     ) -> Bool {
@@ -406,7 +418,8 @@ struct MembershipView: Sendable {
         contacts[peer].map { $0.failureCount > 0 && $0.nextTryAt > now } ?? false
     }
 
-    /// The links used for forwarding: the unmetered ones, or all if there are none.
+    /// The neighbors that gossip's random walks go to: the unmetered ones, or all if there are
+    /// none.
     private func carriers(_ context: borrowing GossipContext) -> [NodeID] {
         let carriers = links.keys.filter { !(context.records[$0]?.isMetered ?? false) }
         return carriers.isEmpty ? links.keys : carriers
@@ -427,7 +440,8 @@ struct MembershipView: Sendable {
         return sample
     }
 
-    /// Forwards a shuffle, or answers it and returns true if its walk ends here.
+    /// Forwards a HyParView shuffle (a sample of peers on a random walk) to a neighbor. If the walk
+    /// ends at this node, replies with a sample of its own and returns true.
     mutating func receiveShuffle(
         _ sample: [NodeRecord], of origin: NodeRecord, hopsLeft: Int, from peer: NodeID,
         _ context: inout GossipContext, into outgoing: inout MessageQueue
@@ -443,9 +457,9 @@ struct MembershipView: Sendable {
         return true
     }
 
-    /// Handles a shuffle reply. In a small swarm, a reply from outside the neighborhood indicates a
-    /// partition, so a link is requested. In a large swarm most nodes are outside, and one in eight
-    /// gets a link, which keeps the graph random.
+    /// Handles the reply to a HyParView shuffle. In a small swarm, a reply from outside the gossip
+    /// neighborhood indicates a partition, so its sender is asked to become a neighbor. In a large
+    /// swarm most nodes are outside, and one in eight is asked, which keeps the graph random.
     mutating func shuffleAnswered(
         by peer: NodeID, known: OrderedTable<NodeID, KnownState>, at now: Instant,
         _ context: inout GossipContext, into outgoing: inout MessageQueue
@@ -464,7 +478,8 @@ struct MembershipView: Sendable {
     }
 }
 
-/// Creating and dropping links, which involves the view, the failure detector and the state table.
+/// Adding and dropping gossip neighbors, which involves the membership view, the failure detector
+/// and the table of node states.
 extension GossipCore {
     mutating func addLink(to peer: NodeID, at now: Instant, into outgoing: inout MessageQueue) {
         guard view.addLink(to: peer, at: now) else { return }
@@ -475,6 +490,8 @@ extension GossipCore {
         probe(peer, farCount: Limits.gossipDigestItemCount, at: now, into: &outgoing)
     }
 
+    /// Drops a gossip neighbor locally, without sending it a message.
+    ///
     /// - Parameter isAgreed: True if one side replaced the link with a better one, false if it was
     ///   lost.
     mutating func dropLink(to peer: NodeID, isAgreed: Bool = false, at now: Instant) {
@@ -486,7 +503,7 @@ extension GossipCore {
         if !isAgreed { stir(at: now) }
     }
 
-    /// Drops a link and notifies the peer.
+    /// Drops a gossip neighbor and sends it a disconnect message.
     private mutating func cutLink(
         to peer: NodeID, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -555,7 +572,8 @@ extension GossipCore {
             into: &outgoing)
     }
 
-    /// Processes the state of a message's sender. Returns false if the message must be ignored.
+    /// Verifies and stores the sender's own signed state from a gossip join or neighbor message.
+    /// Returns false if the message must be ignored.
     private mutating func takeSender(
         _ signed: SignedState, from peer: NodeID, at now: Instant, into outgoing: inout MessageQueue
     ) -> Bool {
@@ -572,7 +590,8 @@ extension GossipCore {
         return !view.isBanned(peer, at: now) && context.records[peer] != nil
     }
 
-    /// Accepts or refuses a link request. A refused node without links is told about other nodes.
+    /// Accepts or refuses a peer's request to become a gossip neighbor. A refused peer that has no
+    /// neighbors is told about other nodes.
     private mutating func answerRequest(
         of peer: NodeID, isAccepted: Bool, isLonely: Bool, at now: Instant,
         into outgoing: inout MessageQueue
@@ -599,8 +618,8 @@ extension GossipCore {
         cutSurplus(beside: peer, at: now, into: &outgoing)
     }
 
-    /// Handles a probe from a peer that considers this node a link. Links are symmetric, so this
-    /// node either adds the link or tells the peer to drop it.
+    /// Handles a liveness probe from a peer that considers this node its gossip neighbor. The
+    /// relation is symmetric, so this node either adds the peer or tells it to disconnect.
     mutating func restoreSymmetry(
         with peer: NodeID, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -674,7 +693,8 @@ extension GossipCore {
 
     // MARK: near and far links
 
-    /// The round-trip time as measured by a link or session, or else as predicted by coordinates.
+    /// The round-trip time to a peer, as measured by gossip probes or the transport, or else as
+    /// predicted by Vivaldi network coordinates.
     private func expectedRoundTrip(to peer: NodeID) -> Interval? {
         if let measured = detector.roundTrip(to: peer) { return measured }
         guard let entry = states.known[peer] else { return nil }
@@ -683,7 +703,7 @@ extension GossipCore {
         return own.isKnown && other.isKnown ? own.predictedRoundTrip(to: other) : nil
     }
 
-    /// The links by increasing round-trip time, with unmeasured ones last.
+    /// The gossip neighbors by increasing round-trip time, with unmeasured ones last.
     private func linksByNearness() -> [NodeID] {
         let links = view.links.keys.map {
             (roundTrip: detector.roundTrip(to: $0) ?? .seconds(60), peer: $0)
@@ -691,7 +711,7 @@ extension GossipCore {
         return links.sorted(by: <).map(\.peer)
     }
 
-    /// The link that a request of this priority may replace.
+    /// The gossip neighbor, if any, to drop in favor of a peer that asks with the given priority.
     private mutating func victim(
         of priority: NeighborPriority, asker: NodeID, at now: Instant
     ) -> NodeID? {
@@ -711,8 +731,8 @@ extension GossipCore {
         }
     }
 
-    /// Drops a link if there is one too many, because two requests were accepted at once or a
-    /// closer link was added.
+    /// Drops a gossip neighbor if there is one too many, because two requests were accepted at once
+    /// or a closer neighbor was added.
     private mutating func cutSurplus(
         beside peer: NodeID, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -724,8 +744,8 @@ extension GossipCore {
         cutLink(to: surplus, at: now, into: &outgoing)
     }
 
-    /// The slowest link of the near half, if a candidate with this round trip would be clearly
-    /// better.
+    /// The slowest among the closer half of the gossip neighbors, if a candidate with the given
+    /// round-trip time would be clearly better.
     private func farthestNearLink(worseThan expected: Interval) -> NodeID? {
         guard let last = linksByNearness().prefix(settings.activeLimit / 2).last,
             let roundTrip = detector.roundTrip(to: last), roundTrip > expected * 2,
@@ -734,8 +754,8 @@ extension GossipCore {
         return last
     }
 
-    /// Periodically runs a simplified X-BOT exchange (Leitao 2009): asks the closest unlinked node
-    /// to replace the slowest link of the near half.
+    /// Periodically lowers gossip latency with a simplified X-BOT exchange (Leitao 2009): asks the
+    /// closest non-neighbor to replace the slowest among the closer half of the neighbors.
     mutating func optimiseLinks(at now: Instant, into outgoing: inout MessageQueue) {
         while let dear = view.spareRelayedLink(context) {
             cutLink(to: dear, at: now, into: &outgoing)
@@ -754,7 +774,7 @@ extension GossipCore {
 }
 
 extension NodeRecord {
-    /// Whether the two nodes' NATs rule out hole punching.
+    /// Whether the NATs of two nodes rule out hole punching, so that they need a relay.
     fileprivate func needsRelay(to other: NodeRecord) -> Bool {
         isHidden && other.isHidden && (reach?.ipv4 == .hard || other.reach?.ipv4 == .hard)
     }

@@ -2,35 +2,35 @@ internal import Identity
 public import Primitives
 public import Wire
 
-/// Another node's signed state, with local information about its freshness and distance.
+/// Another node's gossiped state, with what this node knows of its freshness and distance.
 public struct KnownState: Sendable {
     public internal(set) var signed: SignedState
-    /// The latest time at which the owner is known to have been alive, on this node's clock.
+    /// The latest local time at which the node behind a gossiped state is known to have been alive.
     public internal(set) var heardAt: Instant
-    /// 1 for a link of this node, 2 for a link of a link, 3 for anything farther.
+    /// A node's distance in gossip hops: 1 for a neighbor, 2 for a neighbor's neighbor, else 3.
     public internal(set) var hopCount: Int
-    /// The measured round-trip time, if there was a session. Otherwise use the coordinates.
+    /// The measured round-trip time to a node; nil if there has been no session to measure it.
     public internal(set) var roundTrip: Interval?
 
-    /// When this version was first seen. It expires unless the owner re-signs in time.
+    /// When this version of a node's gossiped state was first seen. It expires unless re-signed.
     fileprivate var signedAt: Instant
-    /// The peer that last reported the owner alive, and so need not be told.
+    /// The peer that last reported a node alive by gossip, and so needs no such report in return.
     fileprivate var heardFrom: NodeID
-    /// Until when the owner counts as two hops away.
+    /// Until when a node known through gossip counts as two hops away, rather than three.
     fileprivate var secondHopUntil: Instant
-    /// The most recent peers known to have this version.
+    /// The latest peers known to have this version of a node's state, so that gossip skips them.
     fileprivate var toldTo: [NodeID]
 
     public var state: NodeState { signed.state }
 
-    /// Records that a peer has this version, because it was sent to or received from that peer.
+    /// Records that a peer has this version of a node's gossiped state, having sent or received it.
     fileprivate mutating func tell(_ peer: NodeID) {
         guard !toldTo.contains(peer) else { return }
         if toldTo.count >= Limits.gossipToldCount { toldTo.removeFirst() }
         toldTo.append(peer)
     }
 
-    /// Records that the owner was alive at `heardAt`. Older reports have no effect.
+    /// Records a gossiped report that a node was alive at a given time. Older reports are ignored.
     fileprivate mutating func extend(to heardAt: Instant, from peer: NodeID) {
         guard heardAt > self.heardAt else { return }
         self.heardAt = heardAt
@@ -38,62 +38,63 @@ public struct KnownState: Sendable {
     }
 }
 
-/// The signed states of this node and its neighborhood. A change is pushed to all links, which
-/// forward it. Digests in probes keep states alive and reveal newer versions, which a node then
-/// requests.
+/// The signed states (presence, layers, load) of this node and nearby nodes. A change is pushed to
+/// all gossip neighbors, which forward it. Digests in liveness probes keep states alive and reveal
+/// newer versions, which a node then requests.
 struct StateTable: Sendable {
-    /// A link's cursor in the rotation through distant states, and when its last digest was sent.
+    /// The gossip digests sent to one neighbor rotate through the states of distant nodes. This is
+    /// the position in that rotation, and when the last digest was sent.
     private struct DigestWalk {
         var next = 0
         var sentAt = Instant.origin
     }
 
-    /// A pending request for all states: how many have arrived, and when the request expires.
+    /// A pending request for all node states that a peer knows: the count so far and the deadline.
     private struct StateQuestion {
         var stateCount = 0
         var until: Instant
     }
 
-    /// The last sequence number of a node that has left, kept to reject echoes of its old states.
+    /// A departed node's tombstone: its last sequence number, to reject gossip of its older states.
     private struct Departure {
         let sequence: UInt64
         let until: Instant
     }
 
-    /// An unanswered liveness check of a state's owner. Reports from before the check no longer
-    /// count.
+    /// An unanswered liveness check of a node. Gossip that it was alive before the check is
+    /// ignored.
     private struct Doubt {
         let askedAt: Instant
-        /// The deadline for the owner's answer.
+        /// The deadline by which a node that may be dead must answer a liveness check.
         let until: Instant
     }
 
-    /// The states of other nodes, by ID. This node's own state is never included.
+    /// The states of other nodes, learned by gossip, by node ID. This node's own is never included.
     private(set) var known = OrderedTable<NodeID, KnownState>()
-    /// This node's state as last signed.
+    /// The state that this node announces by gossip (presence, layers, load), as last signed.
     private(set) var ownState: NodeState
     private var vivaldi: Vivaldi
     private var links = OrderedTable<NodeID, DigestWalk>()
     private var departed = OrderedTable<NodeID, Departure>()
     private var doubts = OrderedTable<NodeID, Doubt>()
-    /// The states waiting to be forwarded: the latest of each owner, with the peer that sent it.
+    /// The node states waiting to be gossiped on: the latest per node, with the peer that sent it.
     private var onward = OrderedTable<NodeID, (item: StateItem, from: NodeID)>()
-    /// The ID prefixes of recently requested states.
+    /// The ID prefixes of nodes whose gossip states were just requested, to avoid asking twice.
     private var requested = ExpiringSet<UInt64>(limit: Limits.gossipMarkCount)
-    /// Peers that were recently sent all states.
+    /// Peers that were recently sent all known node states, and may not request them again yet.
     private var answered = ExpiringSet<NodeID>(limit: Limits.gossipMarkCount)
-    /// Peers that were asked for all their states.
+    /// Peers that were asked for all the node states they know, and have not finished replying.
     private var questions = OrderedTable<NodeID, StateQuestion>()
 
-    /// Rate limiters for forwarding, per state owner and per sending peer.
+    /// Rate limiters for forwarding gossiped states, per originating node and per sending peer.
     private var handedOfOwner = RateLimits<NodeID>(limit: Limits.gossipLimiterCount)
     private var handedOfBearer = RateLimits<NodeID>(limit: Limits.gossipLimiterCount)
 
     private var pushBucket: TokenBucket
     private(set) var pushAt = Instant.never
     private(set) var refreshAt = Instant.origin
-    /// The refresh interval, which grows while this node's state is unchanged; nil until the first
-    /// push.
+    /// The interval at which this node re-signs and gossips its state. It grows while the state is
+    /// unchanged, and is nil until the state is first sent.
     private var refreshGap: Interval?
     private(set) var handOnAt = Instant.never
 
@@ -123,7 +124,7 @@ struct StateTable: Sendable {
         }
     }
 
-    /// Records a message from a peer, which proves that it is alive.
+    /// Records a gossip message from a peer, which proves that the peer is alive.
     mutating func heard(_ peer: NodeID, at now: Instant) {
         doubts.remove(peer)
         known.update(peer) {
@@ -132,8 +133,8 @@ struct StateTable: Sendable {
         }
     }
 
-    /// Records a liveness check of a patient owner. If too many checks are pending, the owner
-    /// counts as alive until its state expires.
+    /// Records a liveness check of a node that is otherwise assumed alive while quiet. If too many
+    /// checks are pending, the node counts as alive until its gossiped state expires.
     mutating func doubt(
         _ owner: NodeID, askedAt: Instant, until: Instant, _ context: borrowing GossipContext
     ) {
@@ -143,7 +144,7 @@ struct StateTable: Sendable {
         doubts[owner] = Doubt(askedAt: askedAt, until: until)
     }
 
-    /// Whether no node has heard from the owner since its liveness check.
+    /// Whether a node was sent a liveness check and no one has heard from it since.
     func isDoubted(_ owner: NodeID) -> Bool {
         guard let doubt = doubts[owner] else { return false }
         return known[owner].map { $0.heardAt <= doubt.askedAt } ?? true
@@ -158,18 +159,18 @@ struct StateTable: Sendable {
         return true
     }
 
-    /// Whether a peer is metered and patient. Such a peer retains states for long, so it is sent
-    /// little.
+    /// Whether a peer is on a metered connection and assumes that quiet neighbors are alive. Such a
+    /// peer retains node states for long, so it is sent little gossip.
     func isLeaf(_ peer: NodeID) -> Bool {
         known[peer].map { $0.signed.record.isMetered && $0.signed.record.isPatient } ?? false
     }
 
-    /// Brings the next refresh forward for a neighbor that expires states quickly.
+    /// Re-signs and gossips this node's state early, for a neighbor that expires states quickly.
     mutating func refreshSoon(at now: Instant, _ settings: GossipSettings) {
         refreshAt = min(refreshAt, now + settings.stateRefreshFirst)
     }
 
-    /// Records that an indirect probe reached the peer.
+    /// Records that a peer is alive because a SWIM indirect probe, via another node, reached it.
     mutating func heardIndirectly(_ peer: NodeID, at heardAt: Instant) {
         known.update(peer) { $0.heardAt = max($0.heardAt, heardAt) }
     }
@@ -182,7 +183,7 @@ struct StateTable: Sendable {
 
     // MARK: this node's own state
 
-    /// Updates this node's state. Returns false if nothing changed.
+    /// Updates the state that this node announces by gossip. Returns false if nothing changed.
     mutating func setOwn(_ state: NodeState) -> Bool {
         var next = state
         next.id = ownState.id
@@ -199,14 +200,14 @@ struct StateTable: Sendable {
         context.signedState = SignedState(ownState, record: context.record, keys: context.keys)
     }
 
-    /// Signs this node's final state, which announces that it is leaving.
+    /// Signs this node's final gossip state, which announces that it is leaving the swarm.
     mutating func signLeaving(_ context: inout GossipContext) {
         ownState.presence = .leaving
         signOwn(&context)
         links = OrderedTable()
     }
 
-    /// Pushes this node's changed state or record as soon as the rate limit allows.
+    /// Gossips a change in this node's state or addresses as soon as the rate limit allows.
     mutating func ownChanged(
         at now: Instant, _ context: inout GossipContext, into outgoing: inout MessageQueue
     ) {
@@ -215,7 +216,7 @@ struct StateTable: Sendable {
         pushOwn(at: now, &context, into: &outgoing)
     }
 
-    /// Signs this node's state and sends it to every link.
+    /// Signs this node's state (presence, layers, load) and sends it to every gossip neighbor.
     mutating func pushOwn(
         at now: Instant, _ context: inout GossipContext, into outgoing: inout MessageQueue
     ) {
@@ -244,8 +245,8 @@ struct StateTable: Sendable {
             ? settings.patientStateRefreshSecond : settings.patientStateRefresh
     }
 
-    /// Periodically re-signs an unchanged state, because the coordinate moves and signatures
-    /// expire.
+    /// Periodically re-signs and gossips this node's unchanged state, because its network
+    /// coordinate moves and signatures expire.
     mutating func refreshOwn(
         at now: Instant, _ context: inout GossipContext, into outgoing: inout MessageQueue
     ) {
@@ -253,9 +254,9 @@ struct StateTable: Sendable {
         pushOwn(at: now, &context, into: &outgoing)
     }
 
-    /// Handles this node's own state coming back from a peer. A higher sequence number was signed
-    /// before a restart, with a clock that ran ahead, so the next one must exceed it. Returns false
-    /// if the state is forged.
+    /// Handles a copy of this node's own state that a peer gossiped back. A higher sequence number
+    /// was signed before a restart, with a clock that ran ahead, so the next one must exceed it.
+    /// Returns false if the state is forged.
     mutating func ownEchoed(
         _ signed: SignedState, at now: Instant, _ context: inout GossipContext,
         into outgoing: inout MessageQueue
@@ -280,8 +281,8 @@ struct StateTable: Sendable {
 
     // MARK: incoming states
 
-    /// Whether a state is new, and so should be verified and accepted. A duplicate of the known
-    /// state only extends its lifetime.
+    /// Whether a gossiped node state is new, and so should be verified and stored. A duplicate of
+    /// the stored state only extends its lifetime.
     mutating func isNews(
         _ item: StateItem, from peer: NodeID, at now: Instant, _ context: inout GossipContext
     ) -> Bool {
@@ -315,7 +316,7 @@ struct StateTable: Sendable {
         return true
     }
 
-    /// Stores a verified new state, and forwards it if appropriate.
+    /// Stores a new, verified node state that arrived by gossip, and forwards it if appropriate.
     mutating func accept(
         _ item: StateItem, from peer: NodeID, at now: Instant, _ context: inout GossipContext,
         into outgoing: inout MessageQueue
@@ -347,7 +348,7 @@ struct StateTable: Sendable {
         gather(item, from: peer, at: now, &context, into: &outgoing)
     }
 
-    /// Stores a state. Returns false if there is no room for its owner.
+    /// Stores a node's gossiped state. Returns false if the table has no room for another node.
     private mutating func insert(
         _ item: StateItem, from peer: NodeID, at now: Instant, _ context: inout GossipContext
     ) -> Bool {
@@ -371,8 +372,8 @@ struct StateTable: Sendable {
         return true
     }
 
-    /// Finds room for a new owner. Distant owners are admitted only in a small swarm. At the limit,
-    /// fewer hops win, then the smaller XOR distance.
+    /// Finds room for another node in the table of gossiped states. Distant nodes are admitted only
+    /// in a small swarm. In a full table, fewer hops win, then the smaller XOR distance.
     private mutating func makeRoom(
         for owner: NodeID, hopCount: Int, _ context: inout GossipContext
     ) -> Bool {
@@ -398,8 +399,8 @@ struct StateTable: Sendable {
 
     // MARK: forwarding
 
-    /// Queues a state for forwarding. Departures are sent immediately; other states are batched
-    /// briefly.
+    /// Queues a node's state for forwarding to gossip neighbors. A state that announces a departure
+    /// is sent immediately; others are batched briefly.
     private mutating func gather(
         _ item: StateItem, from peer: NodeID, at now: Instant, _ context: inout GossipContext,
         into outgoing: inout MessageQueue
@@ -412,7 +413,7 @@ struct StateTable: Sendable {
         handOnAt = min(handOnAt, now + context.settings.passOnDelay)
     }
 
-    /// Forwards the queued states, in one message per link.
+    /// Forwards the queued states of other nodes, in one message per gossip neighbor.
     mutating func handOn(
         at now: Instant, _ context: inout GossipContext, into outgoing: inout MessageQueue
     ) {
@@ -437,7 +438,7 @@ struct StateTable: Sendable {
         }
     }
 
-    /// Sends a peer the states that it is not known to have, starting with this node's links.
+    /// Gossips to a peer the node states it may lack, starting with those of this node's neighbors.
     mutating func introduce(
         to peer: NodeID, at now: Instant, _ context: inout GossipContext,
         into outgoing: inout MessageQueue
@@ -455,8 +456,9 @@ struct StateTable: Sendable {
         sendStates(of: owners, isAnswer: false, to: peer, at: now, &context, into: &outgoing)
     }
 
-    /// - Parameter isAnswer: Whether this is the reply to a request for all states. Such a reply
-    ///   includes this node's own state and the total count across all its messages.
+    /// Sends a peer the stored gossip states of the given nodes. A reply to a request for all
+    /// states (`isAnswer`) includes this node's own state and the total count across all its
+    /// messages.
     private mutating func sendStates(
         of owners: [NodeID], isAnswer: Bool, to peer: NodeID, at now: Instant,
         _ context: inout GossipContext, into outgoing: inout MessageQueue
@@ -486,7 +488,7 @@ struct StateTable: Sendable {
 
     // MARK: state requests
 
-    /// Asks a peer for every state it knows.
+    /// Asks a peer for the gossiped state of every node that it knows.
     mutating func askForAll(
         _ peer: NodeID, at now: Instant, _ context: inout GossipContext,
         into outgoing: inout MessageQueue
@@ -499,11 +501,11 @@ struct StateTable: Sendable {
         context.send(.askStates([]), to: peer, into: &outgoing)
     }
 
-    /// Stops waiting for the reply of an unreachable peer.
+    /// Stops waiting for an unreachable peer to answer a request for all the node states it knows.
     mutating func forgetQuestion(to peer: NodeID) { questions.remove(peer) }
 
-    /// Counts the states of a reply, whose parts may be reordered, and emits an event when it is
-    /// complete.
+    /// Counts the node states in one part of a peer's reply to a request for all it knows. The
+    /// parts may be reordered. Emits an event when the reply is complete.
     mutating func countAnswer(
         of peer: NodeID, stateCount: Int, answerCount: Int, _ context: inout GossipContext
     ) {
@@ -514,7 +516,7 @@ struct StateTable: Sendable {
         if isWhole { context.emit(.statesAnswered(from: peer, count: question.stateCount)) }
     }
 
-    /// Answers a request for specific states, or for all states if `prefixes` is empty.
+    /// Sends a peer the gossiped node states it requested by ID prefix, or all if it named none.
     mutating func answer(
         _ prefixes: [UInt64], of peer: NodeID, at now: Instant, _ context: inout GossipContext,
         into outgoing: inout MessageQueue
@@ -542,12 +544,12 @@ struct StateTable: Sendable {
         sendStates(of: owners, isAnswer: true, to: peer, at: now, &context, into: &outgoing)
     }
 
-    /// Lets a peer request all states again, since a new session suggests that it has lost them.
+    /// Lets a peer request all node states again, since a new session suggests it has lost them.
     mutating func forgetAnswer(to peer: NodeID) { answered.remove(peer) }
 
     // MARK: digests
 
-    /// The index in `known` of the owner with this ID prefix.
+    /// Finds a node in the table of gossiped states by its six-byte ID prefix; returns its index.
     private func position(of prefix: UInt64) -> Int? {
         let lowest = NodeID(Bytes32(first: prefix << 16, second: 0, third: 0, fourth: 0))
         let index = known.position(of: lowest).index
@@ -555,8 +557,8 @@ struct StateTable: Sendable {
         return index
     }
 
-    /// Builds a probe's digest: this node's links and, in a small swarm, a rotating subset of the
-    /// other states.
+    /// Builds the digest of node state versions that a gossip probe carries: this node's neighbors
+    /// and, in a small swarm, a rotating subset of the other nodes.
     mutating func digest(
         for peer: NodeID, farCount: Int, at now: Instant, _ context: borrowing GossipContext
     ) -> (links: [DigestItem], far: [DigestItem]) {
@@ -591,7 +593,8 @@ struct StateTable: Sendable {
         return (linkItems, far)
     }
 
-    /// The digest entries for this node's other links, as sent in probes and their replies.
+    /// The state versions of this node's other neighbors, for the digest in a gossip probe or
+    /// reply.
     func linkDigest(
         for peer: NodeID, at now: Instant, _ context: borrowing GossipContext
     ) -> [DigestItem] {
@@ -612,7 +615,8 @@ struct StateTable: Sendable {
         )
     }
 
-    /// Processes a link's digest: extends the lifetimes of known states and requests newer ones.
+    /// Processes a gossip neighbor's digest of node state versions: extends the lifetimes of known
+    /// states and requests newer ones.
     ///
     /// - Parameter sequence: The sequence number of the peer's own state, if the message has it.
     mutating func readDigest(
@@ -632,7 +636,7 @@ struct StateTable: Sendable {
         if !wanted.isEmpty { context.send(.askStates(wanted), to: peer, into: &outgoing) }
     }
 
-    /// Processes one digest entry. Returns whether its state should be requested.
+    /// Processes one entry of a gossip digest. Returns whether to request that node's full state.
     private mutating func read(
         _ item: DigestItem, _ hopCount: Int, from peer: NodeID, at now: Instant,
         _ context: borrowing GossipContext
@@ -672,7 +676,7 @@ struct StateTable: Sendable {
         Age.byte(of: now.since(entry.heardAt))
     }
 
-    /// When the owner of a state counts as last heard.
+    /// The local time at which the node that signed a gossiped state counts as last heard from.
     private func heardAt(
         _ item: StateItem, from peer: NodeID, at now: Instant, _ settings: GossipSettings
     ) -> Instant {
@@ -681,16 +685,16 @@ struct StateTable: Sendable {
         return heardAt(age: item.age, isDirect: record.id == peer, at: now, settings)
     }
 
-    /// Converts a reported age to the local time at which the owner was last heard from.
+    /// Converts a gossiped time since a node was last heard from to a time on the local clock.
     ///
-    /// - Parameter isDirect: Whether the report comes from the owner itself.
+    /// - Parameter isDirect: Whether the report comes from that node itself.
     private func heardAt(
         age: UInt8, isDirect: Bool, at now: Instant, _ settings: GossipSettings
     ) -> Instant {
         isDirect ? now : now - (Age.interval(of: age) + settings.hopAllowance)
     }
 
-    /// How long a state lives after its owner was last heard from.
+    /// How long a node's gossiped state is kept after anyone last heard from the node.
     private func expiry(of signed: SignedState, _ context: borrowing GossipContext) -> Interval {
         let (settings, isPatient) = (context.settings, context.record.isPatient)
         if isPatient, signed.record.isPatient { return settings.patientStateExpiry }
@@ -705,8 +709,8 @@ struct StateTable: Sendable {
             ? context.settings.patientSignedExpiry : context.settings.signedExpiry
     }
 
-    /// Removes the state of a node that has left or stopped signing, and leaves a tombstone so that
-    /// echoes cannot restore it.
+    /// Removes the gossiped state of a node that has left or stopped re-signing it, and leaves a
+    /// tombstone so that delayed copies cannot restore it.
     private mutating func remove(
         _ owner: NodeID, leftWith sequence: UInt64, at now: Instant, _ context: inout GossipContext
     ) {
@@ -721,17 +725,17 @@ struct StateTable: Sendable {
         if known.remove(owner) != nil { context.emit(.stateGone(owner)) }
     }
 
-    /// The last sequence number of a node that has left.
+    /// The sequence number of the last gossiped state of a node that has left the swarm.
     func lastSequence(of owner: NodeID) -> UInt64? { departed[owner]?.sequence }
 
-    /// How long a liveness check is remembered. No node forwards reports older than this.
+    /// How long gossip remembers a liveness check. No node forwards a sign of life older than this.
     private static let doubtTime = Interval.seconds(150)
 
-    /// The reason why a state expired, if it did.
+    /// Why a node's gossiped state expired, if it did: the node went silent or stopped re-signing.
     enum Expiry { case none, unheard, unsigned }
 
-    /// Removes a state whose owner has been silent or has not re-signed for too long. Also demotes
-    /// stale two-hop owners to three hops.
+    /// Removes a node's gossiped state if the node has been silent or has not re-signed it for too
+    /// long. Also demotes a node from two hops away to three if no recent digest confirms the two.
     mutating func expire(
         _ owner: NodeID, at now: Instant, _ context: inout GossipContext
     ) -> Expiry {
@@ -755,7 +759,7 @@ struct StateTable: Sendable {
         return .none
     }
 
-    /// Removes expired requests, reply marks, tombstones and liveness checks.
+    /// Removes gossip's expired state requests, reply rate limits, tombstones and liveness checks.
     mutating func expireMarks(at now: Instant) {
         requested.removeExpired(at: now)
         answered.removeExpired(at: now)
@@ -763,7 +767,7 @@ struct StateTable: Sendable {
         doubts.removeAll { _, doubt in now.since(doubt.askedAt) > Self.doubtTime }
     }
 
-    /// Shifts all timestamps after a stall during which this node could not hear anyone.
+    /// Shifts the timestamps of all gossiped states past a stall in which this node heard no one.
     mutating func postpone(by time: Interval) {
         for index in known.keys.indices {
             known.update(at: index) {
@@ -778,8 +782,8 @@ struct StateTable: Sendable {
 }
 
 extension DigestItem {
-    /// Whether this entry refers to a later state. Only the low 32 bits are compared, allowing for
-    /// wraparound.
+    /// Whether a gossip digest entry refers to a later version of a node's state than the given
+    /// sequence number. Only the low 32 bits are compared, allowing for wraparound.
     fileprivate func isNewer(than sequence: UInt64) -> Bool {
         Int32(bitPattern: self.sequence &- UInt32(truncatingIfNeeded: sequence)) > 0
     }

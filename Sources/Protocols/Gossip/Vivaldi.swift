@@ -2,13 +2,15 @@ public import Primitives
 public import Wire
 
 extension Coordinate {
-    /// The unit of the axes and the height.
+    /// The microseconds of latency that one unit of a Vivaldi coordinate's axes or height
+    /// represents.
     public static let microsecondsPerUnit = 10
 
-    /// Whether the coordinate is based on at least one measurement.
+    /// Whether a Vivaldi network coordinate is based on at least one round-trip measurement.
     public var isKnown: Bool { error < 255 }
 
-    /// The predicted round-trip time. It is meaningless unless both coordinates are known.
+    /// The round-trip time between two nodes, as predicted by their Vivaldi network coordinates. It
+    /// is meaningless unless both coordinates are based on measurements.
     public func predictedRoundTrip(to other: Coordinate) -> Interval {
         var squares: Int64 = 0
         for axis in 0..<Self.axisCount {
@@ -31,17 +33,19 @@ struct Vivaldi: Sendable {
 
     private static let gain = 0.25
     private static let errorMaximum = 1.5
-    /// Distances are in coordinate units. The gravity radius is 150 ms.
+    /// The minimum height of a Vivaldi coordinate, and the radius of the gravity that pulls it to
+    /// the origin (150 ms). Both are in coordinate units.
     private static let heightMinimum = 1.0
     private static let gravityRadius = 15_000.0
-    /// One sample moves a settled node by at most 50 ms.
+    /// The most that one round-trip sample moves a settled node's Vivaldi coordinate: 50 ms.
     private static let stepMaximum = 5_000.0
-    /// The lower bound on a peer's claimed error, which limits the weight of its samples.
+    /// The lower bound on the error that a peer claims for its Vivaldi coordinate, which limits the
+    /// weight of its samples.
     private static let remoteErrorMinimum = 0.1
 
     init(random: SeededRandom) { self.random = random }
 
-    /// The quantized coordinate that is sent to peers.
+    /// This node's Vivaldi network coordinate, quantized to integers for sending to peers.
     var coordinate: Coordinate {
         guard sampleCount > 0 else { return .unknown }
         let quantised = axes.map { Int16(max(-32_767, min(32_767, $0.rounded()))) }
@@ -50,8 +54,8 @@ struct Vivaldi: Sendable {
             error: UInt8(min(254, (error / Self.errorMaximum * 254).rounded())))
     }
 
-    /// Applies one measurement to a peer at `remote`. Round trips of 0, or of 10 s or more, are
-    /// ignored.
+    /// Updates this node's Vivaldi coordinate with one round-trip time measured to a peer at
+    /// `remote`. Round trips of 0, or of 10 s or more, are ignored.
     mutating func update(roundTrip: Interval, remote: Coordinate) {
         guard roundTrip > .zero, roundTrip < .seconds(10) else { return }
         let measured = max(
@@ -75,8 +79,8 @@ struct Vivaldi: Sendable {
         sampleCount += 1
     }
 
-    /// The predicted distance, and the unit vector from `remote` to this node. The direction is
-    /// random if the two coincide.
+    /// The distance from a peer's Vivaldi coordinate to this node's, and the unit vector in that
+    /// direction. The direction is random if the two coincide.
     private mutating func away(from remote: Coordinate) -> (Double, [Double]) {
         var difference = axes.indices.map { axes[$0] - Double(remote.axes[$0]) }
         let length = norm(difference)
@@ -88,7 +92,8 @@ struct Vivaldi: Sendable {
         return (distance, difference.map { $0 / scale })
     }
 
-    /// Applies gravity, which keeps the coordinate system as a whole from drifting.
+    /// Pulls this node's Vivaldi coordinate toward the origin (gravity), which keeps the coordinate
+    /// system as a whole from drifting.
     private mutating func pullToOrigin() {
         let length = norm(axes)
         guard length > 0 else { return }
