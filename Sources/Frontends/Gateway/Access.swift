@@ -4,10 +4,11 @@
 /// Other sites' pages are not, even after DNS rebinding, because the browser still sends the
 /// original host name.
 public struct AccessRules: Hashable, Sendable {
-    /// Additional host names for this server, such as a proxy's. `*` allows any, and IP addresses
-    /// are always allowed.
+    /// Additional host names that the API server accepts in a `Host` header, such as a proxy's. `*`
+    /// allows any, and IP addresses are always allowed.
     public var hosts: [String]
-    /// Additional allowed origins, such as `https://chat.example`. `*` allows any.
+    /// Additional web origins that may call the API server (CORS), such as `https://chat.example`.
+    /// `*` allows any.
     public var origins: [String]
     /// The API key. If nil, anyone who can reach the server may use it.
     public var key: String?
@@ -18,18 +19,18 @@ public struct AccessRules: Hashable, Sendable {
         self.key = key
     }
 
-    /// The result of the access checks for one request.
+    /// The result of the API server's host, origin and API key checks for one request.
     public enum Verdict: Hashable, Sendable {
-        /// The request is allowed, and its response gets these extra headers.
+        /// The request passed the access checks, and its response gets these extra CORS headers.
         case allowed(headers: [String: String])
         /// The request is a CORS preflight, to be answered with status 204 and these headers.
         case preflight(headers: [String: String])
-        /// The request is rejected, and the error response gets these extra headers.
+        /// The request failed an access check, and the error response gets these extra headers.
         case refused(GatewayError, headers: [String: String])
     }
 
-    /// Checks a request. `header` looks up a header case-insensitively, and `isLoopback` says
-    /// whether the request came from this machine.
+    /// Checks an HTTP request's host, origin and API key. `header` looks up a header
+    /// case-insensitively, and `isLoopback` says whether the request came from this machine.
     public func verdict(
         method: String, path: String, isLoopback: Bool, header: (String) -> String?
     ) -> Verdict {
@@ -78,7 +79,7 @@ extension AccessRules {
         hosts.contains { $0 == "*" || hostName($0) == name }
     }
 
-    /// Whether the origin is this server's own.
+    /// Whether a request's `Origin` header names this server itself, so that CORS does not apply.
     private func isOwn(_ origin: String, at host: String?) -> Bool {
         let place = place(of: origin)
         return place == host?.lowercased() || hosts.contains { hostName($0) == hostName(place) }
@@ -132,7 +133,8 @@ private func sharing(with origin: String) -> [String: String] {
     ]
 }
 
-/// The preflight headers. They grant whatever is requested, because the origin is already allowed.
+/// The response headers for a CORS preflight. They grant whatever method and headers are requested,
+/// because the origin is already allowed.
 private func permission(for method: String, _ header: (String) -> String?) -> [String: String] {
     var headers = [
         "Access-Control-Allow-Methods": method,
@@ -149,7 +151,7 @@ private func permission(for method: String, _ header: (String) -> String?) -> [S
 
 // MARK: keys
 
-/// The key in `Bearer KEY`.
+/// Extracts the API key from an `Authorization` header of the form `Bearer KEY`.
 private func bearer(_ authorization: String?) -> String? {
     guard let words = authorization?.split(separator: " "), words.count == 2,
         words[0].lowercased() == "bearer"
@@ -157,7 +159,8 @@ private func bearer(_ authorization: String?) -> String? {
     return String(words[1])
 }
 
-/// Compares keys in a time that depends only on the offered key's length.
+/// Compares a client's API key with the server's, in a time that depends only on the length of the
+/// client's key, to prevent timing attacks.
 private func isSame(_ offered: [UInt8], _ key: [UInt8]) -> Bool {
     guard !key.isEmpty else { return false }
     var difference = offered.count ^ key.count

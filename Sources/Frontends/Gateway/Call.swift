@@ -2,10 +2,10 @@
 public struct GatewayCall: Sendable {
     /// The HTTP method, in uppercase.
     public var method: String
-    /// The percent-decoded path without the query.
+    /// The request's URL path, percent-decoded and without the query string.
     public var path: String
     public var body: [UInt8]
-    /// The seed to use if the request has none.
+    /// A random sampling seed, used if the request specifies none.
     public var drawnSeed: UInt64
     /// A unique alphanumeric string, used in the response's IDs.
     public var identifier: String
@@ -26,7 +26,7 @@ public struct GatewayCall: Sendable {
 
 /// The work that a parsed API request asks for.
 public enum GatewayAction: Sendable {
-    /// Generate a response, streamed or whole.
+    /// Generate a model response, and serialize it with the given writer, streamed or whole.
     case answer(AnswerRequest, any AnswerWriter)
     /// Count a prompt's tokens.
     case countTokens(AnswerRequest, reply: @Sendable (Int) -> GatewayReply)
@@ -54,14 +54,15 @@ public struct GatewayReply: Hashable, Sendable {
 
 /// Serializes a request's events into a response body in one API's format.
 public protocol AnswerWriter: Sendable {
-    /// Whether the body is streamed. If not, `write` returns nothing and `finish` returns the whole
-    /// body.
+    /// Whether the HTTP response body is streamed. If not, `write` returns nothing and `finish`
+    /// returns the whole body.
     var isStream: Bool { get }
     var contentType: String { get }
-    /// Returns the text that `event` adds to the body. `failed` only arrives after the body has
-    /// started.
+    /// Serializes a generation event and returns the text to append to the HTTP response body. A
+    /// `failed` event only arrives after the body has started.
     mutating func write(_ event: AnswerEvent) -> String
-    /// Returns the rest of the body, after every response has ended.
+    /// Returns the rest of the HTTP response body, once all of the request's generations have
+    /// ended.
     mutating func finish() -> String
 }
 
@@ -84,10 +85,10 @@ public struct EmbeddingRequest: Hashable, Sendable {
     }
 }
 
-/// The result of an `EmbeddingRequest`.
+/// The embedding vectors computed for a request, with the model's name and the input token count.
 public struct Embeddings: Hashable, Sendable {
     public var model: String
-    /// One unit-length vector per input.
+    /// One unit-length embedding vector per input text.
     public var vectors: [[Float]]
     public var tokenCount: Int
 

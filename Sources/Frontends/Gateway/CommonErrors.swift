@@ -1,9 +1,10 @@
 import Primitives
 
-/// Errors shared by several APIs and by the service.
+/// Request errors shared by the OpenAI, Anthropic and Ollama APIs and by the service that runs
+/// their requests.
 extension GatewayError {
-    /// The error for an overlong prompt. Clients detect its opening words and shorten the chat.
-    /// `parameter` is the field that contains the prompt.
+    /// The error for a prompt that exceeds the context length. Clients detect the message's opening
+    /// words and shorten the chat. `parameter` is the request field that contains the prompt.
     public static func contextLengthExceeded(
         tokenCount: Int, limit: Int, parameter: String = "messages"
     ) -> GatewayError {
@@ -27,14 +28,15 @@ extension GatewayError {
             code: "model_not_found")
     }
 
-    /// The error for continuing a partial response under a grammar, which must match from the
-    /// response's first character.
+    /// The error for a request that both prefills the assistant's response and forces a response
+    /// format or tool call. The grammar for those must match from the response's first character.
     static let heldAndBegun = GatewayError(
         .invalidRequest,
         "A final assistant message can't be continued when a response format or a tool call is "
             + "required. End with a user message.", parameter: "messages")
 
-    /// The error for an unsupported field that would affect the output.
+    /// The error for a request field that the server does not support and can't ignore, because it
+    /// would affect the output.
     static func unsupported(_ field: String, _ advice: String) -> GatewayError {
         GatewayError(
             .invalidRequest, "'\(field)' is not supported: \(advice).", parameter: field,

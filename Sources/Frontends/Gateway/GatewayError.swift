@@ -6,15 +6,15 @@ public struct GatewayError: Error, Hashable, Sendable {
         case invalidRequest
         /// The API key is missing or wrong.
         case unauthorized
-        /// The host name or origin is not allowed.
+        /// The request's `Host` or `Origin` header is not one that the API server allows.
         case forbidden
         case notFound
-        /// The route only accepts the method `allowed`.
+        /// The request used the wrong HTTP method: its route only accepts `allowed`.
         case wrongMethod(allowed: String)
         case tooLarge
         /// Too many requests are queued. `retryAfter` is in seconds.
         case busy(retryAfter: Int)
-        /// The mesh currently lacks the necessary layers or nodes.
+        /// The mesh currently lacks the model layers or nodes needed to serve the request.
         case unavailable
         /// An internal server error.
         case failed
@@ -35,11 +35,11 @@ public struct GatewayError: Error, Hashable, Sendable {
     }
 
     public var kind: Kind
-    /// A human-readable message that says what is wrong and what to do.
+    /// A human-readable error message that tells the API client what is wrong and what to do.
     public var message: String
     /// The request field that caused the error.
     public var parameter: String?
-    /// A machine-readable code, such as `context_length_exceeded` or `model_not_found`.
+    /// A machine-readable error code, such as `context_length_exceeded` or `model_not_found`.
     public var code: String?
 
     public init(

@@ -16,7 +16,7 @@ import CPage
 ///
 /// Absent and null fields are not shown. Errors use OpenAI's format, `{"error":{"message":…}}`.
 extension Gateway {
-    /// The root's response for clients that don't accept HTML. Many programs probe the root to
+    /// The response to `GET /` for clients that don't accept HTML. Many programs probe that path to
     /// detect an Ollama server, and some expect exactly this text.
     private static let greeting: GatewayReply = {
         var reply = GatewayReply(
@@ -25,8 +25,8 @@ extension Gateway {
         return reply
     }()
 
-    /// The web UI's file at `path`, or nil if there is none. The status is 304 if `known`, the
-    /// value of `If-None-Match`, is the file's current ETag.
+    /// The HTTP response that serves the web UI's file at `path`, or nil if there is no such file.
+    /// The status is 304 if `known`, the value of `If-None-Match`, is the file's current ETag.
     public static func page(
         at path: String, accept: String? = nil, known: String? = nil
     ) -> GatewayReply? {
@@ -53,7 +53,7 @@ extension Gateway {
     private struct Part {
         var contentType: String
         var text: String
-        /// The ETag, a hash of the text.
+        /// The HTTP ETag of a web UI file: a hash of its contents.
         var tag: String
     }
 

@@ -34,15 +34,18 @@ public enum Gateway {
     /// base URLs both ways. Built-in routes match exactly.
     public struct Route: Sendable {
         public let method: String
-        /// The documented path. A final `{id}` matches the rest of a path, including slashes.
+        /// The route's URL path, as documented. A final `{id}` matches the rest of a path,
+        /// including slashes.
         public let path: String
         /// Whether the route requires the API key, if the server has one.
         public let needsKey: Bool
-        /// Nil for an API route.
+        /// Which of the server's own endpoints this route is, such as the health check. Nil for an
+        /// OpenAI, Anthropic or Ollama route.
         let builtin: BuiltinRoute?
         fileprivate let allowsHead: Bool
         fileprivate let dialect: Dialect
-        /// Nil for a built-in route.
+        /// The function that parses an API route's requests. Nil for a route that the server
+        /// handles itself, such as the health check.
         fileprivate let parse: Parser?
 
         fileprivate init(
@@ -75,22 +78,24 @@ public enum Gateway {
         }
     }
 
-    /// A route that the server handles itself, outside the compatible APIs.
+    /// An HTTP route that the server handles itself, outside the OpenAI-, Anthropic- and
+    /// Ollama-compatible APIs.
     public enum BuiltinRoute: Hashable, Sendable {
-        /// The web UI's HTML, or Ollama's greeting.
+        /// The route `/`, which serves the web UI's HTML to browsers and "Ollama is running" to
+        /// other clients.
         case home
-        /// A script or style sheet of the web UI.
+        /// The route that serves the web UI's scripts and style sheets.
         case asset
         case health
         case metrics
-        /// The mesh status that the web UI displays.
+        /// The route that serves the mesh status, as JSON, for the web UI to display.
         case mesh
     }
 
     /// The compatible API that a route belongs to, which determines the format of its errors.
     enum Dialect: Sendable { case openAI, anthropic, ollama }
 
-    /// Parses the request of an API route.
+    /// A function that parses an API route's HTTP request into the work that it asks for.
     typealias Parser = @Sendable (GatewayCall) throws(GatewayError) -> GatewayAction
 
     /// Parses an API request. Throws 404 if its path is not an API route, and 405 if its method is
@@ -108,13 +113,14 @@ public enum Gateway {
         return try parse(call)
     }
 
-    /// The built-in route that handles a request, or nil if the request goes to `action(for:)`.
+    /// The server's own endpoint (web UI, health, metrics or mesh status) that handles a request,
+    /// or nil if the request is left to the API routes.
     public static func builtin(method: String, path: String) -> BuiltinRoute? {
         guard let route = match(path)?.route, route.accepts(method) else { return nil }
         return route.builtin
     }
 
-    /// The path of a built-in route.
+    /// The URL path of one of the server's own endpoints, such as `/health`.
     public static func path(of builtin: BuiltinRoute) -> String {
         for route in routes where route.builtin == builtin { return route.path }
         preconditionFailure("a built-in route is missing from the route table")
@@ -139,8 +145,8 @@ public enum Gateway {
         return reply
     }
 
-    /// Finds the route for a path, regardless of method. `id` is the text that `{id}` matched, or
-    /// nil if the route has no parameter.
+    /// Finds the HTTP route for a URL path, regardless of method. `id` is the text that the route's
+    /// `{id}` parameter matched, or nil if it has none.
     static func match(_ path: String) -> (route: Route, id: String?)? {
         let parameter = "{id}"
         let apiPath = normalized(path)

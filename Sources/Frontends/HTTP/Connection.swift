@@ -2,70 +2,84 @@ import CEvent
 import Glibc
 import Primitives
 
-/// One client connection, on which evhttp alternates between reading a request and writing its
-/// response.
+/// One client connection of the HTTP server, on which libevent's evhttp alternates between reading
+/// a request and writing its response.
 ///
 /// While a response is pending, this object intercepts the socket's callbacks. Otherwise evhttp
 /// would treat a half-close as a disconnect, and would abort the process on a pipelined request.
 /// While a request arrives, this object scans it too, and takes over the connection to reject a
 /// request before its body is received.
 @safe final class Connection {
-    /// The connection's position in the request and response cycle.
+    /// An HTTP connection's position in the request and response cycle.
     enum Phase {
-        /// evhttp is waiting for a request or reading one.
+        /// The HTTP connection is waiting for a request or reading one.
         case receiving
-        /// The server's owner has the request and may have started the response.
+        /// An HTTP request has been handed to the application, which may have started the response.
         case answering(ClientRequestID, hasBegun: Bool)
-        /// The response is complete, and its last bytes are being sent.
+        /// The HTTP response is complete, and its last bytes are being sent.
         case sending
-        /// A rejection is being sent. evhttp gets no more data from this connection.
+        /// The server is sending an error response that ends the connection, and discards any
+        /// further input from the client.
         case refusing
     }
 
-    /// The input that the client must send next, which determines the timeout.
+    /// What an HTTP client must send next, which determines the timeout: a new request, the rest of
+    /// the headers, or the body.
     private enum Awaited { case request, head, body }
 
-    /// The callbacks from a connection to its server.
+    /// The callbacks from an HTTP connection to the server that accepted it.
     struct Owner {
-        /// Called when a slow client has read the backlog.
+        /// Called when a slow HTTP client has caught up with the response data that was buffered
+        /// for it.
         var drained: (ClientRequestID) -> Void
-        /// Returns a rejection for a request before its body arrives, or nil to accept it.
+        /// Decides from an HTTP request's headers, before its body arrives, whether to reject it.
+        /// Returns the error response, or nil to accept.
         var judge: (HTTPHead) -> HTTPRefusal?
-        /// Called when more of a body arrives.
+        /// Called when more of an HTTP request body arrives, so that the server can limit the
+        /// memory that incomplete bodies use.
         var grown: () -> Void
-        /// Returns the next value of a counter that orders activity across all connections.
+        /// Returns the next value of a counter shared by all HTTP connections, which the server
+        /// uses to find the one that has been idle longest.
         var count: () -> UInt64
     }
 
     private(set) var phase = Phase.receiving
-    /// The `evhttp_connection`.
+    /// libevent's `evhttp_connection` object for this HTTP connection.
     private let handle: OpaquePointer
-    /// The `bufferevent`: the socket with its input and output buffers.
+    /// libevent's `bufferevent` for this connection: the socket with its input and output buffers.
     private let buffer: OpaquePointer
-    /// evhttp's original socket callbacks.
+    /// The socket callbacks for writes and errors that libevent's HTTP server installed, kept so
+    /// that intercepted events can be forwarded to it.
     private let hasWritten: bufferevent_data_cb
     private let hasFailed: bufferevent_event_cb
     private let settings: HTTPSettings
     private var timer: LoopEvent?
-    /// Fires after evhttp has written an error response of its own.
+    /// Fires after libevent has written its own response to an invalid HTTP request, so that the
+    /// HTML error page can be replaced with plain text.
     private var refusal: LoopEvent?
-    /// The current request, valid while a response is pending.
+    /// libevent's object for the HTTP request being answered, valid while the response is pending.
     private var request: UnsafeMutablePointer<evhttp_request>?
-    /// Whether a probe was sent to check that the client is still connected.
+    /// Whether the server has sent harmless bytes during this request to check that the HTTP client
+    /// is still connected.
     private var isProbed = false
-    /// Whether the unsent output exceeds the limit.
+    /// Whether the response data buffered for a slow HTTP client has exceeded the backpressure
+    /// limit and not yet drained.
     private var isBehind = false
     private let owner: Owner
     private var scanner: RequestScanner
-    /// Request heads that evhttp has not delivered yet. A rejected one ends the connection.
+    /// The parsed headers of each request on this connection that libevent has not delivered yet,
+    /// or the request's rejection. A rejection ends the connection.
     private var heads: [Result<HTTPHead, HTTPRefusal>] = []
     private var awaited = Awaited.head
-    /// The activity counter's value when the client last sent data.
+    /// A logical timestamp of when this HTTP client last sent data. At the connection limit, the
+    /// idle connection with the oldest one is evicted.
     private(set) var spokeAt: UInt64
-    /// Whether to linger on close, because the client may still be waiting for output.
+    /// Whether the connection needs a lingering close, so that a TCP reset does not discard a
+    /// response that the client has yet to read.
     private(set) var needsFarewell = true
 
-    /// Wraps a connection that evhttp has just accepted. Returns nil if accepting failed.
+    /// Wraps a connection that libevent's HTTP server has just accepted. Returns nil if accepting
+    /// failed.
     init?(
         _ buffer: OpaquePointer, on base: OpaquePointer, _ settings: HTTPSettings,
         _ owner: Owner
@@ -106,7 +120,8 @@ import Primitives
         timer?.start(after: settings.headTime)
     }
 
-    /// The evhttp connection, used as a dictionary key.
+    /// The pointer to libevent's connection object, by which the HTTP server looks up this
+    /// connection.
     @unsafe
     var key: OpaquePointer { unsafe handle }
 
@@ -114,7 +129,7 @@ import Primitives
 
     // MARK: phases
 
-    /// Waits for a request.
+    /// Resets the HTTP connection's state and timeouts to wait for the client's next request.
     private func receive() {
         phase = .receiving
         (isProbed, isBehind) = (false, false)
@@ -125,7 +140,8 @@ import Primitives
         waitForMore()
     }
 
-    /// Starts the timeout for the input that the client must send next.
+    /// Starts the timeout for the part of an HTTP request that the client must send next: headers
+    /// or body.
     private func waitForMore() {
         let next: Awaited =
             scanner.isBetweenRequests ? .request : scanner.isInHead ? .head : .body
@@ -140,7 +156,8 @@ import Primitives
 
     // MARK: scanning requests
 
-    /// Scans newly arrived bytes before evhttp sees them.
+    /// Validates newly arrived HTTP request bytes before libevent parses them, so that a request
+    /// can be rejected early.
     private func scan(behind offset: Int, _ byteCount: Int) {
         spokeAt = owner.count()
         guard !isBroken else { return }
@@ -164,7 +181,8 @@ import Primitives
         }
     }
 
-    /// Whether a request was rejected, after which the remaining input is ignored.
+    /// Whether a request on this HTTP connection was rejected, after which the remaining input is
+    /// ignored.
     private var isBroken: Bool {
         heads.contains { if case .failure = $0 { true } else { false } }
     }
@@ -182,10 +200,11 @@ import Primitives
         }
     }
 
-    /// The number of body bytes received for an incomplete request.
+    /// The number of body bytes received so far for the HTTP request that is still arriving.
     var bodyByteCount: Int { if case .receiving = phase { scanner.bodyByteCount } else { 0 } }
 
-    /// Whether the connection is waiting for a request head and has no unread input.
+    /// Whether the HTTP connection is waiting for request headers and has no unread input, which
+    /// makes it eligible for eviction.
     var isSilent: Bool {
         guard case .receiving = phase, scanner.isInHead else { return false }
         var byte: UInt8 = 0
@@ -193,14 +212,16 @@ import Primitives
         return unsafe recv(descriptor, &byte, 1, CInt(MSG_PEEK | MSG_DONTWAIT)) <= 0
     }
 
-    /// Takes the head of the request that evhttp is delivering.
+    /// Removes and returns the validated request line and headers of the HTTP request that libevent
+    /// is delivering, or that request's rejection.
     func takeHead() -> Result<HTTPHead, HTTPRefusal> {
         // evhttp is more lenient than the scanner, and may find a request where the scanner found
         // none.
         heads.isEmpty ? .failure(.unreadable(settings)) : heads.removeFirst()
     }
 
-    /// Sends a rejection, bypassing evhttp, and closes the connection.
+    /// Writes an HTTP error response directly to the socket, bypassing libevent's HTTP layer, and
+    /// closes the connection.
     func refuse(_ refusal: HTTPRefusal) {
         phase = .refusing
         timer?.stop()
@@ -220,7 +241,8 @@ import Primitives
         _ = unsafe evbuffer_drain(input, evbuffer_get_length(input))
     }
 
-    /// Evicts the connection, closing it without lingering.
+    /// Closes an idle HTTP connection at once, without a lingering close, to make room for a new
+    /// one.
     func giveWay() {
         needsFarewell = false
         close()
@@ -231,7 +253,8 @@ import Primitives
 
     // MARK: responses
 
-    /// Enters the response phase, once evhttp has read a complete request.
+    /// Switches the HTTP connection from reading to responding, once libevent has read a complete
+    /// request.
     func answer(_ request: UnsafeMutablePointer<evhttp_request>, _ id: ClientRequestID) {
         timer?.stop()
         phase = .answering(id, hasBegun: false)
@@ -288,7 +311,8 @@ import Primitives
         unsafe finish { request in unsafe evhttp_send_reply_end(request) }
     }
 
-    /// Returns the request to evhttp, which may close the connection immediately.
+    /// Completes an HTTP response by calling `end`, which hands the request back to libevent.
+    /// libevent may close the connection immediately.
     private func finish(_ end: (UnsafeMutablePointer<evhttp_request>) -> Void) {
         guard let request = unsafe request else { return }
         unsafe self.request = nil
@@ -297,8 +321,8 @@ import Primitives
         if case .sending = phase { watch() }
     }
 
-    /// The number of bytes that the kernel has not accepted yet. The kernel buffers little ahead of
-    /// the client.
+    /// The number of HTTP response bytes buffered in this process because the kernel has not
+    /// accepted them yet. The kernel buffers little ahead of the client.
     var unsentByteCount: Int { unsafe evbuffer_get_length(bufferevent_get_output(buffer)) }
 
     private func hasDrained() {
@@ -307,7 +331,7 @@ import Primitives
         owner.drained(id)
     }
 
-    /// Sets the callback that evhttp calls before it closes the connection.
+    /// Sets the callback that libevent calls before it closes this HTTP connection.
     func isClosing(
         _ tell: (@convention(c) (OpaquePointer?, UnsafeMutableRawPointer?) -> Void)?,
         _ argument: UnsafeMutableRawPointer?
@@ -315,8 +339,8 @@ import Primitives
         unsafe evhttp_connection_set_closecb(handle, tell, argument)
     }
 
-    /// Cleans up before evhttp closes the connection. Returns the request whose response was
-    /// pending.
+    /// Cleans up before libevent closes this HTTP connection. Returns the ID of the request whose
+    /// response was still pending, if any.
     func closed() -> ClientRequestID? {
         (timer, refusal) = (nil, nil)
         guard let request = unsafe request, case .answering(let id, _) = phase else { return nil }
@@ -339,7 +363,8 @@ import Primitives
         unsafe pointer.map { unsafe Unmanaged<Connection>.fromOpaque($0).takeUnretainedValue() }
     }
 
-    /// Reinstalls this object's socket callbacks, which evhttp replaces on every write.
+    /// Reinstalls the socket callbacks that intercept an HTTP connection's events during a
+    /// response, because libevent replaces them on every write.
     private func watch() {
         unsafe bufferevent_setcb(
             buffer, nil, { _, owner in unsafe Connection.from(owner)?.written() },
@@ -376,13 +401,14 @@ import Primitives
         }
     }
 
-    /// Called when evhttp writes to the output buffer.
+    /// Called when data is added to an HTTP connection's output buffer. While a request is still
+    /// being read, that may be libevent's own error page, so this schedules its replacement.
     private func isWriting() {
         if case .receiving = phase { refusal?.activate() }
     }
 
-    /// Replaces the unsent HTML error page that evhttp writes for an unparsable request with plain
-    /// text, because most clients show error bodies verbatim.
+    /// Replaces the unsent HTML error page that libevent writes for an unparsable HTTP request with
+    /// plain text, because most clients show error bodies verbatim.
     private func putInWords() {
         guard case .receiving = phase, let output = unsafe bufferevent_get_output(buffer) else {
             return
@@ -402,8 +428,9 @@ import Primitives
         _ = unsafe evbuffer_add(output, text, text.count)
     }
 
-    /// Sends harmless bytes. If the client is gone, its host resets the connection, and the next
-    /// `hasLeft` detects that. Returns false if HTTP allows no such bytes at this point.
+    /// Sends harmless bytes to tell an HTTP client that has only half-closed its connection from
+    /// one that is gone, whose host replies with a TCP reset. Returns false if HTTP allows no such
+    /// bytes at this point.
     private func probe(hasBegun: Bool) -> Bool {
         guard let request = unsafe request, unsafe request.pointee.minor >= 1 else { return false }
         var bytes = Array("HTTP/1.1 100 Continue\r\n\r\n".utf8)
@@ -426,25 +453,29 @@ func hasLeft(_ descriptor: CInt) -> Bool {
     return unsafe poll(&state, 1, 0) > 0 && Int32(state.revents) & (POLLHUP | POLLERR) != 0
 }
 
-/// The status line and headers of a response.
+/// The status line and headers of an HTTP response.
 struct Reply {
     var status: CInt
     var headers: [(String, String)]
     /// Whether the connection closes after this response.
     var isLast: Bool
 
-    /// The reason phrase, or nil for evhttp's default. evhttp's 4xx phrases end at 417.
+    /// The reason phrase of the HTTP status line, or nil for libevent's default. libevent knows no
+    /// 4xx phrases above 417.
     var reason: String? { status == 429 ? "Too Many Requests" : nil }
 
-    /// Whether a body may follow (RFC 9110 section 6.4.1).
+    /// Whether an HTTP response may have a body, given its status and the request's method (RFC
+    /// 9110 section 6.4.1).
     func hasBody(_ request: UnsafeMutablePointer<evhttp_request>) -> Bool {
         unsafe hasLength && request.pointee.type != EVHTTP_REQ_HEAD
     }
 
-    /// Whether the response has a `Content-Length`. Responses to HEAD do too.
+    /// Whether an HTTP response's status allows a `Content-Length` header. Responses to HEAD have
+    /// one too.
     private var hasLength: Bool { status >= 200 && status != 204 && status != 304 }
 
-    /// Writes the headers. `byteCount` is the body's length, or nil if it is unknown.
+    /// Adds an HTTP response's headers to libevent's request object. `byteCount` is the body's
+    /// length, or nil if it is unknown.
     func add(to request: UnsafeMutablePointer<evhttp_request>, byteCount: Int?) {
         let fields = unsafe evhttp_request_get_output_headers(request)
         // evhttp copies the strings and drops those that contain line breaks.
@@ -457,8 +488,8 @@ struct Reply {
         }
     }
 
-    /// Whether the request has a body that evhttp skipped because of its method or encoding. evhttp
-    /// would parse that body as the next request.
+    /// Whether an HTTP request has a body that libevent skipped because of its method or encoding.
+    /// The connection must then close, or libevent would parse that body as the next request.
     private func hasUnreadBody(_ request: UnsafeMutablePointer<evhttp_request>) -> Bool {
         let fields = unsafe evhttp_request_get_input_headers(request)
         let isBodyless = unsafe ![

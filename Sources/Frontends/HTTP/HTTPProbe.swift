@@ -34,7 +34,8 @@ public enum HTTPProbe {
         return answer(descriptor)
     }
 
-    /// Reads until EOF or the size limit.
+    /// Reads an HTTP response from a socket until EOF or a size limit. Returns nil on an error or a
+    /// timeout.
     private static func answer(_ descriptor: CInt) -> String? {
         var text: [UInt8] = []
         var part = [UInt8](repeating: 0, count: 4_096)

@@ -1,12 +1,14 @@
 import CEvent
 public import Primitives
 
-/// An event that an HTTP server delivers to its owner.
+/// An event that the HTTP server delivers to the application: a new request, a disconnect, or the
+/// end of backpressure.
 public enum HTTPEvent: Sendable {
     case request(HTTPRequest)
     /// The client disconnected before the response ended. Nothing more can be sent.
     case left(ClientRequestID)
-    /// The client has read a backlog that had exceeded the limit.
+    /// A slow client has read all the response data that was buffered for it, so a paused response
+    /// can resume.
     case drained(ClientRequestID)
 }
 
@@ -31,13 +33,13 @@ public struct HTTPHeaders: Sendable {
 
     mutating func append(_ name: String, _ value: String) { fields.append((name, value)) }
 
-    /// The first value of the header `name`.
+    /// The first value of the HTTP header `name`, matched case-insensitively.
     public subscript(_ name: String) -> String? {
         let name = name.lowercased()
         return fields.first { $0.name.lowercased() == name }?.value
     }
 
-    /// All values of the header `name`.
+    /// All values of the HTTP header `name`, in order of arrival.
     func all(_ name: String) -> [String] {
         let name = name.lowercased()
         return fields.filter { $0.name.lowercased() == name }.map(\.value)
@@ -46,11 +48,12 @@ public struct HTTPHeaders: Sendable {
 
 /// An error that prevents an HTTP server from starting.
 public struct HTTPError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// The address that could not be bound, or nil if the cause is unrelated.
+    /// The address that the HTTP server could not bind, or nil if it failed to start for another
+    /// reason.
     public var address: PeerAddress?
-    /// The errno.
+    /// The `errno` value of the failure that kept the HTTP server from starting.
     public var code: Int32
-    /// One sentence: what is wrong, and what to do.
+    /// A short message for the user that says why the HTTP server could not start, and what to do.
     public var description: String
 }
 
@@ -70,7 +73,7 @@ extension HTTPHead {
     }
 }
 
-/// Drains a buffer and returns its contents.
+/// Removes and returns all the bytes in a libevent buffer.
 func takeBytes(_ buffer: OpaquePointer?) -> [UInt8] {
     let byteCount = unsafe evbuffer_get_length(buffer)
     // The array has capacity for the requested number of bytes.

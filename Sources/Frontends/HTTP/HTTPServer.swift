@@ -9,12 +9,13 @@ public import Primitives
 /// as a stream with `begin`, `send` and `end`. Calls for a closed request have no effect.
 public struct HTTPServer: ~Copyable {
     private let loop: ServerLoop
-    /// Wakes `turn` from any thread.
+    /// A handle that any thread can signal to wake the HTTP server's event loop.
     public let doorbell: Doorbell
-    /// The bound addresses, with port 0 replaced by the port that the system chose.
+    /// The addresses that the HTTP server listens on, with port 0 replaced by the port that the
+    /// system chose.
     public let addresses: [PeerAddress]
 
-    /// Binds all addresses, or throws and binds none.
+    /// Starts an HTTP server that listens on all of `addresses`, or throws and binds none.
     ///
     /// - Parameter judge: is called before a request's body arrives, and can reject the request.
     public init(
@@ -31,7 +32,8 @@ public struct HTTPServer: ~Copyable {
         self.loop = loop
     }
 
-    /// Blocks until there are events, the doorbell rings or `limit` is reached.
+    /// Runs the HTTP server's event loop until it has events to return, another thread wakes it, or
+    /// the deadline `limit` is reached.
     public mutating func turn(until limit: Instant, now: Instant) -> [HTTPEvent] {
         loop.turn(for: limit == .never ? nil : limit.since(now))
     }
@@ -54,8 +56,9 @@ public struct HTTPServer: ~Copyable {
 
     public mutating func end(_ id: ClientRequestID) { loop.end(id) }
 
-    /// The number of bytes buffered in memory for the client. A writer of long responses should
-    /// pause at `HTTPSettings.unsentByteCount` and resume after `HTTPEvent.drained`.
+    /// The number of response bytes buffered in memory because the HTTP client has not read them. A
+    /// writer of long responses should pause at `HTTPSettings.unsentByteCount` and resume after
+    /// `HTTPEvent.drained`.
     public func unsentByteCount(of id: ClientRequestID) -> Int { loop.unsentByteCount(of: id) }
 
     /// Stops accepting connections. Existing ones close after their next response.
@@ -64,25 +67,29 @@ public struct HTTPServer: ~Copyable {
 
 /// The size limits and timeouts that an HTTP server enforces on its clients.
 public struct HTTPSettings: Hashable, Sendable {
-    /// The size limit for the request line and headers. Exceeding it returns 400.
+    /// The size limit in bytes for an HTTP request's request line and headers. Exceeding it returns
+    /// status 400.
     public var headerByteCount = Limits.httpHeaderByteCount
-    /// The size limit for a body. Exceeding it returns 413 without waiting for the rest.
+    /// The size limit in bytes for an HTTP request body. Exceeding it returns status 413 without
+    /// waiting for the rest.
     public var bodyByteCount = Limits.httpBodyByteCount
-    /// The size limit for all incomplete bodies together. Exceeding it returns 503 for the largest.
+    /// The limit on the combined size of all HTTP request bodies that are still arriving. Exceeding
+    /// it rejects the largest with status 503.
     public var bodiesByteCount = Limits.httpBodiesByteCount
-    /// The connection limit. At the limit, the longest-idle connection is evicted. If every
-    /// connection has a pending response, new ones wait.
+    /// The maximum number of open HTTP connections. At the limit, the longest-idle connection is
+    /// evicted. If every connection has a pending response, new ones wait.
     public var connectionCount = Limits.httpConnectionCount
     /// The idle timeout for a connection without a pending response.
     public var idleTime = Limits.httpIdleTime
-    /// The timeout for the request line and headers. For the first request, it starts when the
-    /// connection opens.
+    /// The timeout for receiving an HTTP request's request line and headers. For a connection's
+    /// first request, it starts when the connection opens.
     public var headTime = Limits.httpHeadTime
-    /// The timeout for receiving a body.
+    /// The timeout for receiving an HTTP request's body.
     public var requestTime = Limits.httpRequestTime
     /// The timeout for a client that stops reading its response.
     public var stallTime = Limits.httpStallTime
-    /// The backlog above which a response later gets `HTTPEvent.drained`.
+    /// The backpressure threshold: the number of unsent response bytes above which a writer should
+    /// pause until the HTTP server reports that the client has caught up.
     public var unsentByteCount = Limits.httpUnsentByteCount
 
     public init() {}
@@ -94,22 +101,25 @@ public struct HTTPSettings: Hashable, Sendable {
     private let judge: (HTTPHead) -> HTTPRefusal?
     private let base: OpaquePointer
     private let http: OpaquePointer
-    /// The listening sockets.
+    /// The sockets on which the HTTP server accepts connections.
     private var listeners: [Listener] = []
     private var isStopped = false
-    /// The connections accepted during this iteration of the loop.
+    /// The HTTP connections that were accepted during this iteration of the event loop and are not
+    /// set up yet.
     private var newcomers: [OpaquePointer] = unsafe []
-    /// The connections, keyed by their evhttp objects.
+    /// The HTTP server's open connections, keyed by libevent's connection pointer.
     private var connections: [OpaquePointer: Connection] = unsafe [:]
-    /// The connections with a pending response.
+    /// The HTTP connections that have a pending response, by request ID.
     private var requests: [ClientRequestID: Connection] = [:]
     private var requestCount: UInt64 = 0
     private var arrivalCount: UInt64 = 0
-    /// Lingering sockets: closed by the server while the client may still be sending.
+    /// The sockets in a lingering close, with their read and timeout events. The HTTP server has
+    /// closed them, but the client may still be sending.
     private var farewells: [CInt: [LoopEvent]] = [:]
     private var events: [HTTPEvent] = []
     private var isAwake = false
-    /// The events for the doorbell, the end of a turn and new connections, in that order.
+    /// The HTTP event loop's three internal events, in order: a wakeup from another thread, the
+    /// deadline of the current wait, and the setup of new connections.
     private var wakeups: [LoopEvent] = []
 
     init(
@@ -162,7 +172,8 @@ public struct HTTPSettings: Hashable, Sendable {
 
     // MARK: the event loop
 
-    /// Runs until there are events, the doorbell rings or `interval` has passed.
+    /// Runs the HTTP event loop until it has events to return, another thread wakes it, or
+    /// `interval` has passed.
     func turn(for interval: Interval?) -> [HTTPEvent] {
         setListening(canAccept)
         isAwake = !events.isEmpty
@@ -180,7 +191,8 @@ public struct HTTPSettings: Hashable, Sendable {
 
     // MARK: connections
 
-    /// Binds the addresses, all or none.
+    /// Opens a listening socket on each address and returns the bound addresses. Throws if any of
+    /// them fails.
     func listen(on addresses: [PeerAddress]) throws(HTTPError) -> [PeerAddress] {
         var bound: [PeerAddress] = []
         for address in addresses {
@@ -214,12 +226,14 @@ public struct HTTPSettings: Hashable, Sendable {
         unsafe connections.values.sorted { $0.spokeAt < $1.spokeAt }.first(where: \.isSilent)
     }
 
-    /// Pauses or resumes accepting. While paused, new connections wait in the kernel's backlog.
+    /// Pauses or resumes accepting HTTP connections. While paused, new ones wait in the kernel's
+    /// backlog.
     private func setListening(_ isOpen: Bool) {
         for listener in listeners { listener.setOpen(isOpen) }
     }
 
-    /// Creates the buffer for a connection that evhttp is accepting.
+    /// Creates the socket buffers (a `bufferevent`) for a connection that libevent's HTTP server is
+    /// accepting.
     private func accept() -> OpaquePointer? {
         guard let buffer = unsafe bufferevent_socket_new(base, -1, 0) else { return nil }
         // Retain the buffer until `greet`, because evhttp frees it on failure.
@@ -230,7 +244,8 @@ public struct HTTPSettings: Hashable, Sendable {
         return unsafe buffer
     }
 
-    /// Sets up new connections before anything is read from them.
+    /// Sets up newly accepted HTTP connections before anything is read from them, and evicts idle
+    /// ones if the connection limit is exceeded.
     private func greet() {
         let owner = unsafe Unmanaged.passUnretained(self).toOpaque()
         while let buffer = unsafe newcomers.popLast() {
@@ -258,14 +273,16 @@ public struct HTTPSettings: Hashable, Sendable {
         setListening(canAccept)
     }
 
-    /// Bounds the memory used by incomplete bodies, by rejecting the largest.
+    /// Bounds the memory used by HTTP request bodies that are still arriving, by rejecting the
+    /// largest.
     private func limitBodies() {
         let coming = unsafe connections.values.filter { $0.bodyByteCount > 0 }
         guard coming.reduce(0, { $0 + $1.bodyByteCount }) > settings.bodiesByteCount else { return }
         coming.max { $0.bodyByteCount < $1.bodyByteCount }?.refuse(.tooManyBodies)
     }
 
-    /// Called before evhttp closes a connection.
+    /// Forgets an HTTP connection that libevent is about to close, and reports a disconnect if a
+    /// response was pending.
     private func closing(_ handle: OpaquePointer) {
         guard let connection = unsafe connections.removeValue(forKey: handle) else { return }
         if let id = connection.closed() {

@@ -2,11 +2,11 @@ import CEvent
 import Glibc
 import Primitives
 
-/// A socket on which evhttp accepts connections.
+/// A listening TCP socket on which libevent's HTTP server accepts connections.
 @safe struct Listener {
     private let handle: OpaquePointer
 
-    /// Takes ownership of the descriptor.
+    /// Hands a listening socket to libevent's HTTP server, which takes ownership of the descriptor.
     init?(_ descriptor: CInt, for http: OpaquePointer) {
         guard let handle = unsafe evhttp_accept_socket_with_handle(http, descriptor) else {
             return nil
@@ -18,7 +18,8 @@ import Primitives
             { listener, _ in _ = unsafe evconnlistener_disable(listener) })
     }
 
-    /// Pauses or resumes accepting. While paused, new connections wait in the kernel's backlog.
+    /// Pauses or resumes accepting connections on a listening socket. While paused, new ones wait
+    /// in the kernel's backlog.
     func setOpen(_ isOpen: Bool) {
         let listener = unsafe evhttp_bound_socket_get_listener(handle)
         _ = unsafe isOpen ? evconnlistener_enable(listener) : evconnlistener_disable(listener)
@@ -111,7 +112,7 @@ struct SocketName {
         }
     }
 
-    /// The address, or nil if the family is not IPv4 or IPv6.
+    /// The IP address and port in this socket address, or nil if its family is not IPv4 or IPv6.
     var address: PeerAddress? {
         // The storage is only read as the structure of its own family.
         unsafe withUnsafeBytes(of: storage) { storage in
@@ -138,8 +139,8 @@ struct SocketName {
         }
     }
 
-    /// Calls `body` with the structure and its size: that of the address family, or the full
-    /// capacity if `isRoomy`.
+    /// Calls `body` with a `sockaddr` pointer and size for a socket system call. The size is that
+    /// of the address family, or the full capacity if `isRoomy`, for calls that fill in an address.
     @discardableResult
     mutating func withPointer(
         isRoomy: Bool = false, _ body: (UnsafeMutablePointer<sockaddr>, socklen_t) -> Bool
@@ -159,7 +160,8 @@ struct SocketName {
 }
 
 extension HTTPError {
-    /// An error that appends the system's description of `code` to `subject`.
+    /// Creates an HTTP server startup error whose message is `subject` followed by the system's
+    /// description of the errno `code`.
     init(_ code: CInt, _ subject: String) {
         // The string is constant, or thread-local and valid until the next call.
         let reason = unsafe String(cString: strerror(code))

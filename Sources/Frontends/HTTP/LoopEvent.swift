@@ -4,7 +4,7 @@ import Primitives
 /// A libevent timer or read event. It is canceled when this object is released, which may happen
 /// inside its own callback.
 @safe final class LoopEvent {
-    /// Nil only during initialization.
+    /// The pointer to libevent's `event` object. Nil only during initialization.
     private var handle: OpaquePointer?
     private let happened: () -> Void
 
@@ -38,7 +38,8 @@ import Primitives
 
     func stop() { _ = unsafe event_del(handle) }
 
-    /// Fires the event after the loop's current callbacks finish.
+    /// Triggers this libevent event manually, so that its callback runs after the event loop's
+    /// current callbacks finish.
     func activate() { unsafe event_active(handle, 0, 0) }
 }
 

@@ -3,7 +3,8 @@ public import Primitives
 /// The request line and headers of a request, available before its body arrives.
 public struct HTTPHead: Sendable {
     public var method: String
-    /// The percent-decoded path without the query. It starts with a single slash.
+    /// An HTTP request's URL path, percent-decoded and without the query. It starts with a single
+    /// slash.
     public var path: String
     /// The raw query string, or nil if there is none.
     public var query: String?
@@ -12,7 +13,7 @@ public struct HTTPHead: Sendable {
     public var peer: PeerAddress
 }
 
-/// A complete response that rejects a request and closes the connection.
+/// A complete HTTP error response that rejects a request and closes the connection.
 public struct HTTPRefusal: Error, Sendable {
     public var status: Int
     public var headers: [(String, String)]
@@ -24,7 +25,7 @@ public struct HTTPRefusal: Error, Sendable {
         self.body = body
     }
 
-    /// Creates a rejection with a plain-text message.
+    /// Creates an HTTP error response with the given status and a plain-text body.
     init(_ status: Int, _ sentence: String) {
         self.init(
             status: status, headers: [("Content-Type", "text/plain; charset=utf-8")],
@@ -43,7 +44,7 @@ public struct HTTPRefusal: Error, Sendable {
                 + "bytes.")
     }
 
-    /// The serialized response.
+    /// The HTTP error response as sent on the wire: status line, headers and body.
     var bytes: [UInt8] {
         let fields = headers + [("Content-Length", "\(body.utf8.count)"), ("Connection", "close")]
         let lines = fields.map { "\($0.0): \($0.1)\r\n" }.joined()
@@ -59,13 +60,13 @@ public struct HTTPRefusal: Error, Sendable {
     }
 }
 
-/// A strict HTTP parser that scans a client's input ahead of evhttp.
+/// A strict HTTP parser that scans a client's input ahead of libevent's HTTP server, evhttp.
 ///
 /// evhttp delivers a request only after its whole body, and accepts input that RFC 9112 forbids. A
 /// proxy could then split the same bytes into different requests (request smuggling). This scanner
-/// rejects all ambiguous input and exposes each head before its body arrives.
+/// rejects all ambiguous input and exposes each request's headers before its body arrives.
 struct RequestScanner {
-    /// The part of a request that is being parsed.
+    /// The part of an HTTP request that the parser is in.
     private enum Place {
         case requestLine, header, body, chunkSize, chunk, chunkEnd, trailer
     }
@@ -73,14 +74,15 @@ struct RequestScanner {
     private let settings: HTTPSettings
     private let peer: PeerAddress
     private var place = Place.requestLine
-    /// The current line, and the size of the head or trailer before it.
+    /// The bytes received so far of the HTTP line being parsed, and the size of the header or
+    /// trailer lines before it.
     private var line: [UInt8] = []
     private var headByteCount = 0
     private var requestLine: [Substring] = []
     private var headers = HTTPHeaders()
-    /// The number of bytes remaining in the body or the current chunk.
+    /// The number of bytes still to arrive in an HTTP request's body, or in its current chunk.
     private var missingByteCount = 0
-    /// The number of bytes received of an incomplete body.
+    /// The number of body bytes received so far for the HTTP request that is still arriving.
     private(set) var bodyByteCount = 0
 
     init(_ settings: HTTPSettings, from peer: PeerAddress) {
@@ -88,11 +90,12 @@ struct RequestScanner {
         self.peer = peer
     }
 
-    /// Whether no bytes of the next request have arrived.
+    /// Whether the HTTP parser is between requests: no bytes of the next one have arrived.
     var isBetweenRequests: Bool { place == .requestLine && line.isEmpty }
     var isInHead: Bool { place == .requestLine || place == .header }
 
-    /// Skips bytes that lie entirely inside a body. Returns false if they need to be parsed.
+    /// Advances the HTTP parser past `byteCount` new bytes without reading them, if they lie
+    /// entirely inside a request body. Returns false if they need to be parsed.
     mutating func skip(_ byteCount: Int) -> Bool {
         guard byteCount < missingByteCount else { return false }
         missingByteCount -= byteCount
@@ -100,8 +103,8 @@ struct RequestScanner {
         return true
     }
 
-    /// Parses `bytes` and calls `found` for each complete head. The scanner is unusable after it
-    /// throws.
+    /// Parses HTTP request bytes and calls `found` whenever a request's headers are complete. The
+    /// parser is unusable after it throws.
     mutating func read(_ bytes: [UInt8], found: (HTTPHead) -> Void) throws(HTTPRefusal) {
         var rest = bytes[...]
         while !rest.isEmpty {
@@ -128,7 +131,7 @@ struct RequestScanner {
         }
     }
 
-    /// Handles the end of the body or of one chunk.
+    /// Advances the HTTP parser at the end of a request body, or of one chunk of a chunked body.
     private mutating func endPart() {
         if place == .chunk { place = .chunkEnd } else { beginRequest() }
     }
@@ -182,7 +185,8 @@ struct RequestScanner {
         headers.append(String(name), String(value.trimmingSpaces))
     }
 
-    /// Determines the body's length (RFC 9112 section 6.3).
+    /// Determines an HTTP request body's length from `Content-Length` and `Transfer-Encoding` (RFC
+    /// 9112 section 6.3).
     private mutating func beginBody() throws(HTTPRefusal) {
         headByteCount = 0
         let lengths = Set(headers.all("Content-Length"))

@@ -72,7 +72,8 @@ enum Anthropic {
         return (request, chat)
     }
 
-    /// Parses `output_config.format`, which older SDKs send as `output_format`.
+    /// Parses the structured output format of an Anthropic request: `output_config.format`, which
+    /// older SDKs send as `output_format`.
     private static func form(_ fields: RequestFields) throws(GatewayError) -> ResponseFormat {
         let older = try fields.object("output_format")
         guard let format = try fields.object("output_config")?.object("format") ?? older else {
@@ -84,8 +85,8 @@ enum Anthropic {
         return .schema(.object(try format.required("schema", format.object("schema")).object))
     }
 
-    /// Sets the chat template's reasoning variables. The model's default applies if the request has
-    /// none.
+    /// Sets the chat template's reasoning variables from an Anthropic request's `thinking` and
+    /// effort fields. The model's default applies if the request has neither.
     private static func readThinking(
         _ fields: RequestFields, into chat: inout Chat
     ) throws(GatewayError) {

@@ -1,6 +1,7 @@
 import JSON
 
-/// Parses `system` and `messages`, whose content is a string or a list of blocks.
+/// Converts an Anthropic request's `system` and `messages` to chat template messages. Their content
+/// is a string or a list of blocks.
 enum AnthropicMessages {
     static func read(_ fields: RequestFields) throws(GatewayError) -> [JSONValue] {
         var turns = Turns()

@@ -5,8 +5,8 @@ struct AnthropicWriter: AnswerWriter {
     let isStream: Bool
     private let chat: Chat
     private let form: ResponseFormat
-    /// Whether the client requested reasoning. Clients that did not treat the first block as the
-    /// response.
+    /// Whether the client asked for the model's reasoning. If not, reasoning is omitted, because
+    /// such clients treat the first content block as the response.
     private let tellsThoughts: Bool
     private let identifier: String
     private var reader: AnswerReader?
@@ -16,12 +16,12 @@ struct AnthropicWriter: AnswerWriter {
     private var end: AnswerEnd?
     private var hasFailed = false
 
-    /// A content block: text, reasoning or a tool call.
+    /// A content block of an Anthropic message: text, reasoning or a tool call.
     private struct Block: Sendable {
-        /// The name of the called tool, or nil for text and reasoning.
+        /// The name of the tool that a content block calls, or nil for a text or reasoning block.
         var toolName: String?
         var isThoughts = false
-        /// The text, or the arguments as JSON.
+        /// A content block's text or reasoning so far, or for a tool call, its arguments as JSON.
         var text = ""
     }
 
@@ -100,7 +100,8 @@ struct AnthropicWriter: AnswerWriter {
         return body
     }
 
-    /// Starts a block and closes the previous one.
+    /// Starts a new content block of the Anthropic message, and returns the stream events that
+    /// close the previous block and open this one.
     private mutating func begin(_ block: Block) -> String {
         let end = endOfBlock
         blocks.append(block)

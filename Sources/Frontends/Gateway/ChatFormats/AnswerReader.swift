@@ -1,20 +1,22 @@
 /// Splits a model's streaming output into reasoning, text and tool calls.
 struct AnswerReader: Sendable {
-    /// A classified fragment of the output.
+    /// A fragment of a model's output, classified as reasoning, text or part of a tool call.
     enum Piece: Hashable, Sendable {
         case thoughts(String)
         case text(String)
-        /// The start of a tool call. Indices are zero-based.
+        /// The start of a tool call. `index` numbers the calls of a response from zero.
         case call(index: Int, name: String)
-        /// A fragment of a call's arguments. The fragments concatenate to a JSON object.
+        /// A fragment of a tool call's arguments. The fragments concatenate to a JSON object.
         case arguments(index: Int, String)
     }
 
     private var thoughts: ReasoningParser
     private var tools: ToolReader
 
+    /// Creates a parser that splits one chat response into reasoning, text and tool calls.
+    ///
     /// - Parameters:
-    ///   - form: the response format. Constrained output has no reasoning.
+    ///   - form: the requested response format. Constrained output has no reasoning.
     ///   - beginning: provides the model's output format and the end of the prompt.
     init(_ chat: Chat, _ form: ResponseFormat, _ beginning: AnswerBeginning) {
         let traits = beginning.model.template
@@ -31,7 +33,7 @@ struct AnswerReader: Sendable {
 
     mutating func read(_ text: String) -> [Piece] { pieces(thoughts.read(text)) }
 
-    /// Flushes buffered output at the end of the response.
+    /// Returns the model output that the parser was still holding back when the response ended.
     mutating func finish() -> [Piece] { pieces(thoughts.finish()) + tools.finish() }
 
     private mutating func pieces(_ parts: [ReasoningParser.Part]) -> [Piece] {

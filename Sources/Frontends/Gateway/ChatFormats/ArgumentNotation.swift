@@ -10,8 +10,8 @@ enum ArgumentNotation: Hashable, Sendable {
         }
     }
 
-    /// Consumes as much of `buffer` as is unambiguous, up to the end of the arguments, and returns
-    /// it as JSON.
+    /// Converts streamed tool call arguments from the model's notation to JSON. Consumes as much of
+    /// `buffer` as is unambiguous, up to the end of the arguments.
     mutating func read(_ buffer: inout [UInt8]) -> String {
         switch self {
         case .gemma(var arguments):

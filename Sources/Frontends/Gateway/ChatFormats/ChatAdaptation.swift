@@ -19,7 +19,7 @@ struct ChatAdaptation {
         return traits.wantsAlternation || joinsResults ? joined(messages) : messages
     }
 
-    /// Appends `text` to the leading system message, creating one if needed.
+    /// Appends `text` to a chat's leading system message, creating one if needed.
     static func adding(_ text: String, to messages: [JSONValue]) -> [JSONValue] {
         guard let first = messages.first, first.role == "system" else {
             return [.message("system", text)] + messages
@@ -44,7 +44,8 @@ struct ChatAdaptation {
         return message.with("tool_calls", .array(changed))
     }
 
-    /// Sorts tool results into the order of their calls.
+    /// Sorts a chat's tool results into the order of their calls, for chat templates that match
+    /// them by position instead of by ID.
     private func withResultsInOrder(_ messages: [JSONValue]) -> [JSONValue] {
         var messages = messages
         for (index, message) in messages.enumerated() {
@@ -64,7 +65,8 @@ struct ChatAdaptation {
 
     // MARK: templates without tools
 
-    /// Converts tool calls and results to plain text, in the format that `ToolPrompt` describes.
+    /// Rewrites a message's tool calls or tool result as plain text in `<tool_call>` or
+    /// `<tool_response>` tags, for chat templates without tool support.
     private func withoutTools(_ message: JSONValue) -> JSONValue {
         if message.role == "tool" {
             return .message("user", "<tool_response>\n\(message.content)\n</tool_response>")
@@ -80,7 +82,8 @@ struct ChatAdaptation {
         return .message("assistant", parts.joined(separator: "\n"))
     }
 
-    /// Appends tool calls to the message's content, in Python notation.
+    /// Appends a message's tool calls to its text in Python notation, for chat templates that would
+    /// otherwise omit them.
     private func withCallsAsText(_ message: JSONValue) -> JSONValue {
         guard let calls = message["tool_calls"]?.array else { return message }
         let texts = calls.map { call in
@@ -96,7 +99,8 @@ struct ChatAdaptation {
 
     // MARK: templates with restrictions
 
-    /// Gives each tool call its own message, followed by its result.
+    /// Gives each tool call its own message, followed by its result, for chat templates that allow
+    /// only one call per message.
     private func withSingleCalls(_ messages: [JSONValue]) -> [JSONValue] {
         var result: [JSONValue] = []
         var rest = messages[...]
@@ -135,7 +139,8 @@ struct ChatAdaptation {
         return message.with("content", .null)
     }
 
-    /// Renumbers tool call IDs as nine digits, in order of appearance.
+    /// Renumbers a chat's tool call IDs as nine digits, in order of appearance, for chat templates
+    /// that require IDs of that length.
     private func withShortIDs(_ messages: [JSONValue]) -> [JSONValue] {
         var known: [String] = []
         func short(_ id: String) -> JSONValue {
@@ -193,18 +198,18 @@ extension JSONValue {
         return .object(object)
     }
 
-    /// A message's role.
+    /// A chat message's role, such as `user` or `assistant`, or an empty string if it has none.
     fileprivate var role: String { self["role"]?.string ?? "" }
-    /// A message's text.
+    /// A chat message's text, or an empty string if it has none.
     fileprivate var content: String { self["content"]?.string ?? "" }
 
-    /// The message without its text and reasoning, leaving only tool calls.
+    /// A copy of a chat message without its text and reasoning, leaving only tool calls.
     fileprivate var withoutWords: JSONValue {
         let message = with("content", .null)
         return self["reasoning_content"] == nil ? message : message.with("reasoning_content", .null)
     }
 
-    /// A copy of the object with one member replaced or added.
+    /// A copy of this JSON object with one member replaced or added.
     func with(_ name: String, _ value: JSONValue) -> JSONValue {
         var result = JSONObject()
         for (key, old) in zip(object?.keys ?? [], object?.values ?? []) {

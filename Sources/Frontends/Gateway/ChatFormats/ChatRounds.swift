@@ -23,8 +23,8 @@ extension Chat {
         }
     }
 
-    /// Drops the oldest ranges, at least one, until `byteCount` bytes are gone. Returns nil if
-    /// nothing can be dropped.
+    /// Shortens an overlong chat by dropping its oldest turns, at least one, until `byteCount`
+    /// bytes of text are gone. Returns nil if nothing can be dropped.
     public func withoutOldest(byteCount: Int) -> Chat? {
         var dropped: Set<Int> = []
         var droppedByteCount = 0
@@ -40,14 +40,16 @@ extension Chat {
         return chat
     }
 
-    /// The size of the chat's text and tools, excluding what the template adds.
+    /// The size in bytes of a chat's messages and tool schemas, excluding what the chat template
+    /// adds.
     public var textByteCount: Int {
         let tools = toolChoice == .never ? [] : tools
         return messages.reduce(0) { $0 + $1.textByteCount }
             + tools.reduce(0) { $0 + $1.parameters.textByteCount }
     }
 
-    /// Whether the last message is a partial response: an assistant message with text.
+    /// Whether a chat ends with a partial response that the model could continue: an assistant
+    /// message with text and no tool calls.
     var hasBegunAnswer: Bool {
         guard messages.count > 1, let last = messages.last, last["role"]?.string == "assistant"
         else { return false }
@@ -70,7 +72,7 @@ extension AnswerRequest {
 }
 
 extension JSONValue {
-    /// The total size of all strings and keys in the value.
+    /// The total size in bytes of all strings and keys in a JSON value.
     fileprivate var textByteCount: Int {
         switch self {
         case .string(let text): text.utf8.count

@@ -1,33 +1,38 @@
 /// The capabilities and restrictions of a chat template, detected by searching its source.
 struct ChatTemplateTraits: Hashable, Sendable {
-    /// The tool call format. Nil if the template has no tools or uses an unknown format.
+    /// The syntax in which a chat template has the model write tool calls. Nil if the template has
+    /// no tools or uses an unknown format.
     var toolForm: ToolCallFormat?
-    /// Whether the template rejects system messages.
+    /// Whether the chat template rejects system messages.
     var refusesSystem = false
-    /// Whether a system message must come first. Later ones cause an error or are dropped.
+    /// Whether the chat template allows a system message only at the start of a chat. Later ones
+    /// cause an error or are dropped.
     var hasSystemOnlyFirst = false
-    /// Whether the template rejects consecutive messages of one role.
+    /// Whether the chat template rejects consecutive messages of one role.
     var wantsAlternation = false
-    /// Whether tool call IDs must be nine letters or digits.
+    /// Whether the chat template requires tool call IDs to be nine letters or digits.
     var wantsShortIDs = false
-    /// Whether the template rejects several tool calls in one message, or renders only the first.
+    /// Whether the chat template rejects several tool calls in one message, or renders only the
+    /// first.
     var wantsSingleCalls = false
-    /// Whether the template rejects a tool call message that has both text and reasoning.
+    /// Whether the chat template rejects a tool call message that has both text and reasoning.
     var wantsThoughtsAlone = false
-    /// Whether the template omits earlier tool calls, which must then go into the text in Python
-    /// notation.
+    /// Whether the chat template ignores the tool calls of earlier messages. The gateway then
+    /// writes them into the message text in Python notation.
     var leavesOutCalls = false
-    /// Whether the template renders each result's call ID. Otherwise results are matched by order.
+    /// Whether the chat template renders each tool result's call ID. Otherwise results are matched
+    /// to calls by order.
     var writesCallIDs = false
-    /// Whether the reasoning effort levels are `no_think`, `low` and `high`.
+    /// Whether the chat template names its reasoning effort levels `no_think`, `low` and `high`.
     var hasThreeEfforts = false
-    /// Whether control tokens divide the output into channels, which a grammar would forbid.
+    /// Whether the model divides its output into channels with control tokens, as gpt-oss does. A
+    /// grammar for free text with tool calls would forbid those tokens.
     var hasChannels = false
-    /// The reasoning format, or nil if the model does not reason.
+    /// The way the model delimits reasoning in its output, or nil if the model does not reason.
     var thoughts: ReasoningFormat?
 
-    /// A nil `source` stands for the model family's default template, which accepts everything
-    /// except tools.
+    /// Detects a chat template's capabilities from its Jinja source. A nil `source` stands for the
+    /// model family's default template, which accepts everything except tools.
     init(_ source: String?) {
         guard let source else { return }
         let text = Array(source.utf8)
@@ -50,13 +55,15 @@ struct ChatTemplateTraits: Hashable, Sendable {
         thoughts = ReasoningFormat(has)
     }
 
-    /// Whether the template renders every message under its role and drops none.
+    /// Whether a chat template renders every message under its role and drops none. `has` searches
+    /// the template's source.
     private static func takesEveryRole(_ has: (String) -> Bool) -> Bool {
         let asksForRole = has("'user'") || has("\"user\"")
         return writes("role", has) && (!asksForRole || has("not loop.first)"))
     }
 
-    /// Whether the template renders the message field `member`.
+    /// Whether a chat template outputs the message field `member`. `has` searches the template's
+    /// source.
     private static func writes(_ member: String, _ has: (String) -> Bool) -> Bool {
         let names = [
             "message.\(member)", "message['\(member)']", "message[\"\(member)\"]", "m.\(member)",

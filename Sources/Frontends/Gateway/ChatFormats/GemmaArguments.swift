@@ -3,12 +3,13 @@ import JSON
 /// A streaming converter from Gemma's tool arguments, such as `{city:<|"|>Rome<|"|>,days:3}`, to
 /// JSON. Input that is already JSON passes through.
 struct GemmaArguments: Hashable, Sendable {
-    /// The lexer's state.
+    /// The state of the lexer for Gemma's tool arguments: outside a string, or inside one of two
+    /// kinds.
     private enum Place: Hashable, Sendable {
         case outside
-        /// Inside a string delimited by Gemma's quote token.
+        /// The lexer is inside a string delimited by Gemma's quote token, `<|"|>`.
         case text
-        /// Inside a JSON string, possibly after a backslash.
+        /// The lexer is inside a JSON string. `isEscaped` is true directly after a backslash.
         case string(isEscaped: Bool)
     }
 
@@ -18,8 +19,8 @@ struct GemmaArguments: Hashable, Sendable {
     private var depth = 0
     private(set) var isWhole = false
 
-    /// Consumes as much of `buffer` as is unambiguous, up to the end of the arguments, and returns
-    /// it as JSON.
+    /// Converts streamed tool call arguments from Gemma's notation to JSON. Consumes as much of
+    /// `buffer` as is unambiguous, up to the end of the arguments.
     mutating func read(_ buffer: inout [UInt8]) -> String {
         var json = ""
         while !isWhole, !buffer.isEmpty {
@@ -61,7 +62,8 @@ struct GemmaArguments: Hashable, Sendable {
         return take(1, &buffer)
     }
 
-    /// Reads a string up to its closing delimiter, holding back a partial delimiter.
+    /// Converts a string in Gemma's tool arguments to JSON, up to its closing quote token. A
+    /// partially received token stays in `buffer`.
     private mutating func readText(_ buffer: inout [UInt8]) -> String {
         guard let end = buffer.firstRange(of: Self.mark) else {
             let count = buffer.count - buffer.heldCount(of: Self.mark)
@@ -73,7 +75,7 @@ struct GemmaArguments: Hashable, Sendable {
         return text + "\""
     }
 
-    /// Reads a key, a number or an unquoted string.
+    /// Converts an unquoted word in Gemma's tool arguments to JSON: a key, a number or a string.
     private func readWord(_ buffer: inout [UInt8]) -> String {
         guard let end = buffer.firstIndex(where: { ",:{}[]".utf8.contains($0) }) else { return "" }
         let isName = buffer[end] == UInt8(ascii: ":")

@@ -3,24 +3,25 @@ import JSON
 /// A streaming converter from Python call arguments, such as `city="Rome", days=3, exact=True)`, to
 /// JSON. It reads through the closing parenthesis.
 struct PythonArguments: Hashable, Sendable {
-    /// The function's parameter names, for positional arguments.
+    /// The called tool's parameter names, in order, used to give JSON keys to positional arguments.
     private let names: [String]
-    /// The number of arguments started so far.
+    /// The number of the tool call's arguments that the parser has encountered so far.
     private var count = 0
-    /// The quotes that opened the current string. Empty outside strings.
+    /// The quote characters that opened the Python string being parsed. Empty outside strings.
     private var quote: [UInt8] = []
-    /// Brackets that are open within an argument.
+    /// The stack of unclosed brackets within the Python argument being parsed.
     private var open: [UInt8] = []
     private var needsName = true
-    /// Whether the current argument is a keyword argument. If so, the next one must be too.
+    /// Whether the Python argument being parsed is a keyword argument. If so, the next one must be
+    /// too.
     private var isNamed = false
     private var needsComma = false
     private(set) var isWhole = false
 
     init(names: [String]) { self.names = names }
 
-    /// Consumes as much of `buffer` as is unambiguous, up to the end of the arguments, and returns
-    /// it as JSON.
+    /// Converts streamed tool call arguments from Python syntax to JSON. Consumes as much of
+    /// `buffer` as is unambiguous, up to the end of the arguments.
     mutating func read(_ buffer: inout [UInt8]) -> String {
         var json = ""
         while !isWhole, !buffer.isEmpty {
@@ -114,8 +115,8 @@ struct PythonArguments: Hashable, Sendable {
         return "\""
     }
 
-    /// Whether the quote at the start of `buffer` closes the string, or nil if more input is
-    /// needed. Some models don't escape inner quotes, so this looks ahead.
+    /// Whether the quote at the start of `buffer` closes a Python string in a tool call, or nil if
+    /// more input is needed. Some models don't escape inner quotes, so this looks ahead.
     private func endsText(_ buffer: [UInt8]) -> Bool? {
         var scanner = ToolScanner(buffer)
         do throws(ToolScanner.Stop) {
@@ -169,7 +170,8 @@ struct PythonArguments: Hashable, Sendable {
 }
 
 extension ToolScanner {
-    /// Consumes `name =` and returns the name. Returns an empty string if something else follows.
+    /// Consumes the `name =` of a Python keyword argument and returns the name. Returns an empty
+    /// string if the argument is positional.
     fileprivate mutating func argumentName() throws(Stop) -> String {
         let start = index
         while true {
@@ -189,7 +191,7 @@ extension ToolScanner {
 }
 
 extension JSONValue {
-    /// The value as a Python literal.
+    /// This JSON value written as a Python literal, with `None`, `True` and `False`.
     var pythonText: String {
         switch self {
         case .null: "None"

@@ -4,34 +4,39 @@ import Primitives
 ///
 /// The result does not depend on how the input is chunked. Whitespace around reasoning is dropped.
 public struct ReasoningParser: Sendable {
-    /// A fragment of the output, classified as reasoning or not.
+    /// A fragment of a model's output, classified as reasoning or response text.
     public enum Part: Hashable, Sendable {
         case thoughts(String)
-        /// Response text, including tool calls.
+        /// Model output that is not reasoning: response text, including unparsed tool calls.
         case text(String)
     }
 
-    /// The section of the output that is being parsed.
+    /// The section of a model's output that the reasoning parser is in.
     private enum State: Hashable, Sendable {
-        /// A position where reasoning or a new message may start.
+        /// The parser is at a point in the model's output where reasoning or a new message may
+        /// start.
         case beginning
         case thoughts
         case text
     }
 
     private let form: ReasoningFormat?
-    /// Tool call openers that also end reasoning, for models that omit the closing delimiter.
+    /// The delimiters that open a tool call. They also end a reasoning block, for models that omit
+    /// its closing delimiter.
     private let callOpenings: [String]
     private var state: State
-    /// Input that can't be classified yet.
+    /// Model output that is held back until it can be classified as reasoning or response text.
     private var buffer: [UInt8] = []
-    /// Whether leading whitespace is being skipped.
+    /// Whether the parser is skipping the whitespace that follows a reasoning delimiter.
     private var dropsSpace: Bool
-    /// The separator to emit before a second section of the same kind.
+    /// The blank line to emit before the next fragment when a model resumes its reasoning or its
+    /// response text after an interruption. Empty otherwise.
     private var separator = ""
     private var hasThoughts = false
     private var hasText = false
 
+    /// Creates a parser that separates reasoning in the format `form` from a model's other output.
+    ///
     /// - Parameter isOpen: whether the prompt ends inside a reasoning block.
     init(_ form: ReasoningFormat?, isOpen: Bool, callOpenings: [String]) {
         self.form = form
@@ -40,7 +45,8 @@ public struct ReasoningParser: Sendable {
         dropsSpace = isOpen
     }
 
-    /// Creates a parser for the response to a prompt that ends with `promptEnd`.
+    /// Creates a reasoning parser for the response to a prompt that ends with `promptEnd`. The
+    /// reasoning delimiters are detected from the chat template.
     public init(chatTemplate: String?, promptEnd: String) {
         let form = ChatTemplateTraits(chatTemplate).thoughts
         self.init(form, isOpen: form?.isOpen(behind: promptEnd) ?? false, callOpenings: [])
@@ -54,7 +60,7 @@ public struct ReasoningParser: Sendable {
         return parts
     }
 
-    /// Flushes buffered output at the end of the response.
+    /// Returns the model output that the parser was still holding back when the response ended.
     public mutating func finish() -> [Part] {
         var parts: [Part] = []
         if state == .thoughts {
@@ -71,7 +77,8 @@ public struct ReasoningParser: Sendable {
         return parts
     }
 
-    /// Parses the start of the buffer. Returns false if more input is needed.
+    /// Classifies the start of the buffered model output as reasoning or response text. Returns
+    /// false if more input is needed.
     private mutating func step(_ form: ReasoningFormat, _ parts: inout [Part]) -> Bool {
         if dropsSpace {
             buffer.removeFirst(buffer.firstIndex { !$0.isSpace } ?? buffer.count)
@@ -107,7 +114,8 @@ public struct ReasoningParser: Sendable {
         separator = hasThoughts ? "\n\n" : ""
     }
 
-    /// Checks whether the output starts with a reasoning block.
+    /// Checks whether a model's output starts with a reasoning block, and enters it if so. Returns
+    /// false if more input is needed to tell.
     private mutating func begin(_ marks: ToolCallDelimiters.Pair) -> Bool {
         let start = Array(marks.start.utf8)
         let rest = buffer.drop(while: \.isSpace)
@@ -124,8 +132,9 @@ public struct ReasoningParser: Sendable {
 
     // MARK: messages
 
-    /// Reads a message header such as `<|channel|>analysis<|message|>` or ` to=user<|message|>`,
-    /// optionally preceded by the start-of-message marker.
+    /// Parses a message header in a model's output, such as gpt-oss's
+    /// `<|channel|>analysis<|message|>` or Muse's ` to=user<|message|>`. A start-of-message marker
+    /// may precede it.
     private mutating func readHeader(_ parts: inout [Part]) -> Bool {
         var scanner = ToolScanner(buffer)
         let header: String
@@ -166,8 +175,8 @@ public struct ReasoningParser: Sendable {
 
     // MARK: bodies
 
-    /// Emits the text before the first delimiter in `ends`, and consumes the delimiter unless it is
-    /// in `kept`. Returns the delimiter, or nil if none has arrived.
+    /// Emits the buffered model output before the first delimiter in `ends`, and consumes the
+    /// delimiter unless it is in `kept`. Returns the delimiter, or nil if none has arrived.
     private mutating func readBody(
         upTo ends: [String], keeping kept: [String] = [], _ parts: inout [Part]
     ) -> String? {
@@ -207,12 +216,15 @@ public struct ReasoningParser: Sendable {
 
 /// The way a model delimits reasoning in its output.
 enum ReasoningFormat: Hashable, Sendable {
-    /// Reasoning is between two delimiters. The prompt may already end with the first.
+    /// The model writes its reasoning between two delimiters, such as `<think>` and `</think>`. The
+    /// prompt may already end with the first.
     case between(ToolCallDelimiters.Pair)
-    /// The output is a series of messages: reasoning, tool calls and the final response.
+    /// The model writes a series of messages with headers, as gpt-oss does: reasoning, tool calls
+    /// and the final response.
     case messages(MessageMarks)
 
-    /// Detects the format from a chat template. Returns nil if the template has no reasoning.
+    /// Detects a model's reasoning format from its chat template, whose source `has` searches.
+    /// Returns nil if the template has no reasoning.
     init?(_ has: (String) -> Bool) {
         let tags = [
             ("<|channel>thought", "<channel|>"), ("[THINK]", "[/THINK]"),
@@ -238,23 +250,25 @@ enum ReasoningFormat: Hashable, Sendable {
     }
 }
 
-/// The headers and terminator of an output format that consists of several messages.
+/// The control tokens that delimit messages, for models such as gpt-oss that write reasoning, tool
+/// calls and the final response as separate messages.
 struct MessageMarks: Hashable, Sendable {
-    /// The full headers of a reasoning message and of the final response.
+    /// The headers that a model writes before a reasoning message (`thoughts`) and before its final
+    /// response (`answer`).
     var thoughts: String
     var answer: String
     var end: String
 
-    /// The token that ends a header.
+    /// The control token that separates a message's header from its body in a model's output.
     static let body = "<|message|>"
-    /// The tokens that start the next message.
+    /// The tokens that a model writes to start another assistant message within one response.
     static let next = "<|start|>assistant"
 
-    /// gpt-oss.
+    /// The message delimiters of gpt-oss, whose headers name a channel: `analysis` or `final`.
     static let channels = MessageMarks(
         thoughts: "<|channel|>analysis<|message|>", answer: "<|channel|>final<|message|>",
         end: "<|end|>")
-    /// Muse.
+    /// The message delimiters of Muse models, whose headers name a recipient: `self` or `user`.
     static let recipients = MessageMarks(
         thoughts: " to=self<|message|>", answer: " to=user<|message|>", end: "<|eom|>")
 }

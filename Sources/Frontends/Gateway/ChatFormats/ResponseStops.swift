@@ -3,12 +3,13 @@ public import Transformers
 /// Matches stop strings in a model's response but not in its reasoning. The text passes through
 /// unchanged, including delimiters.
 public struct ResponseStops: TextStops {
-    /// The section of the output that is being scanned.
+    /// The section of a model's output that the stop string matcher is in.
     private enum Place: Hashable, Sendable {
-        /// A position where reasoning or a new message may start.
+        /// The matcher is at a point in the model's output where reasoning or a new message may
+        /// start.
         case beginning
         case thoughts
-        /// Whitespace after reasoning, which is not part of the response.
+        /// The matcher is in the whitespace after reasoning, where stop strings do not apply.
         case space
         case speech
     }
@@ -16,17 +17,19 @@ public struct ResponseStops: TextStops {
     private let form: ReasoningFormat?
     private var stops: StopStrings
     private var place: Place
-    /// Input that can't be classified yet.
+    /// Model output that is held back until it can be classified as reasoning or response text.
     private var buffer: [UInt8] = []
 
     public var found: String? { stops.found }
 
-    /// Creates a matcher for the response of `model` to a prompt that ends with `promptEnd`.
+    /// Creates a stop string matcher for the response of `model` to a prompt that ends with
+    /// `promptEnd`.
     public init(_ texts: [String], _ model: ModelTraits, promptEnd: String) {
         self.init(texts, model.template.thoughts, promptEnd: promptEnd)
     }
 
-    /// Creates a matcher from a chat template, for a prompt that ends with `promptEnd`.
+    /// Creates a stop string matcher for the response to a prompt that ends with `promptEnd`. The
+    /// reasoning delimiters are detected from the chat template.
     public init(_ texts: [String], chatTemplate: String?, promptEnd: String) {
         self.init(texts, ChatTemplateTraits(chatTemplate).thoughts, promptEnd: promptEnd)
     }
@@ -52,7 +55,8 @@ public struct ResponseStops: TextStops {
         return (place == .speech ? stops.append(rest) : rest) + stops.finish()
     }
 
-    /// Scans the start of the buffer. Returns nil if more input is needed.
+    /// Scans the start of the buffered model output, matching stop strings outside reasoning.
+    /// Returns the text to emit, or nil if more input is needed.
     private mutating func step(_ form: ReasoningFormat) -> String? {
         switch (place, form) {
         case (.space, _):
@@ -85,7 +89,8 @@ public struct ResponseStops: TextStops {
         }
     }
 
-    /// Passes text through, up to and including `mark`, holding back a partial delimiter.
+    /// Passes a model's reasoning through without matching stop strings, up to and including the
+    /// delimiter `mark`. A partially received delimiter is held back.
     private mutating func read(upTo mark: String, then next: Place) -> String? {
         let mark = Array(mark.utf8)
         if let range = buffer.firstRange(of: mark) {
@@ -96,7 +101,8 @@ public struct ResponseStops: TextStops {
         return count == 0 ? nil : take(count)
     }
 
-    /// Like `read(upTo:then:)`, but also matches stop strings.
+    /// Passes response text through the stop string matcher, up to and including the delimiter
+    /// `mark`. A partially received delimiter is held back.
     private mutating func speak(upTo mark: String, then next: Place) -> String? {
         let bytes = Array(mark.utf8)
         guard let range = buffer.firstRange(of: bytes) else {

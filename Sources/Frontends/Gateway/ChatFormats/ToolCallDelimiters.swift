@@ -3,7 +3,7 @@
 /// The delimiters include the newlines that models usually write. The parser tolerates missing or
 /// extra ones.
 struct ToolCallDelimiters: Hashable, Sendable {
-    /// An opening and a closing delimiter.
+    /// An opening and a closing delimiter in a model's output, such as `<think>` and `</think>`.
     struct Pair: Hashable, Sendable {
         var start: String
         var end: String
@@ -14,19 +14,22 @@ struct ToolCallDelimiters: Hashable, Sendable {
     /// The notation of a tool call's arguments.
     enum Arguments: Hashable, Sendable {
         case json
-        /// Like JSON, but with unquoted keys and a special quote token around strings.
+        /// Gemma's notation for tool arguments: like JSON, but with unquoted keys and a special
+        /// quote token around strings.
         case gemma
-        /// Each argument's name and value are wrapped in delimiters.
+        /// A notation for tool arguments that wraps each argument's name and value in XML-like
+        /// tags.
         case parameters(ParameterMarks)
     }
 
-    /// The delimiters around all the calls of a response.
+    /// The delimiters that enclose all tool calls of a response together. Empty if the model has
+    /// none.
     var section = Pair("", "")
-    /// The delimiters before a function's name and after its arguments.
+    /// The delimiters around one tool call: before the function's name and after its arguments.
     var call: Pair
-    /// The delimiter between the name and the arguments.
+    /// The delimiter between a tool call's function name and its arguments.
     var nameEnd: String
-    /// The separator between two calls.
+    /// The text that a model writes between two tool calls.
     var separator = ""
     var arguments = Arguments.json
 
@@ -36,12 +39,14 @@ struct ToolCallDelimiters: Hashable, Sendable {
 
     // MARK: parsing
 
-    /// The delimiters that can start a call. The last one precedes the name.
+    /// The delimiters that can start a tool call, in order. The last one precedes the function's
+    /// name.
     var openings: [String] { Self.lines([section.start, call.start]) }
-    /// The delimiters that can follow the arguments.
+    /// The delimiters that can follow a tool call's arguments, in order.
     var closings: [String] { Self.lines([call.end, section.end]) }
 
-    /// The delimiter before the arguments, or nil if they directly follow the name.
+    /// The delimiter before a tool call's arguments, or nil if they directly follow the function's
+    /// name.
     var argumentsMark: String? {
         guard let last = Self.lines([nameEnd]).last else { return nil }
         return last.lastIndex(of: "<").map { String(last[$0...]) } ?? last
@@ -56,9 +61,10 @@ struct ToolCallDelimiters: Hashable, Sendable {
 struct ParameterMarks: Hashable, Sendable {
     var name: ToolCallDelimiters.Pair
     var value: ToolCallDelimiters.Pair
-    /// Whether the value is on its own lines.
+    /// Whether newlines separate a tool argument's value from the tags around it.
     var hasOwnLines = false
-    /// Whether an attribute marks string values.
+    /// Whether a tool argument's tag has a `string="true"` or `string="false"` attribute that says
+    /// if the value is a string.
     var isTyped = false
 
     static let functions = ParameterMarks(
@@ -70,13 +76,14 @@ struct ParameterMarks: Hashable, Sendable {
 // MARK: model families
 
 extension ToolCallDelimiters {
-    /// Qwen3-Coder, Qwen 3.5 and 3.6, Nemotron 3, Step.
+    /// The `<function=…>` tool call format of Qwen3-Coder, Qwen 3.5 and 3.6, Nemotron 3 and Step.
     static let functions = ToolCallDelimiters(
         call: Pair("<tool_call>\n<function=", "</function>\n</tool_call>"), nameEnd: ">\n",
         separator: "\n",
         arguments: .parameters(.functions))
 
-    /// GLM 4.5 and later, and Laguna. Before GLM 4.7, a newline follows each delimiter.
+    /// The `<arg_key>` tool call format of GLM 4.5 and later, and of Laguna. Before GLM 4.7, a
+    /// newline follows each delimiter.
     static func keys(lineFeed: String) -> ToolCallDelimiters {
         ToolCallDelimiters(
             call: Pair("<tool_call>", "</tool_call>"), nameEnd: lineFeed, separator: lineFeed,
@@ -86,7 +93,7 @@ extension ToolCallDelimiters {
                     value: Pair("<arg_value>", "</arg_value>" + lineFeed))))
     }
 
-    /// Hy3, whose tags have a suffix such as `:opensource`.
+    /// The tool call format of Hy3 models, whose tags have a suffix such as `:opensource`.
     static func endingKeys(_ ending: String) -> ToolCallDelimiters {
         func pair(_ name: String, _ lineFeed: String = "\n") -> Pair {
             Pair("<\(name)\(ending)>", "</\(name)\(ending)>" + lineFeed)
@@ -99,7 +106,8 @@ extension ToolCallDelimiters {
                 ParameterMarks(name: pair("arg_key"), value: pair("arg_value"))))
     }
 
-    /// MiniMax, DeepSeek 3.2 and later, and Muse, which differ in the prefix of their tags.
+    /// The `<invoke name="…">` tool call format of MiniMax, DeepSeek 3.2 and later, and Muse, which
+    /// differ in the prefix of their tags.
     static func invocations(
         _ prefix: String, section: String, isTyped: Bool = false
     ) -> ToolCallDelimiters {
@@ -113,30 +121,31 @@ extension ToolCallDelimiters {
                     value: Pair(">", "</\(prefix)parameter>\n"), isTyped: isTyped)))
     }
 
-    /// Kimi K2.
+    /// The control tokens that Kimi K2 writes around tool calls.
     static let kimi = ToolCallDelimiters(
         section: Pair("<|tool_calls_section_begin|>", "<|tool_calls_section_end|>"),
         call: Pair("<|tool_call_begin|>functions.", "<|tool_call_end|>"),
         nameEnd: ":0<|tool_call_argument_begin|>")
 
-    /// DeepSeek 3.1.
+    /// The control tokens that DeepSeek 3.1 writes around tool calls.
     static let deepSeek = ToolCallDelimiters(
         section: Pair("<｜tool▁calls▁begin｜>", "<｜tool▁calls▁end｜>"),
         call: Pair("<｜tool▁call▁begin｜>", "<｜tool▁call▁end｜>"), nameEnd: "<｜tool▁sep｜>")
 
-    /// DeepSeek V3 and R1.
+    /// The tool call delimiters of DeepSeek V3 and R1, which put the arguments in a JSON code
+    /// fence.
     static let olderDeepSeek = ToolCallDelimiters(
         section: deepSeek.section,
         call: Pair("<｜tool▁call▁begin｜>function<｜tool▁sep｜>", "\n```<｜tool▁call▁end｜>"),
         nameEnd: "\n```json\n", separator: "\n")
 
-    /// gpt-oss, whose calls are messages addressed to a function.
+    /// The tool call delimiters of gpt-oss, whose calls are messages addressed to a function.
     static let messages = ToolCallDelimiters(
         call: Pair("<|channel|>commentary to=functions.", ""),
         nameEnd: " <|constrain|>json<|message|>")
 
-    /// The delimiters around calls in Python notation. LFM2's are control tokens, which may be
-    /// missing from the decoded text.
+    /// The delimiters around Python-style tool calls in LFM2 (`liquid`) and OLMo 3. LFM2's are
+    /// control tokens, which may be missing from the decoded text.
     static let liquid = Pair("<|tool_call_start|>", "<|tool_call_end|>")
     static let olmo = Pair("<function_calls>", "</function_calls>")
 

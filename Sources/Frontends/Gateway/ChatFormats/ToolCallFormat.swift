@@ -1,19 +1,22 @@
 /// The syntax in which a model writes tool calls.
 enum ToolCallFormat: Hashable, Sendable {
-    /// `<tool_call>{"name": …, "arguments": …}</tool_call>`: Hermes, Qwen 2.5 and 3, and models
-    /// without a format of their own.
+    /// Tool calls written as `<tool_call>{"name": …, "arguments": …}</tool_call>`. Used by Hermes,
+    /// Qwen 2.5 and 3, and models without a format of their own.
     case tagged
-    /// `{"name": …, "parameters": …}` as the whole response: Llama 3.
+    /// Llama 3's tool call format: `{"name": …, "parameters": …}` as the whole response.
     case bare
-    /// `[TOOL_CALLS][{"name": …, "arguments": …}]`, and later `[TOOL_CALLS]name[ARGS]{…}`: Mistral.
-    /// The delimiters are control tokens, which may be missing from the decoded text.
+    /// Mistral's tool call format: `[TOOL_CALLS][{"name": …, "arguments": …}]`, or in later models
+    /// `[TOOL_CALLS]name[ARGS]{…}`. The delimiters are control tokens, which may be missing from
+    /// the decoded text.
     case listed
-    /// Python calls such as `[name(argument="value")]` between delimiters: LFM2, OLMo 3.
+    /// Tool calls in Python syntax, such as `[name(argument="value")]`, between two delimiters.
+    /// Used by LFM2 and OLMo 3.
     case python(ToolCallDelimiters.Pair)
-    /// Family-specific delimiters: most families since 2025.
+    /// Tool calls wrapped in a model family's own tags or control tokens, as in most families since
+    /// 2025.
     case marked(ToolCallDelimiters)
 
-    /// The delimiters that start a call in the middle of a response.
+    /// The delimiters that start a tool call in the middle of a response.
     var openings: [String] {
         switch self {
         case .tagged: ["<tool_call>"]
@@ -24,7 +27,7 @@ enum ToolCallFormat: Hashable, Sendable {
         }
     }
 
-    /// The delimiters that start a call even inside an unclosed reasoning block.
+    /// The delimiters that start a tool call even inside an unclosed reasoning block.
     var openingsInThoughts: [String] {
         switch self {
         case .tagged: ["<tool_call>\n{"]
@@ -35,16 +38,16 @@ enum ToolCallFormat: Hashable, Sendable {
         }
     }
 
-    /// Whether a call at the start of a response needs no opening delimiter.
+    /// Whether a tool call at the start of a response needs no opening delimiter.
     var needsNoOpening: Bool {
         self == .bare || self == .listed || self == .python(ToolCallDelimiters.liquid)
     }
 
-    /// The JSON key that holds the arguments.
+    /// The key that holds the arguments in a tool call written as a JSON object.
     var argumentsName: String { self == .bare ? "parameters" : "arguments" }
 
-    /// The format's delimiters. The fallback is `<function=…>`, which some models write regardless
-    /// of their template.
+    /// The delimiters that the model writes around tool calls. The fallback is `<function=…>`,
+    /// which some models write regardless of their chat template.
     var marks: ToolCallDelimiters {
         if case .marked(let marks) = self { marks } else { .functions }
     }

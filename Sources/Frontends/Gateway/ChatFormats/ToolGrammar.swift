@@ -8,7 +8,8 @@ struct ToolGrammar {
     let thoughts: ReasoningFormat?
     let tools: [Tool]
 
-    /// A grammar of one to `maximum` calls and no other text.
+    /// A grammar that constrains a response to between one and `maximum` tool calls, with no other
+    /// text.
     func calls(maximum: Int) throws(GatewayError) -> Grammar {
         switch form {
         // This format allows only one call.
@@ -43,8 +44,8 @@ struct ToolGrammar {
         return .sequence([.literal(start), first, more, .literal(end)])
     }
 
-    /// A grammar of free text in which an opening delimiter starts a call. Returns nil if the
-    /// format has no opener that a grammar can match.
+    /// A grammar that allows free text, but requires a valid tool call after an opening delimiter.
+    /// Returns nil if the model's tool call format has no opener that a grammar can match.
     func textWithCalls(allowsSeveral: Bool) throws(GatewayError) -> Grammar? {
         guard let opening = form.openings.first, !form.needsNoOpening else { return nil }
         if case .python = form { return nil }
@@ -72,8 +73,9 @@ struct ToolGrammar {
         return grammars.count == 1 ? grammars[0] : .choice(grammars)
     }
 
-    /// A grammar of one call, or of the part after `opening`. An unsupported schema throws if
-    /// `isStrict` (a forced call), and otherwise falls back to any JSON object.
+    /// A grammar for one call of `tool`, or for the part after the delimiter `opening`. An
+    /// unsupported schema throws if `isStrict` (a forced call), and otherwise falls back to any
+    /// JSON object.
     private func call(
         _ tool: Tool, isStrict: Bool = true, behind opening: String = ""
     ) throws(GatewayError) -> Grammar {
@@ -119,14 +121,15 @@ struct ToolGrammar {
 
     // MARK: delimited arguments
 
-    /// Whether a call must fall back to JSON inside the section delimiters, which allows only one
-    /// call.
+    /// Whether some tool's schema can't be enforced in the model's tagged argument notation. The
+    /// call is then written as JSON between the outer delimiters, which allows only one call.
     private func writesJSON(in marks: ToolCallDelimiters) -> Bool {
         guard let parameters = marks.parameters, !marks.section.start.isEmpty else { return false }
         return tools.contains { self.parameters($0, parameters, isStrict: true) == nil }
     }
 
-    /// A grammar of delimited arguments. Returns nil if only JSON can enforce the schema.
+    /// A grammar for a tool's arguments, each written between tags. Returns nil if the tool's
+    /// schema can only be enforced on JSON.
     private func parameters(_ tool: Tool, _ marks: ParameterMarks, isStrict: Bool) -> Grammar? {
         let schema = tool.parameters
         guard schema["properties"] != nil || schema.object?.keys == ["type"] else { return nil }
@@ -149,8 +152,8 @@ struct ToolGrammar {
         return .sequence(parts)
     }
 
-    /// A grammar of a value and its closing delimiter. Returns nil if the schema can't be enforced
-    /// on an unquoted value.
+    /// A grammar for one tool argument's value and its closing tag. Returns nil if the argument's
+    /// schema can't be enforced on an unquoted value.
     private func value(_ schema: JSONValue, _ root: JSONValue, _ end: String) -> Grammar? {
         let texts = schema["enum"]?.array?.compactMap(\.string) ?? []
         let parameter = ToolParameter(schema: schema)

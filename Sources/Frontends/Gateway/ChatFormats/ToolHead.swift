@@ -3,22 +3,23 @@ import Primitives
 
 /// The parsed start of a tool call, up to its arguments.
 struct ToolHead {
-    /// The form of the arguments that remain to be parsed.
+    /// The syntax of the arguments that follow the function name in a model's tool call.
     enum Rest {
-        /// JSON, possibly nested in the call's own object.
+        /// The tool call's arguments are JSON. `isInObject` is true if they are nested in an object
+        /// that also holds the function name.
         case arguments(isInObject: Bool)
         case parameters
-        /// A model-specific notation.
+        /// The tool call's arguments are in a model-specific notation: Gemma's or Python's.
         case notation(ArgumentNotation)
-        /// The whole call has already been parsed.
+        /// The whole tool call has already been parsed, and these are its arguments as JSON.
         case nothing(arguments: String)
     }
 
     var name: String
     var rest: Rest
 
-    /// Parses from an opening delimiter, or from a position where a call needs none. Leaves the
-    /// scanner at the start of the arguments.
+    /// Parses the start of a tool call, from its opening delimiter or from a position where it
+    /// needs none. Leaves the scanner at the start of the arguments.
     init(
         _ scanner: inout ToolScanner, _ form: ToolCallFormat, _ tools: [String: Tool],
         needsOpening: Bool
@@ -46,7 +47,8 @@ struct ToolHead {
         guard tools[name] != nil else { throw .mismatch }
     }
 
-    /// Parses from the function's name to the start of its arguments.
+    /// Parses a tool call in a model family's own delimiters, from the function's name to the start
+    /// of its arguments.
     private static func marked(
         _ scanner: inout ToolScanner, _ marks: ToolCallDelimiters, _ tools: [String: Tool]
     ) throws(ToolScanner.Stop) -> ToolHead {
@@ -68,7 +70,8 @@ struct ToolHead {
                 ? .notation(.gemma(GemmaArguments())) : .arguments(isInObject: false))
     }
 
-    /// Consumes the longest tool name that matches.
+    /// Consumes and returns the longest of the request's tool names that comes next in the model's
+    /// output.
     private static func knownName(
         _ scanner: inout ToolScanner, _ tools: [String: Tool]
     ) throws(ToolScanner.Stop) -> String {
@@ -116,7 +119,7 @@ struct ToolHead {
         return try whole(&scanner)
     }
 
-    /// Consumes an object key and advances to its value.
+    /// Consumes a JSON object key in a tool call, and advances the scanner to the key's value.
     private static func key(_ scanner: inout ToolScanner) throws(ToolScanner.Stop) -> String {
         guard let key = try string(&scanner) else { throw .mismatch }
         scanner.skipSpace()

@@ -2,7 +2,7 @@ import JSON
 
 /// Converts a tool argument written as plain text between tags to JSON, according to its schema.
 struct ToolParameter: Hashable, Sendable {
-    /// The allowed JSON Schema types. Empty allows any type.
+    /// The JSON Schema types that a tool parameter allows. Empty allows any type.
     let types: Set<String>
 
     init(_ name: String, of tool: Tool?) {
@@ -11,13 +11,13 @@ struct ToolParameter: Hashable, Sendable {
 
     init(schema: JSONValue?) { types = schema.map(Self.types) ?? [] }
 
-    /// A parameter that the model marked as a string, regardless of the schema.
+    /// A tool parameter that the model marked as a string, regardless of the tool's schema.
     static let text = ToolParameter(schema: .members(["type": .string("string")]))
 
-    /// Whether the value can only be a string, and so can be streamed.
+    /// Whether a tool argument can only be a string, and so can be streamed before it is complete.
     var isText: Bool { types == ["string"] }
 
-    /// The value as JSON.
+    /// Converts a tool argument's value from the plain text that the model wrote to JSON.
     func json(_ written: String) -> String {
         let text = written.trimmed
         let names = ["None": "null", "True": "true", "False": "false"]
@@ -30,7 +30,7 @@ struct ToolParameter: Hashable, Sendable {
         return parsed.text
     }
 
-    /// Escapes a fragment for use inside a JSON string.
+    /// Escapes text for use inside a JSON string, without adding the surrounding quotes.
     static func escaped(_ text: String) -> String {
         String(JSONText.quoted(text).unicodeScalars.dropFirst().dropLast())
     }
@@ -58,6 +58,7 @@ extension String {
 }
 
 extension JSONValue {
-    /// The value as JSON with spaces, the style that models have seen most.
+    /// This value serialized as JSON with spaces after separators, the style that models have seen
+    /// most.
     var text: String { JSONText.of(self, isSpaced: true) }
 }

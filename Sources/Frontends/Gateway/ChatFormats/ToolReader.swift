@@ -7,25 +7,30 @@ import JSON
 struct ToolReader: Sendable {
     typealias Piece = AnswerReader.Piece
 
-    /// The part of the output that is being parsed.
+    /// The state of the streaming tool call parser: which part of a model's output it is in.
     private enum State: Hashable, Sendable {
-        /// There are no tools, so all output is text.
+        /// The request allows no tool calls, so the parser passes all model output through as text.
         case plain
-        /// A call may start here without an opening delimiter.
+        /// The parser is at a point where a tool call may start without an opening delimiter.
         case beginning
         case text
-        /// An opening delimiter is next, possibly after whitespace.
+        /// A tool call's opening delimiter is next in the model's output, possibly after
+        /// whitespace.
         case opened
-        /// Inside JSON arguments, possibly nested in the call's own object.
+        /// The parser is inside a tool call's JSON arguments. `isInObject` is true if they are
+        /// nested in an object that also holds the function name.
         case arguments(JSONSpan, isInObject: Bool)
-        /// The arguments are complete, and the enclosing object is closing.
+        /// A tool call's arguments are complete, and the parser is skipping the rest of the JSON
+        /// object that encloses them.
         case ending(JSONSpan)
-        /// Inside tagged arguments, of which `count` have been parsed.
+        /// The parser is in a tool call whose arguments are written as tags, and has read `count`
+        /// of them.
         case parameters(count: Int)
         case parameter(ToolParameter, count: Int)
         case notation(ArgumentNotation)
         case between
-        /// The only allowed call has ended, and further output is dropped.
+        /// The request allows only one tool call and it has ended, so further model output is
+        /// dropped.
         case over
     }
 
@@ -33,11 +38,13 @@ struct ToolReader: Sendable {
     private let tools: [String: Tool]
     private let allowsSeveralCalls: Bool
     private var state: State
-    /// Input that can't be classified yet.
+    /// Model output that is held back until it can be classified as text or part of a tool call.
     private var buffer: [UInt8] = []
     private var callCount = 0
     private var name = ""
 
+    /// Creates a parser that extracts the tool calls from one chat response.
+    ///
     /// - Parameters:
     ///   - chat: provides the tools that may be called.
     ///   - form: the model's tool call syntax.
@@ -59,7 +66,7 @@ struct ToolReader: Sendable {
         return pieces
     }
 
-    /// Flushes buffered output at the end of the response.
+    /// Returns the text that the tool call parser was still holding back when the response ended.
     mutating func finish() -> [Piece] {
         defer { buffer = [] }
         switch state {
@@ -72,7 +79,8 @@ struct ToolReader: Sendable {
         }
     }
 
-    /// Parses the start of the buffer. Throws `incomplete` if more input is needed.
+    /// Parses the start of the buffered model output into text or tool call fragments. Throws
+    /// `incomplete` if more input is needed.
     private mutating func step(_ pieces: inout [Piece]) throws(ToolScanner.Stop) {
         switch state {
         case .plain: return
@@ -121,7 +129,9 @@ struct ToolReader: Sendable {
         }
     }
 
-    /// The index after the first character of a false opener. A real call may still follow it.
+    /// The number of buffered bytes to emit as text when an opening delimiter turns out not to
+    /// start a tool call. It covers only the delimiter's first character, because a real call may
+    /// still follow.
     private var openingEnd: Int { 1 + (buffer.firstIndex { !$0.isSpace } ?? 0) }
 
     private mutating func begin(_ head: ToolHead, _ pieces: inout [Piece]) {
@@ -163,7 +173,8 @@ struct ToolReader: Sendable {
         if span.isWhole { endCall() } else { state = .ending(span) }
     }
 
-    /// Advances to the end of the span or of the buffer, whichever comes first.
+    /// Scans buffered model output up to the end of the current JSON value or of the buffer,
+    /// whichever comes first. Returns the new scan state and the number of bytes scanned.
     private func advance(_ span: JSONSpan) -> (JSONSpan, count: Int) {
         var span = span
         for (index, byte) in buffer.enumerated() {
@@ -244,7 +255,7 @@ struct ToolReader: Sendable {
         buffer.removeFirst(scanner.index)
     }
 
-    /// Consumes the last call's closing delimiters and returns the next state.
+    /// Consumes the delimiters that close a tool call, and returns the parser's next state.
     private func next(_ scanner: inout ToolScanner) throws(ToolScanner.Stop) -> State {
         switch form {
         case .tagged, .marked:

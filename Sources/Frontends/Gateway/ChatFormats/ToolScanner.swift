@@ -1,10 +1,10 @@
 /// A cursor over the bytes of a tool call that may still be incomplete.
 struct ToolScanner {
-    /// The reason why scanning can't continue.
+    /// The reason why parsing a tool call in a model's streaming output can't continue.
     enum Stop: Error {
-        /// More input is needed.
+        /// The tool call may be valid, but more model output is needed to parse it.
         case incomplete
-        /// The input is not a tool call.
+        /// The model's output at this position is not a tool call.
         case mismatch
     }
 
@@ -24,7 +24,8 @@ struct ToolScanner {
         while index < bytes.count, bytes[index].isSpace { index += 1 }
     }
 
-    /// Consumes `text` if it is next.
+    /// Advances the scanner past `text` if that comes next, and returns whether it did. Throws if
+    /// the input ends before that is known.
     mutating func skip(_ text: String) throws(Stop) -> Bool {
         var place = index
         for byte in text.utf8 {
@@ -40,8 +41,8 @@ struct ToolScanner {
         guard try skip(text) else { throw .mismatch }
     }
 
-    /// Consumes the input through `end` and returns the text before it. Gives up if `end` is
-    /// missing after `limit` bytes.
+    /// Advances the scanner past the delimiter `end` and returns the text before it. Reports a
+    /// mismatch if `end` is still missing after `limit` bytes.
     mutating func text(upTo end: String, limit: Int = .max) throws(Stop) -> String {
         let rest = bytes[index...]
         guard let range = rest.firstRange(of: Array(end.utf8)) else {
@@ -70,6 +71,8 @@ struct JSONSpan: Hashable, Sendable {
     private var isEscaped = false
     private(set) var isWhole = false
 
+    /// Starts a scan for the end of a JSON value.
+    ///
     /// - Parameter depth: the number of objects and arrays that are already open.
     init(depth: Int = 0) { self.depth = depth }
 

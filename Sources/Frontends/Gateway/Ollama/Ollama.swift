@@ -80,8 +80,8 @@ enum Ollama {
         }
     }
 
-    /// Handles a pull, which clients send when they can't find a model. It downloads nothing, and
-    /// succeeds only if the model is already available.
+    /// Handles Ollama's `/api/pull`, which clients call when they can't find a model. It downloads
+    /// nothing, and succeeds only if the model is already available.
     static func pull(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
         let name = try OllamaRequest.modelName(try RequestFields(call.body))
         return .models { models throws(GatewayError) in
@@ -117,7 +117,7 @@ enum Ollama {
         }
     }
 
-    /// The legacy embeddings endpoint, which takes a single string.
+    /// Handles Ollama's legacy `/api/embeddings` endpoint, which embeds a single string.
     static func embeddings(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
         let fields = try RequestFields(call.body)
         let prompt = try fields.required("prompt", fields.string("prompt"))
@@ -137,7 +137,7 @@ enum Ollama {
         return "[" + texts.joined(separator: ",") + "]"
     }
 
-    /// RFC 3339 in UTC, such as `2026-01-31T23:59:59Z`.
+    /// Formats a Unix time as an RFC 3339 timestamp in UTC, such as `2026-01-31T23:59:59Z`.
     static func date(_ secondsSince1970: Int) -> String {
         let (days, seconds) = secondsSince1970.quotientAndRemainder(dividingBy: 86_400)
         // Howard Hinnant's civil_from_days: years begin in March, in eras of 400 years.

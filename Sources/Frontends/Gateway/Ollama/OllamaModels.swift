@@ -1,6 +1,6 @@
 import JSON
 
-/// The endpoints for the version and for listing and describing models.
+/// The Ollama-compatible endpoints that report the API version and list and describe models.
 extension Ollama {
     /// The Ollama version whose API is implemented. Clients check for a minimum version.
     private static let release = "0.14.0"
@@ -18,7 +18,8 @@ extension Ollama {
         }
     }
 
-    /// Lists loaded models. Every model that the mesh serves counts as loaded.
+    /// Handles Ollama's `/api/ps`, which lists loaded models. Every model that the mesh serves
+    /// counts as loaded.
     static func running(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
         let time = date(call.secondsSince1970 + 86_400)
         return .models { models throws(GatewayError) in
@@ -73,7 +74,8 @@ extension Ollama {
 
 /// Constant parts of a model description in Ollama's format.
 enum OllamaModels {
-    /// The `details` object. Client types require every field, so unknown values are empty.
+    /// The `details` object of an Ollama model description. Client libraries require every field,
+    /// so unknown values are empty.
     static var details: JSONLine {
         var line = JSONLine()
         line.add("parent_model", "")

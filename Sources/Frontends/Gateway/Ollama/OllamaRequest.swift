@@ -24,14 +24,16 @@ enum OllamaRequest {
         return request
     }
 
-    /// The requested model, without the default tag `:latest` that some clients append.
+    /// The model name in an Ollama request, without the default tag `:latest` that some clients
+    /// append.
     static func modelName(_ fields: RequestFields) throws(GatewayError) -> String {
         let older = try fields.string("name")
         let name = try fields.required("model", fields.string("model") ?? older)
         return name.hasSuffix(":latest") ? String(name.dropLast(7)) : name
     }
 
-    /// Parses `format`: empty, `json` or a schema.
+    /// Parses an Ollama request's `format` field for structured outputs: empty, `json` or a JSON
+    /// Schema.
     private static func form(_ fields: RequestFields) throws(GatewayError) -> ResponseFormat {
         guard let format = fields["format"] else { return .text }
         switch format {
@@ -44,7 +46,8 @@ enum OllamaRequest {
         }
     }
 
-    /// Converts `think` (a Boolean or an effort level) to chat template variables.
+    /// Converts an Ollama request's `think` field (a Boolean or a reasoning effort level) to chat
+    /// template variables.
     static func variables(_ fields: RequestFields) -> JSONObject {
         var variables = JSONObject()
         guard let think = fields["think"] else { return variables }
@@ -91,13 +94,15 @@ enum OllamaRequest {
             "images", "'\(fields.fullName("images"))' must be empty: only text input is supported.")
     }
 
-    /// Whether `value` is a zero duration, such as `0` or `"0s"`.
+    /// Whether a duration in an Ollama request, such as `keep_alive`, is zero: `0` or `"0s"`, for
+    /// example.
     static func isNoTime(_ value: JSONValue?) -> Bool {
         guard let text = value?.string else { return value?.number == 0 }
         return text.first == "0" && !text.contains { ("1"..."9").contains($0) }
     }
 
-    /// Whether `value` is set. Clients send empty strings and arrays to mean "none".
+    /// Whether a field of an Ollama request is set. Clients send empty strings and arrays to mean
+    /// "none".
     static func isFilled(_ value: JSONValue?) -> Bool {
         guard let value else { return false }
         return value.string != "" && value.array != []

@@ -3,11 +3,12 @@ import JSON
 /// Serializes a response in Ollama's format: one JSON object, or a stream of newline-delimited
 /// objects.
 struct OllamaWriter: AnswerWriter {
-    /// The endpoint, which determines the field that carries the output.
+    /// The Ollama endpoint that a response is for, which determines the JSON field that carries the
+    /// generated text.
     enum Kind: Sendable {
-        /// Output goes in `message`.
+        /// A response to Ollama's `/api/chat`, which carries the generated text in `message`.
         case chat
-        /// Output goes in `response`.
+        /// A response to Ollama's `/api/generate`, which carries the generated text in `response`.
         case completion
     }
 
@@ -23,20 +24,21 @@ struct OllamaWriter: AnswerWriter {
     private var thoughts = ""
     private var text = ""
     private var calls: [Call] = []
-    /// How many calls have been sent.
+    /// The number of the response's tool calls that have been sent to the client.
     private var sentCallCount = 0
-    /// Reports for tokens whose text has not been sent yet.
+    /// The logprobs of generated tokens whose text has not been sent to the client yet.
     private var reports: [TokenReport] = []
     private var end: AnswerEnd?
     private var hasFailed = false
 
-    /// A tool call and the arguments received so far.
+    /// A tool call that the model is generating: its name and the arguments so far.
     private struct Call: Sendable {
         var name: String
         var arguments = ""
     }
 
-    /// `chat` is nil for a raw prompt.
+    /// Creates a writer for one response in Ollama's format. `chat` is nil for a raw prompt, whose
+    /// output is not parsed for reasoning or tool calls.
     init(
         _ call: GatewayCall, _ chat: Chat?, _ form: ResponseFormat, _ kind: Kind, isStream: Bool
     ) {
@@ -100,8 +102,9 @@ struct OllamaWriter: AnswerWriter {
         return last + line(text: "", calls: [], isDone: true) + "\n"
     }
 
-    /// Takes the tool calls that have not been sent yet. Calls with truncated arguments are
-    /// omitted, and `done_reason` reports the truncation.
+    /// Serializes the tool calls before index `end` that the client has not received yet, and marks
+    /// them as sent. Calls with truncated arguments are omitted, and `done_reason` reports the
+    /// truncation.
     private mutating func takeCalls(before end: Int) -> [JSONLine] {
         guard sentCallCount < end else { return [] }
         defer { sentCallCount = end }
@@ -132,7 +135,8 @@ struct OllamaWriter: AnswerWriter {
         return line.text
     }
 
-    /// The fields that every line starts with.
+    /// Builds the fields that every JSON line of an Ollama response starts with: the model, the
+    /// timestamp and the generated output.
     static func line(
         _ kind: Kind, model: String, createdAt: String, _ thoughts: String = "", text: String,
         calls: [JSONLine] = []
@@ -155,8 +159,8 @@ struct OllamaWriter: AnswerWriter {
         return line
     }
 
-    /// Adds the final statistics. Durations are in nanoseconds and at least 1, because clients
-    /// divide by them.
+    /// Adds the finish reason, token counts and durations to the last line of an Ollama response.
+    /// Durations are in nanoseconds and at least 1, because clients divide by them.
     private func addEnd(_ end: AnswerEnd, to line: inout JSONLine) {
         let prompt = max(1, Int(end.firstTokenMicroseconds) * 1_000)
         let answer = max(1, Int(end.decodeMicroseconds) * 1_000)

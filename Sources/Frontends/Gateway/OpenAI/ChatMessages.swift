@@ -48,8 +48,8 @@ enum ChatMessages {
         "tool": "tool", "function": "tool",
     ]
 
-    /// Reads a string, or a list of text parts joined by newlines. Returns nil if the field is
-    /// absent.
+    /// Reads a message's content field: a string, or a list of text parts, which are joined by
+    /// newlines. Returns nil if the field is absent.
     static func text(_ fields: RequestFields, _ name: String) throws(GatewayError) -> String? {
         guard let value = fields[name] else { return nil }
         if let text = value.string { return text }
@@ -80,7 +80,7 @@ enum ChatMessages {
         }
     }
 
-    /// The tool calls of an earlier assistant message.
+    /// Parses the `tool_calls` of an assistant message in a request's chat history.
     private static func calls(_ message: RequestFields) throws(GatewayError) -> [JSONValue] {
         var calls: [JSONValue] = []
         for call in try message.objects("tool_calls") ?? [] {

@@ -1,7 +1,7 @@
 import JSON
 
-/// Serializes text completions. The whole body and the stream's chunks are both `text_completion`
-/// objects.
+/// Serializes responses for OpenAI's text completions endpoint. The whole body and the stream's
+/// chunks are both `text_completion` objects.
 struct CompletionWriter: AnswerWriter {
     private var body: OpenAIBody
     private let echoes: Bool
@@ -9,19 +9,22 @@ struct CompletionWriter: AnswerWriter {
     private let hasLikelihoods: Bool
     private let prompts: [AnswerRequest.Prompt]
     private let answersPerPrompt: Int
-    /// Whether the echo waits for the prompt's token reports.
+    /// Whether echoing the prompt (OpenAI's `echo` option) must wait until the logprobs of the
+    /// prompt's tokens have been computed.
     private let waitsForPrompt: Bool
     private var answers: [Answer]
 
-    /// The part of one completion that has not been sent yet.
+    /// The text and logprobs of one completion that have not been sent to the client yet.
     private struct Answer: Sendable {
         var text = ""
         var likelihoods = CompletionLogprobs()
         var end: AnswerEnd?
     }
 
+    /// Creates a writer for the response to an OpenAI text completion request.
+    ///
     /// - Parameters:
-    ///   - hasAnswer: false if the client only wants the echo.
+    ///   - hasAnswer: false if the client only wants its prompt echoed, with no generated text.
     ///   - hasLikelihoods: whether the client requested logprobs.
     init(
         _ call: GatewayCall, _ request: AnswerRequest, isStream: Bool, includesUsage: Bool,
@@ -121,7 +124,7 @@ struct CompletionLogprobs: Sendable {
     private var own: [String] = []
     private var best: [String] = []
     private var offsets: [Int] = []
-    /// The character offset of the next token.
+    /// The character offset of the next token in a completion's text, reported in `text_offset`.
     private var offset = 0
 
     mutating func add(_ reports: [TokenReport]) {
@@ -134,13 +137,14 @@ struct CompletionLogprobs: Sendable {
         }
     }
 
-    /// Clears the lists but keeps the running offset.
+    /// Discards the logprobs that have been sent in a stream chunk, but keeps the running text
+    /// offset.
     mutating func removeAll() {
         (tokens, own, best, offsets) = ([], [], [], [])
     }
 
-    /// Serializes the top candidates. The chosen token is always included, because clients compare
-    /// it with them.
+    /// Serializes one position's most likely tokens for `top_logprobs`. The sampled token is always
+    /// included, because clients compare it with the others.
     private static func best(_ report: TokenReport) -> String {
         guard report.chosen.logProbability != nil else { return "null" }
         var line = JSONLine()

@@ -8,7 +8,8 @@ enum OpenAI {
         return line.text
     }
 
-    /// The error object. Client types require all of `message`, `type`, `param` and `code`.
+    /// Serializes an error as OpenAI's error object. Client libraries require all of `message`,
+    /// `type`, `param` and `code`.
     static func object(of error: GatewayError) -> JSONLine {
         let (type, code) = names(of: error.kind)
         var line = JSONLine()

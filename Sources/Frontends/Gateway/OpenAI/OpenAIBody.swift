@@ -1,17 +1,17 @@
 import JSON
 
-/// The response envelope shared by chat and text completions: one JSON object, or a stream of
-/// server-sent events.
+/// The response envelope shared by OpenAI's chat and text completions: one JSON object, or a stream
+/// of server-sent events.
 struct OpenAIBody: Sendable {
     let isStream: Bool
-    /// Whether a stream ends with a usage chunk.
+    /// Whether a streamed OpenAI response ends with a chunk that reports token usage.
     let includesUsage: Bool
     /// The completion ID, such as `chatcmpl-…`. It is the same in every chunk.
     let id: String
-    /// The object type, such as `chat.completion`.
+    /// The `object` field of an OpenAI response, such as `chat.completion`.
     let object: String
     let secondsSince1970: Int
-    /// The model, set when the response begins.
+    /// The model that generates the response. Nil until generation begins.
     var model: ModelTraits?
     var promptTokenCount = 0
     var answerTokenCount = 0
@@ -31,7 +31,8 @@ struct OpenAIBody: Sendable {
         isStream ? "text/event-stream; charset=utf-8" : "application/json"
     }
 
-    /// Serializes one stream chunk. `change` can add nonstandard fields.
+    /// Serializes one chunk of a streamed OpenAI response as a server-sent event. `change` can add
+    /// nonstandard fields.
     func chunk(_ choice: JSONLine, change: (inout JSONLine) -> Void = { _ in }) -> String {
         var line = heading
         line.add("choices", [choice])
@@ -40,13 +41,15 @@ struct OpenAIBody: Sendable {
         return event(line)
     }
 
-    /// The final event of a failed stream.
+    /// Marks a streamed OpenAI response as failed, and returns the server-sent event that reports
+    /// the error.
     mutating func failure(_ error: GatewayError) -> String {
         hasFailed = true
         return "data: \(OpenAI.body(of: error))\n\n"
     }
 
-    /// The stream's terminator. A failed stream has none, because it is not done.
+    /// The last events of a streamed OpenAI response: token usage if requested, then `[DONE]`.
+    /// Empty if the stream failed.
     var end: String {
         guard !hasFailed else { return "" }
         let last = "data: [DONE]\n\n"
@@ -54,7 +57,7 @@ struct OpenAIBody: Sendable {
         return event(whole([])) + last
     }
 
-    /// The body of a non-streaming response.
+    /// The JSON body of a non-streaming OpenAI response, with its choices and token usage.
     func whole(_ choices: [JSONLine]) -> JSONLine {
         var usage = JSONLine()
         usage.add("prompt_tokens", promptTokenCount)

@@ -10,14 +10,16 @@ struct OpenAIChatWriter: AnswerWriter {
     private var answers: [Answer]
     private var seed: UInt64?
 
-    /// The accumulated state of one choice.
+    /// The output accumulated for one choice, that is, one of the `n` responses of a chat
+    /// completion.
     private struct Answer: Sendable {
         var reader: AnswerReader?
-        /// Reasoning, text and tool arguments accumulate only when not streaming.
+        /// The model's reasoning so far. Like the response's text and tool arguments, it is
+        /// collected only for a non-streaming response.
         var thoughts = ""
         var text = ""
         var calls: [(name: String, arguments: String)] = []
-        /// Reports for tokens whose text has not been sent yet.
+        /// The logprobs of generated tokens whose text has not been sent to the client yet.
         var reports: [TokenReport] = []
         var end: AnswerEnd?
         var wasRepaired = false
@@ -120,7 +122,8 @@ struct OpenAIChatWriter: AnswerWriter {
         return delta
     }
 
-    /// Serializes one chunk. `change` can add nonstandard fields.
+    /// Serializes one `chat.completion.chunk` event of a streamed response. `change` can add
+    /// nonstandard fields.
     private mutating func chunk(
         _ answer: Int, _ delta: JSONLine, reason: String? = nil,
         change: (inout JSONLine) -> Void = { _ in }
@@ -153,7 +156,8 @@ struct OpenAIChatWriter: AnswerWriter {
         }
     }
 
-    /// Takes the `logprobs` collected since the last call. Returns `null` if none were requested.
+    /// Serializes and clears a chat response's unsent logprobs. Returns JSON `null` if there are
+    /// none or the client requested none.
     private mutating func takeReports(of answer: Int) -> String {
         guard hasReports, !answers[answer].reports.isEmpty else { return "null" }
         defer { answers[answer].reports = [] }

@@ -1,7 +1,7 @@
 import JSON
 import Primitives
 
-/// The embeddings endpoint.
+/// The OpenAI-compatible embeddings endpoint, `/v1/embeddings`.
 extension OpenAI {
     static func embeddings(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
         let fields = try RequestFields(call.body)

@@ -1,8 +1,10 @@
 import JSON
 
-/// Structured outputs.
+/// Parsing of the fields in an OpenAI request that constrain the response to JSON (structured
+/// outputs).
 extension OpenAI {
-    /// Parses `response_format`: text, any JSON object, or JSON that matches a schema.
+    /// Parses an OpenAI request's `response_format`: text, any JSON object, or JSON that matches a
+    /// schema.
     static func form(_ fields: RequestFields) throws(GatewayError) -> ResponseFormat {
         let other = try OtherServersForms.read(fields)
         guard let format = try fields.object("response_format") else { return other }
@@ -28,8 +30,9 @@ extension OpenAI {
 /// Parses the structured output fields of vLLM, SGLang and llama.cpp's server, which their clients
 /// also send to this server.
 enum OtherServersForms {
-    /// Throws for constraints that can't be enforced. Ignoring them would produce output that the
-    /// client does not expect.
+    /// Reads a response format from the request fields of vLLM, SGLang or llama.cpp. Throws for
+    /// constraints that can't be enforced, such as a regex, because ignoring them would produce
+    /// output that the client does not expect.
     static func read(_ fields: RequestFields) throws(GatewayError) -> ResponseFormat {
         let names = [
             "guided_regex", "guided_choice", "guided_grammar", "grammar", "regex", "ebnf",
@@ -56,7 +59,8 @@ enum OtherServersForms {
         }
     }
 
-    /// Reads a schema that is either an object or a string of JSON.
+    /// Reads a JSON Schema from the request field `name`, which holds either an object or a string
+    /// of JSON.
     private static func schema(
         _ name: String, in fields: RequestFields
     ) throws(GatewayError) -> ResponseFormat? {

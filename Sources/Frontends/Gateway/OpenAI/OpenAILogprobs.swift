@@ -2,7 +2,8 @@ import JSON
 
 /// Logprobs in OpenAI's format.
 extension OpenAI {
-    /// One element of a chat response's `logprobs.content`.
+    /// Serializes one token's logprob and top alternatives as an element of an OpenAI chat
+    /// response's `logprobs.content`.
     static func chatReport(_ report: TokenReport) -> JSONLine {
         var line = candidate(report.chosen)
         line.add("top_logprobs", report.best.map(candidate))
@@ -17,8 +18,8 @@ extension OpenAI {
         return line
     }
 
-    /// Formats a logprob. Client types don't allow infinity, so the specification uses -9999 for
-    /// very unlikely tokens.
+    /// Formats a logprob as JSON. Client libraries don't allow infinity, so OpenAI's specification
+    /// uses -9999 for very unlikely tokens.
     static func number(_ logProbability: Double?) -> String {
         guard let logProbability else { return "null" }
         return JSONText.number(max(logProbability, -9_999))

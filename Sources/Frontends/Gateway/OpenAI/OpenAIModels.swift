@@ -1,6 +1,6 @@
 import JSON
 
-/// The endpoints that list models and retrieve one.
+/// The OpenAI-compatible `/v1/models` endpoints, which list models and retrieve one.
 extension OpenAI {
     static func models(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
         let created = call.secondsSince1970
@@ -22,7 +22,8 @@ extension OpenAI {
         }
     }
 
-    /// Describes a model, with its context length under every field name that clients look for.
+    /// Serializes one model for `/v1/models`, with its context length under every field name that
+    /// clients look for.
     private static func line(for model: ModelTraits, created: Int) -> JSONLine {
         var meta = JSONLine()
         meta.add("n_ctx", model.contextLength)

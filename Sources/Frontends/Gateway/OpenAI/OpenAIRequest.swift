@@ -1,9 +1,10 @@
 import JSON
 import Primitives
 
-/// Parsing shared by chat and text completion requests.
+/// Parsing shared by OpenAI's chat and text completion requests.
 extension OpenAI {
-    /// Builds a request from the fields that both endpoints have.
+    /// Builds a generation request from the fields that OpenAI's chat and text completions share:
+    /// the model, sampling settings, `n` and `stop`.
     static func request(
         _ fields: RequestFields, _ prompts: [AnswerRequest.Prompt], _ call: GatewayCall
     ) throws(GatewayError) -> AnswerRequest {
@@ -18,7 +19,8 @@ extension OpenAI {
         return request
     }
 
-    /// Whether the response is streamed, and whether the stream ends with usage.
+    /// Reads whether an OpenAI request asks for a streamed response, and whether the stream should
+    /// end with token usage.
     static func stream(
         _ fields: RequestFields
     ) throws(GatewayError) -> (isStream: Bool, includesUsage: Bool) {
@@ -28,7 +30,7 @@ extension OpenAI {
     }
 }
 
-/// The chat completions endpoint.
+/// The OpenAI-compatible chat completions endpoint, `/v1/chat/completions`.
 extension OpenAI {
     static func chat(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
         let fields = try RequestFields(call.body)
@@ -50,8 +52,9 @@ extension OpenAI {
         return .answer(request, writer)
     }
 
-    /// Whether to continue a final assistant message. The default is yes, as in llama.cpp's server
-    /// and Ollama. Clients can override it with vLLM's two fields.
+    /// Whether the model should continue a chat's final assistant message instead of starting a new
+    /// one. The default is yes, as in llama.cpp's server and Ollama. Clients can override it with
+    /// vLLM's `continue_final_message` and `add_generation_prompt`.
     private static func continuesAnswer(
         _ chat: Chat, _ fields: RequestFields
     ) throws(GatewayError) -> Bool {
@@ -82,7 +85,8 @@ extension OpenAI {
         }
     }
 
-    /// `logprobs` requests the chosen tokens' logprobs, and `top_logprobs` adds alternatives.
+    /// The number of alternative tokens that a chat request wants reported per position
+    /// (`top_logprobs`), or nil if it does not enable `logprobs`.
     private static func likelihoodCount(_ fields: RequestFields) throws(GatewayError) -> Int? {
         let count = try fields.integer("top_logprobs", in: 0...Limits.likelihoodCount)
         guard try fields.bool("logprobs") ?? false else {
@@ -94,7 +98,8 @@ extension OpenAI {
         return count ?? 0
     }
 
-    /// Collects optional chat template variables. Effort and verbosity are only hints to the model.
+    /// Collects optional chat template variables from an OpenAI chat request. Reasoning effort and
+    /// verbosity are only hints to the model.
     private static func variables(_ fields: RequestFields) throws(GatewayError) -> JSONObject {
         var variables = try fields.object("chat_template_kwargs")?.object ?? JSONObject()
         // Different services spell the reasoning switch differently.
@@ -117,7 +122,7 @@ extension OpenAI {
 
 /// The text completions endpoint, which continues prompts without a chat template.
 extension OpenAI {
-    /// The specification's default for `max_tokens`.
+    /// The default `max_tokens` for text completions in OpenAI's specification.
     private static let usualTokenCount = 16
 
     static func completions(_ call: GatewayCall) throws(GatewayError) -> GatewayAction {
@@ -151,7 +156,7 @@ extension OpenAI {
         return .answer(request, writer)
     }
 
-    /// Parses `prompt`: a string, token IDs, or an array of either.
+    /// Parses a text completion request's `prompt`: a string, token IDs, or an array of either.
     private static func prompts(
         _ fields: RequestFields
     ) throws(GatewayError) -> [AnswerRequest.Prompt] {

@@ -3,8 +3,8 @@ import JSON
 /// Rejects fields of vLLM, SGLang, llama.cpp's server, LM Studio and Ollama that affect sampling or
 /// the prompt but are not supported. Ignoring them would silently change the output.
 enum OtherServersFields {
-    /// Unsupported samplers, with the values that disable them. Many clients always send those
-    /// values.
+    /// Other servers' sampling parameters that this server does not support, each with the values
+    /// that disable it. Those values are accepted, because many clients always send them.
     private static let samplers: [(name: String, off: [Double])] = [
         ("typical_p", [1]), ("typ_p", [1]), ("tfs_z", [1]), ("mirostat", [0]),
         ("dynatemp_range", [0]), ("dry_multiplier", [0]), ("xtc_probability", [0]),

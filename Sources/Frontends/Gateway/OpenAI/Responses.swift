@@ -38,7 +38,8 @@ enum Responses {
         }
     }
 
-    /// Parses `text.format`: text, any JSON object, or JSON that matches a schema.
+    /// Parses a Responses API request's `text.format`: text, any JSON object, or JSON that matches
+    /// a schema.
     private static func form(_ fields: RequestFields) throws(GatewayError) -> ResponseFormat {
         let other = try OtherServersForms.read(fields)
         guard let format = try fields.object("text")?.object("format") else { return other }
@@ -55,7 +56,8 @@ enum Responses {
         }
     }
 
-    /// `include` requests logprobs, and `top_logprobs` adds alternatives.
+    /// The number of alternative tokens that a Responses API request wants reported per position,
+    /// or nil if neither `include` nor `top_logprobs` asks for logprobs.
     private static func likelihoodCount(_ fields: RequestFields) throws(GatewayError) -> Int? {
         let count = try fields.integer("top_logprobs", in: 0...Limits.likelihoodCount)
         let included = try fields.array("include") ?? []
@@ -65,7 +67,8 @@ enum Responses {
         return count ?? 0
     }
 
-    /// Collects optional chat template variables: the effort and verbosity hints.
+    /// Converts a Responses API request's reasoning effort and verbosity hints to chat template
+    /// variables.
     private static func variables(_ fields: RequestFields) throws(GatewayError) -> JSONObject {
         var variables = JSONObject()
         if let effort = try fields.object("reasoning")?.string("effort") {
@@ -78,7 +81,8 @@ enum Responses {
         return variables
     }
 
-    /// The request settings that a response echoes. `tools` lists only those passed to the model.
+    /// The request settings that a Responses API response repeats back to the client, as JSON.
+    /// `tools` lists only those passed to the model.
     private static func settings(
         _ fields: RequestFields, _ request: AnswerRequest, _ chat: Chat
     ) -> [(name: String, json: String)] {

@@ -1,6 +1,7 @@
 import JSON
 
-/// Parses `instructions` and `input`, which is a string or a list of conversation items.
+/// Converts a Responses API request's `instructions` and `input` to chat messages. `input` is a
+/// string or a list of conversation items.
 enum ResponsesInput {
     static func read(_ fields: RequestFields) throws(GatewayError) -> [JSONValue] {
         var turns = Turns()

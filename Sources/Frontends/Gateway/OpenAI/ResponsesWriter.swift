@@ -16,16 +16,17 @@ struct ResponsesWriter: AnswerWriter {
     private var end: AnswerEnd?
     private var error: GatewayError?
     private var eventCount = 0
-    /// Reports for tokens whose text has not been sent yet.
+    /// The logprobs of generated tokens whose text has not been sent to the client yet.
     private var reports: [TokenReport] = []
 
-    /// An output item: a message, reasoning or a function call.
+    /// An output item of a Responses API response: a message, reasoning or a function call.
     private struct Item: Sendable {
-        /// The name of the called function, or nil for a message or reasoning.
+        /// The name of the function that an output item calls, or nil for a message or reasoning.
         var functionName: String?
-        /// Whether the item is reasoning rather than a message.
+        /// Whether a Responses API output item holds the model's reasoning rather than a message.
         var isThoughts = false
-        /// The text, or the arguments as JSON.
+        /// An output item's text or reasoning so far, or for a function call, its arguments as
+        /// JSON.
         var text = ""
         var reports: [TokenReport] = []
         var status = "in_progress"
@@ -103,7 +104,8 @@ struct ResponsesWriter: AnswerWriter {
         return body
     }
 
-    /// Starts an item and closes the previous one.
+    /// Starts a new Responses API output item, and returns the stream events that close the
+    /// previous item and open this one.
     private mutating func begin(_ item: Item) -> String {
         var body = endItem("completed")
         items.append(item)
@@ -209,7 +211,8 @@ struct ResponsesWriter: AnswerWriter {
         return "event: response.\(name)\ndata: \(line.text)\n\n"
     }
 
-    /// An event about the last item, which has a single content part.
+    /// Serializes a Responses API stream event about the newest output item. Items have a single
+    /// content part, so the content index is always 0.
     private mutating func eventOfItem(
         _ name: String, isText: Bool, fill: (inout JSONLine) -> Void
     ) -> String {

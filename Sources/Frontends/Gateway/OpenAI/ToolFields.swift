@@ -12,7 +12,7 @@ enum ToolFields {
         try readChoice(fields, into: &chat)
     }
 
-    /// Validates the number of tools, and the length and uniqueness of their names.
+    /// Validates the number of tools in a request, and the length and uniqueness of their names.
     static func check(
         _ tools: [Tool], _ fields: RequestFields, _ name: String
     ) throws(GatewayError) {
@@ -79,7 +79,8 @@ enum ToolFields {
         return try function.required("name", function.string("name"))
     }
 
-    /// Applies `allowed_tools`: a subset of the tools, in `auto` or `required` mode.
+    /// Applies OpenAI's `allowed_tools` choice, which limits the model to a subset of the request's
+    /// tools, in `auto` or `required` mode.
     private static func restrict(
         _ chat: inout Chat, to allowed: RequestFields
     ) throws(GatewayError) {
@@ -106,7 +107,7 @@ enum ToolFields {
 }
 
 extension Tool {
-    /// The schema of a function without parameters.
+    /// The JSON Schema for a tool that declares no parameters: an object without properties.
     static var noParameters: JSONValue {
         var schema = JSONObject()
         schema.add(.string("object"), for: "type")

@@ -1,16 +1,19 @@
 public import Primitives
 
-/// A progress event of a request, independent of the API that serializes it. `answer` is a
-/// zero-based index in which all responses to the first prompt come first.
+/// A progress event of a generation request, independent of the API that serializes it. A request
+/// can have several responses: `answer` numbers them from zero, with all responses to the first
+/// prompt first.
 public enum AnswerEvent: Hashable, Sendable {
-    /// The chain is ready, and prefill has started.
+    /// The chain of nodes for a response is ready, and prefill has started.
     case began(answer: Int, AnswerBeginning)
-    /// Reports for the prompt's tokens, if `wantsPromptLikelihoods` is set. The first token has no
+    /// The logprobs of the prompt's tokens, if the request asked for them. The first token has no
     /// probability.
     case prompt(answer: Int, [TokenReport])
-    /// Generated text in whole characters, with token reports if `likelihoodCount` is set.
+    /// Newly generated text in whole characters, with its tokens' logprobs if the request asked for
+    /// them.
     case text(answer: Int, String, [TokenReport])
-    /// A failover replaced lost stages. The output is unaffected.
+    /// A failover replaced lost stages of the chain that computes a response. The output is
+    /// unaffected.
     case repaired(answer: Int)
     /// A status line for the waiting user. It is not part of the response.
     case notice(String)
@@ -21,7 +24,8 @@ public enum AnswerEvent: Hashable, Sendable {
 
 /// The facts about a response that are known before its first token.
 public struct AnswerBeginning: Hashable, Sendable {
-    /// The model, under its canonical name rather than the one that the client used.
+    /// The model that generates the response, under its canonical name rather than the one that the
+    /// client used.
     public var model: ModelTraits
     public var promptTokenCount: Int
     public var seed: UInt64
@@ -43,17 +47,18 @@ public struct AnswerBeginning: Hashable, Sendable {
 public struct AnswerEnd: Hashable, Sendable {
     /// The reason why generation stopped.
     public enum Reason: Hashable, Sendable {
-        /// The model emitted an end-of-sequence token.
+        /// Generation stopped because the model emitted an end-of-sequence token.
         case stop
-        /// The output reached this stop string.
+        /// Generation stopped because the output reached this stop string.
         case stopString(String)
-        /// The output reached the token limit or filled the context.
+        /// Generation stopped because the output reached the token limit or filled the context.
         case length
     }
 
     public var reason: Reason
     public var tokenCount: Int
-    /// The time from the request to the first token, and from the first token to the last.
+    /// A response's latency in microseconds: from the request to the first token, and from the
+    /// first token to the last.
     public var firstTokenMicroseconds: UInt64
     public var decodeMicroseconds: UInt64
     /// The nodes that computed the response.
@@ -71,14 +76,14 @@ public struct AnswerEnd: Hashable, Sendable {
     }
 }
 
-/// The logprobs at one position: the chosen token and the top alternatives.
+/// The logprobs at one position of a sequence: the chosen token and the top alternatives.
 public struct TokenReport: Hashable, Sendable {
     /// A token and its logprob.
     public struct Candidate: Hashable, Sendable {
         /// The token's bytes, which may be a partial UTF-8 character.
         public var bytes: [UInt8]
-        /// The natural logarithm of the probability. Nil for the first token of a sequence, which
-        /// has no prediction.
+        /// The natural logarithm of a token's probability. Nil for the first token of a sequence,
+        /// which has no prediction.
         public var logProbability: Double?
 
         public init(bytes: [UInt8], logProbability: Double?) {
@@ -88,7 +93,7 @@ public struct TokenReport: Hashable, Sendable {
     }
 
     public var chosen: Candidate
-    /// The top candidates, most likely first.
+    /// The most likely tokens at one position, with their logprobs, most likely first.
     public var best: [Candidate]
 
     public init(chosen: Candidate, best: [Candidate]) {

@@ -7,27 +7,31 @@ public struct AnswerRequest: Hashable, Sendable {
     /// The model's input: a chat, raw text or token IDs.
     public enum Prompt: Hashable, Sendable {
         case chat(Chat)
-        /// Raw text, continued without a chat template.
+        /// A raw text prompt, which the model continues without a chat template.
         case text(String)
         case tokens([Int])
     }
 
     /// The model name that the client sent. Empty selects the default model.
     public var model: String
-    /// The prompts. Only text completions can have more than one.
+    /// The request's prompts. Only text completions can have more than one.
     public var prompts: [Prompt]
     /// The number of responses per prompt. They use consecutive seeds from `sampling.seed`.
     public var answerCount = 1
-    /// The sampling settings for a model without recommended defaults.
+    /// The request's sampling settings as they apply to a model that recommends no defaults of its
+    /// own.
     public var sampling: SamplingSettings
-    /// The sampling settings that the client set explicitly. `sampling(for:)` fills in the rest.
+    /// The sampling settings that the client set explicitly. The rest come from the model's
+    /// recommendations or the server's defaults.
     public var wishes: SamplingOverrides
-    /// The activation format, or nil for the service's default.
+    /// The number format in which activations travel between nodes (f32, bf16 or q8), or nil for
+    /// the server's default.
     public var activations: ActivationFormat?
     /// The token limit per response, or nil to generate until the context is full.
     public var maximumTokenCount: Int?
     public var stopStrings: [String] = []
-    /// If set, each token is reported with its logprob and this many top alternatives.
+    /// The number of top alternatives to report with each generated token's logprob, or nil to
+    /// report no logprobs.
     public var likelihoodCount: Int?
     /// Whether to report logprobs for the prompt too.
     public var wantsPromptLikelihoods = false
@@ -36,9 +40,9 @@ public struct AnswerRequest: Hashable, Sendable {
     public var cutsLongChats = false
     /// Identifies the client for fair scheduling. Empty if unknown.
     public var client = ""
-    /// The size of the HTTP body, or 0 if the request did not arrive over HTTP.
+    /// The size of the request's HTTP body in bytes, or 0 if it did not arrive over HTTP.
     public var byteCount = 0
-    /// Nodes that must not take part in computing the responses.
+    /// Nodes that must not run any layers for this request.
     public var avoidedNodes: [NodeID] = []
 
     public init(model: String, prompts: [Prompt], sampling: SamplingSettings) {
@@ -56,9 +60,9 @@ public struct AnswerRequest: Hashable, Sendable {
 
 /// A conversation and its tools: the input to a chat template.
 public struct Chat: Hashable, Sendable {
-    /// The messages in the form that chat templates expect: `role` (`system`, `user`, `assistant`,
-    /// `tool`), `content` (a string, or null with `tool_calls`), and `tool_calls` in OpenAI's
-    /// format.
+    /// A chat's messages in the form that chat templates expect: `role` (`system`, `user`,
+    /// `assistant`, `tool`), `content` (a string, or null with `tool_calls`), and `tool_calls` in
+    /// OpenAI's format.
     public var messages: [JSONValue]
     public var tools: [Tool] = []
     public var toolChoice = ToolChoice.automatic
@@ -66,7 +70,7 @@ public struct Chat: Hashable, Sendable {
     public var continuesAnswer = false
     /// Whether one response may contain several tool calls.
     public var allowsSeveralCalls = true
-    /// Other variables of the template, such as `enable_thinking`.
+    /// Extra variables to pass to the chat template, such as `enable_thinking`.
     public var variables = JSONObject()
 
     public init(messages: [JSONValue]) { self.messages = messages }
@@ -76,7 +80,7 @@ public struct Chat: Hashable, Sendable {
 public struct Tool: Hashable, Sendable {
     public var name: String
     public var description: String?
-    /// The JSON Schema of the arguments object.
+    /// The JSON Schema that a tool call's arguments object must match.
     public var parameters: JSONValue
 
     public init(name: String, description: String?, parameters: JSONValue) {
@@ -88,7 +92,7 @@ public struct Tool: Hashable, Sendable {
 
 /// Controls whether the model may or must call a tool.
 public enum ToolChoice: Hashable, Sendable {
-    /// The model decides.
+    /// The model decides whether to call a tool or respond with text.
     case automatic
     case never
     /// The model must call at least one tool.
@@ -99,27 +103,31 @@ public enum ToolChoice: Hashable, Sendable {
 /// The format that a response is constrained to (structured outputs).
 public enum ResponseFormat: Hashable, Sendable {
     case text
-    /// Any JSON object.
+    /// The response is constrained to be a JSON object, with any contents.
     case json
-    /// JSON that matches the schema.
+    /// The response is constrained to JSON that matches the given JSON Schema.
     case schema(JSONValue)
 }
 
 /// The model metadata that the gateway needs to list a model and prepare requests for it.
 public struct ModelTraits: Hashable, Sendable {
     public var name: String
-    /// The manifest's digest, in hexadecimal.
+    /// The hash of the model's manifest, in hexadecimal. It identifies the model whatever it is
+    /// named.
     public var digest: String
-    /// The maximum number of tokens in the prompt and response together.
+    /// The model's context length: the maximum number of tokens in the prompt and response
+    /// together.
     public var contextLength: Int
     /// Whether the model only produces embeddings.
     public var isEncoder: Bool
     public var byteCount: Int
     /// The chat template's source. Nil if the model has none or it has not been loaded.
     public let chatTemplate: String?
-    /// The chat template's traits, cached because detecting them is slow.
+    /// The capabilities and restrictions of the model's chat template, cached because detecting
+    /// them is slow.
     let template: ChatTemplateTraits
-    /// The publisher's recommended sampling settings, used unless the client overrides them.
+    /// The sampling settings that the model's publisher recommends, used unless the client
+    /// overrides them.
     public var advisedSampling = SamplingOverrides()
 
     public init(
@@ -148,8 +156,8 @@ public struct ModelTraits: Hashable, Sendable {
 }
 
 extension [ModelTraits] {
-    /// The models with unique names. A model whose name is already taken is listed under its
-    /// digest, which clients can also request.
+    /// These models, renamed so that their names are unique. A model whose name is already taken is
+    /// listed under its digest, which clients can also request.
     var withNamesOfTheirOwn: [ModelTraits] {
         var names: Set<String> = []
         return map { model in

@@ -10,7 +10,8 @@ public struct GrammarCache: Sendable {
 
     public init() {}
 
-    /// The cached result for `plan`, or nil on a cache miss.
+    /// The cached grammar, or compilation error, for the tools and response format in `plan`. Nil
+    /// on a cache miss.
     public mutating func outcome(of plan: GrammarPlan) -> Outcome? {
         guard let index = known.firstIndex(where: { $0.plan == plan }) else { return nil }
         known.append(known.remove(at: index))
@@ -24,7 +25,8 @@ public struct GrammarCache: Sendable {
     }
 }
 
-/// All the inputs that determine a response's grammar. It also serves as the cache key.
+/// All the inputs that determine the grammar for constrained decoding of a response, such as its
+/// tools and response format. It also serves as the key of the grammar cache.
 public struct GrammarPlan: Hashable, Sendable {
     private let form: ResponseFormat
     private let toolForm: ToolCallFormat
@@ -46,10 +48,12 @@ public struct GrammarPlan: Hashable, Sendable {
         }
     }
 
-    /// Whether the output is unconstrained and needs no grammar.
+    /// Whether a request has neither a response format nor callable tools, so its output needs no
+    /// grammar.
     public var isFree: Bool { form == .text && choice == .never }
 
-    /// Builds the grammar. Throws if a schema uses an unsupported feature.
+    /// Compiles the grammar that constrains a response to the request's tools and response format.
+    /// Throws if a schema uses an unsupported feature.
     public func grammar() throws(GatewayError) -> Grammar? {
         let maximum = allowsSeveralCalls ? Limits.callsPerAnswer : 1
         let calls = ToolGrammar(form: toolForm, thoughts: thoughts, tools: tools)
@@ -70,7 +74,8 @@ public struct GrammarPlan: Hashable, Sendable {
         }
     }
 
-    /// Allows a reasoning message before `grammar`, for models that respond with several messages.
+    /// Extends `grammar` to allow a reasoning message first, for models such as gpt-oss that write
+    /// reasoning and the response as separate messages.
     private func withThoughts(before grammar: Grammar) -> Grammar {
         guard case .messages(let marks) = thoughts else { return grammar }
         let thoughts = Grammar.sequence([
@@ -79,7 +84,8 @@ public struct GrammarPlan: Hashable, Sendable {
         return .sequence([.repetition(of: thoughts, maximum: 1), grammar])
     }
 
-    /// The grammar of a response without tool calls.
+    /// The grammar that enforces a request's JSON response format, without tool calls. Nil for free
+    /// text.
     private func answer() throws(GatewayError) -> Grammar? {
         var header = ""
         if case .messages(let marks) = thoughts { header = marks.answer }

@@ -4,7 +4,8 @@ public import JSON
 /// A request adapted to one model, with its tools and response format converted to messages and a
 /// grammar.
 public struct PreparedRequest: Hashable, Sendable {
-    /// The prompts. Chats carry the messages and variables for the chat template.
+    /// The request's prompts, with each chat's messages and variables adapted to the model's chat
+    /// template.
     public var prompts: [AnswerRequest.Prompt]
     /// The chat template's `tools` variable, or null if the template gets no tools.
     public var tools = JSONValue.null
@@ -13,11 +14,11 @@ public struct PreparedRequest: Hashable, Sendable {
 }
 
 extension AnswerRequest {
-    /// Adapts the request to `model`. Throws if the model can't serve it, or if a schema uses an
-    /// unsupported feature.
+    /// Adapts a generation request's messages, tools and response format to `model`. Throws if the
+    /// model can't serve it, or if a schema uses an unsupported feature.
     ///
-    /// - Parameter grammar: builds the grammar or returns a cached one. Building the grammar for a
-    ///   coding agent's tools takes longer than generating a token.
+    /// - Parameter grammar: builds the grammar for constrained decoding, or returns a cached one.
+    ///   Building the grammar for a coding agent's tools takes longer than generating a token.
     public func prepared(
         for model: ModelTraits,
         grammar: (GrammarPlan) throws(GatewayError) -> Grammar? = { plan throws(GatewayError) in
@@ -44,7 +45,8 @@ extension AnswerRequest {
         return prepared
     }
 
-    /// The plan for this request's grammar. It is empty if the prompt will be rejected as too long.
+    /// The inputs for compiling the grammar that constrains this request's output. They ask for no
+    /// grammar if the prompt will be rejected as too long.
     public func grammarPlan(for model: ModelTraits) -> GrammarPlan {
         guard lengthError(for: model) == nil else {
             return GrammarPlan(
@@ -84,7 +86,7 @@ extension AnswerRequest {
 }
 
 extension Chat {
-    /// Whether `toolChoice` forces a tool call.
+    /// Whether the request's tool choice forces the model to call a tool.
     var mustCall: Bool {
         switch toolChoice {
         case .required, .named: true
@@ -95,7 +97,8 @@ extension Chat {
 
 /// System prompt text for features that a model's chat template does not describe itself.
 enum ToolPrompt {
-    /// Describes the tools and how to call them.
+    /// System prompt text that describes a request's tools and how to call them, for chat templates
+    /// without tool support.
     static func text(for tools: [Tool]) -> String {
         """
         You can call functions to help you answer. Each one is described by JSON Schema:
@@ -110,7 +113,8 @@ enum ToolPrompt {
         """
     }
 
-    /// Describes the required response format. Returns nil for free text.
+    /// System prompt text that tells the model which JSON format to respond in. Returns nil for
+    /// free text.
     static func text(for form: ResponseFormat) -> String? {
         switch form {
         case .text: nil
@@ -122,7 +126,7 @@ enum ToolPrompt {
 }
 
 extension Tool {
-    /// The tool in OpenAI's format, which chat templates expect.
+    /// This tool's definition in OpenAI's JSON format, which chat templates expect.
     var json: JSONValue {
         var function = JSONObject()
         function.add(.string(name), for: "name")

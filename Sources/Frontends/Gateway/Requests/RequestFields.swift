@@ -6,7 +6,8 @@ import Transformers
 /// out-of-range value throws an error that names the field.
 struct RequestFields {
     let object: JSONObject
-    /// The prefix for field names in errors, such as `messages[0].`.
+    /// The path of this JSON object within the request, such as `messages[0].`, which prefixes
+    /// field names in error messages.
     private let prefix: String
 
     init(_ body: [UInt8]) throws(GatewayError) {
@@ -52,7 +53,8 @@ struct RequestFields {
         return try RequestFields(value, named: prefix + name)
     }
 
-    /// An array of objects; errors name the element, such as `messages[2].role`.
+    /// Reads a request field that is an array of objects. Errors name the element, such as
+    /// `messages[2].role`.
     func objects(_ name: String) throws(GatewayError) -> [RequestFields]? {
         guard let values = try array(name) else { return nil }
         var objects: [RequestFields] = []
@@ -62,7 +64,8 @@ struct RequestFields {
         return objects
     }
 
-    /// Reads a list of messages or items, enforcing the limit on their number.
+    /// Reads a request field that lists chat messages or conversation items, enforcing the limit on
+    /// their number.
     func messages(_ name: String) throws(GatewayError) -> [RequestFields]? {
         guard try array(name)?.count ?? 0 <= Limits.messageCount else {
             throw wrong(name, "'\(name)' can have at most \(Limits.messageCount) messages.")
@@ -88,13 +91,14 @@ struct RequestFields {
         }
     }
 
-    /// Unwraps a required field, or throws if it is missing.
+    /// Unwraps the value of a required request field, or throws an error that says the field is
+    /// missing.
     func required<Value>(_ name: String, _ value: Value?) throws(GatewayError) -> Value {
         guard let value else { throw wrong(name, "'\(fullName(name))' is missing.") }
         return value
     }
 
-    /// The field's full path within the request.
+    /// A field's full path within the JSON request, such as `messages[2].role`, for error messages.
     func fullName(_ name: String) -> String { prefix + name }
 
     /// An invalid-request error about the field `name`.
@@ -113,9 +117,10 @@ struct RequestFields {
     }
 }
 
-/// Fields that have the same name in several APIs.
+/// Parsing of the request fields that have the same name in several APIs, such as sampling
+/// settings.
 extension RequestFields {
-    /// Builds a request with the client's sampling settings.
+    /// Builds a generation request from the client's sampling settings, seed and activation format.
     func request(
         model: String, _ prompts: [AnswerRequest.Prompt], drawnSeed: UInt64
     ) throws(GatewayError) -> AnswerRequest {
@@ -151,7 +156,8 @@ extension RequestFields {
         return wishes
     }
 
-    /// Parses the `activations` field.
+    /// Parses a request's `activations` field: the number format (f32, bf16 or q8) in which
+    /// activations travel between nodes.
     private func activations() throws(GatewayError) -> ActivationFormat? {
         guard let value = self["activations"] else { return nil }
         if let format = value.string.flatMap(ActivationFormat.init(name:)) { return format }
@@ -160,8 +166,8 @@ extension RequestFields {
             parameter: "activations")
     }
 
-    /// Parses a 64-bit seed. A string is accepted too, because JSON parsers can't represent
-    /// integers from 2^63 up. -1 means no seed, as in llama.cpp and Ollama.
+    /// Parses a request's 64-bit sampling seed. A string is accepted too, because JSON parsers
+    /// can't represent integers from 2^63 up. -1 means no seed, as in llama.cpp and Ollama.
     private func seed() throws(GatewayError) -> UInt64? {
         guard let value = self["seed"], value.integer != -1 else { return nil }
         if let text = value.string, let seed = UInt64(text) { return seed }
@@ -189,7 +195,7 @@ extension RequestFields {
         return biases
     }
 
-    /// Parses a stop field: one string or an array. Empty strings are dropped.
+    /// Parses a request's stop strings, given as one string or an array. Empty strings are dropped.
     func stopStrings(_ name: String) throws(GatewayError) -> [String] {
         guard let value = self[name] else { return [] }
         let texts = (value.array ?? [value]).map(\.string)
@@ -206,7 +212,8 @@ extension RequestFields {
         return stops
     }
 
-    /// Parses a token limit. Some clients send -1 for "no limit".
+    /// Parses a limit on generated tokens, such as `max_tokens`. Returns nil for -1, which some
+    /// clients send for "no limit".
     func ceiling(_ name: String, least: Int = 1) throws(GatewayError) -> Int? {
         if self[name]?.integer == -1 { return nil }
         return try integer(name, in: least ... .max)

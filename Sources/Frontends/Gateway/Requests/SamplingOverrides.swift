@@ -13,7 +13,7 @@ public struct SamplingOverrides: Hashable, Sendable {
 
     public init() {}
 
-    /// Wraps a model's recommended defaults.
+    /// Creates partial sampling settings from the defaults that a model's publisher recommends.
     public init(_ advised: SamplingDefaults) {
         temperature = advised.temperature
         topK = advised.topK
@@ -22,7 +22,8 @@ public struct SamplingOverrides: Hashable, Sendable {
         repetitionPenalty = advised.repetitionPenalty
     }
 
-    /// The settings in Ollama's format: one name and value per line.
+    /// The sampling settings as the text of Ollama's `parameters` field: one name and value per
+    /// line.
     var lines: String {
         let values: [(String, (any CustomStringConvertible)?)] = [
             ("temperature", temperature), ("top_k", topK), ("top_p", topP), ("min_p", minP),
@@ -32,7 +33,7 @@ public struct SamplingOverrides: Hashable, Sendable {
             .joined(separator: "\n")
     }
 
-    /// Overrides every value with the one in `settings`.
+    /// Creates sampling overrides in which every value is set, copied from `settings`.
     init(_ settings: SamplingSettings) {
         temperature = settings.temperature
         topK = settings.topK
@@ -43,9 +44,9 @@ public struct SamplingOverrides: Hashable, Sendable {
         presencePenalty = settings.presencePenalty
     }
 
-    /// Resolves the final settings. This is the only place where unset values are filled in: first
-    /// from the model's recommendation, then from the defaults of `bored prompt`. Throws if a value
-    /// is out of range.
+    /// Resolves a request's final sampling settings. This is the only place where unset values are
+    /// filled in: first from the model's recommendation, then from the defaults of `bored prompt`.
+    /// Throws if a value is out of range.
     func settings(
         advised: SamplingOverrides, biases: [SamplingSettings.Bias], seed: UInt64
     ) throws(GenerationError) -> SamplingSettings {

@@ -3,22 +3,23 @@ import JSON
 /// Builds chat messages from the fragments that some APIs send. Consecutive fragments of one role
 /// merge into one message, because many chat templates require roles to alternate.
 struct Turns {
-    /// One message under construction.
+    /// A chat message that is being assembled from consecutive fragments of one role.
     private struct Turn {
         var role: String
         var texts: [String] = []
-        /// The reasoning that preceded the response.
+        /// The fragments of reasoning that preceded an assistant message's text.
         var thoughts: [String] = []
         var calls: [JSONValue] = []
-        /// The ID of the tool call that this result belongs to.
+        /// For a tool result message, the ID of the tool call that it answers.
         var callID: String?
         var toolName: String?
     }
 
     private var turns: [Turn] = []
-    /// Tool names by call ID. Some templates need the tool's name in a result.
+    /// The names of a chat's called tools, by call ID. Some chat templates need the tool's name in
+    /// a result message.
     private var toolNames: [String: String] = [:]
-    /// Tool calls that have no result yet, oldest first.
+    /// The tool calls in a chat's history that have no result yet, oldest first.
     private var openCalls: [(id: String, name: String)] = []
     private var callCount = 0
 
@@ -29,15 +30,16 @@ struct Turns {
         turns[turns.count - 1].texts.append(text)
     }
 
-    /// Adds reasoning to the assistant's current message.
+    /// Adds reasoning text to the assistant message that is being assembled, starting one if
+    /// needed.
     mutating func add(thoughts: String?) {
         guard let thoughts, !thoughts.isEmpty else { return }
         begin("assistant")
         turns[turns.count - 1].thoughts.append(thoughts)
     }
 
-    /// Adds a tool call, generating an ID if it has none. `arguments` is an object or a string of
-    /// JSON.
+    /// Adds a tool call to the assistant message that is being assembled, generating an ID if it
+    /// has none. `arguments` is an object or a string of JSON.
     mutating func add(callOf name: String, id: String, arguments: JSONValue) {
         begin("assistant")
         callCount += 1
@@ -51,8 +53,8 @@ struct Turns {
             ]))
     }
 
-    /// Adds a tool result. Without an ID, it belongs to the first unanswered call (of the tool
-    /// `name`, if given). Without a name, it takes the call's.
+    /// Adds a tool result message to the chat. Without an ID, it belongs to the first unanswered
+    /// call (of the tool `name`, if given). Without a name, it takes that of the called tool.
     mutating func add(resultOf id: String, _ text: String, name: String? = nil) {
         let index = openCalls.firstIndex { call in
             id.isEmpty ? name ?? call.name == call.name : call.id == id
@@ -88,7 +90,7 @@ struct Turns {
 }
 
 extension JSONValue {
-    /// Builds an object from members with unique names.
+    /// Builds a JSON object from key-value pairs whose keys are unique.
     static func members(_ members: KeyValuePairs<String, JSONValue>) -> JSONValue {
         var object = JSONObject()
         for (name, value) in members { object.add(value, for: name) }
