@@ -2,48 +2,53 @@
 /// element's offset is the sum of its row's offset and its column's offset.
 public struct Arrangement: Hashable, Sendable {
     public var rows: Places
-    /// The column offsets, contiguous by default.
+    /// Maps each of a tensor's columns to its offset within a row in the file. Contiguous by
+    /// default.
     public var columns = Places()
 
-    /// The identity mapping.
+    /// Returns the index mapping for a tensor that its file already stores in GGUF order.
     static func inOrder(columnCount: Int) -> Arrangement {
         Arrangement(rows: Places(unit: columnCount))
     }
 
-    /// A mapping that permutes whole rows.
+    /// Returns the index mapping for a tensor whose file stores its rows in a permuted order.
     static func rows(_ rows: Places, columnCount: Int) -> Arrangement {
         var rows = rows
         rows.unit *= columnCount
         return Arrangement(rows: rows)
     }
 
-    /// A mapping that permutes the columns within each row.
+    /// Returns the index mapping for a tensor whose file permutes the columns within each row.
     static func columns(_ columns: Places, columnCount: Int) -> Arrangement {
         Arrangement(rows: Places(unit: columnCount), columns: columns)
     }
 }
 
-/// A strided mapping from indices 0, 1, 2, … to offsets.
+/// A strided mapping from a tensor's row or column indices to element offsets in its file.
 ///
 /// An index is decomposed into mixed-radix digits, like minutes and seconds, and each digit has its
 /// own stride.
 public struct Places: Hashable, Sendable {
-    /// One digit's radix and stride. The last digit is unbounded.
+    /// The radix and stride of one digit of a tensor index that is decomposed in mixed radix to
+    /// find its offset. The last digit is unbounded.
     public struct Digit: Hashable, Sendable {
         public var count = Int.max
         public var step: Int
     }
 
-    /// A range of consecutive indices that share one set of digits. The last section is unbounded.
+    /// A range of a tensor's consecutive row or column indices that map to offsets by the same
+    /// strides. The last range is unbounded.
     public struct Section: Hashable, Sendable {
         public var count = Int.max
-        /// The offset of the section's first index.
+        /// The offset in the stored tensor of the first index in a range of rows or columns.
         public var start = 0
-        /// The digits, fastest-changing first. Empty if the offsets are consecutive.
+        /// The mixed-radix digits that map a tensor index to its offset, fastest-changing first.
+        /// Empty if the offsets are consecutive.
         public var digits: [Digit] = []
     }
 
-    /// The number of elements per unit of stride.
+    /// The number of tensor elements per unit of an index mapping's stride, such as the row length
+    /// when it maps rows.
     public var unit = 1
     public var sections: [Section]
 
@@ -63,8 +68,8 @@ public struct Places: Hashable, Sendable {
         preconditionFailure("The last section must be unbounded.")
     }
 
-    /// Returns the mapping for every second index, starting at `first`, which is 0 or 1. The
-    /// mapping must have a single section.
+    /// Narrows a tensor's index mapping to every second row or column, starting at `first`, which
+    /// is 0 or 1. The mapping must use the same strides throughout.
     func everySecond(from first: Int) -> Places {
         var section = sections[0]
         let fastest = section.digits.first ?? Digit(step: 1)
@@ -101,29 +106,30 @@ extension Places.Section {
 
 /// The location of a tensor's block scales, for checkpoints that store them in a separate tensor.
 public struct StoredScales: Hashable, Sendable {
-    /// The block geometry of an FP8 matrix.
+    /// The dimensions of the blocks that share a scale in an FP8 matrix, and the scales' type.
     public struct Block: Hashable, Sendable {
-        /// The element type of the scales.
+        /// The element type of an FP8 matrix's block scales.
         public var type: ElementType
         public var rowCount: Int
         public var columnCount: Int
-        /// The column count of the whole matrix in the file.
+        /// The column count of a whole FP8 matrix as its file stores it, rather than of one block.
         public var matrixColumnCount: Int
     }
 
-    /// The index in `Checkpoint.files` of the file with the scales.
+    /// The index in `Checkpoint.files` of the file with a quantized tensor's block scales.
     public var fileIndex: Int
     public var byteRange: Range<Int>
-    /// Nil for MXFP4, which has one scale byte per 32 elements of a row.
+    /// The dimensions of the blocks that share a scale in an FP8 matrix. Nil for MXFP4, which has
+    /// one scale byte per 32 elements of a row.
     public var block: Block?
 }
 
-/// An elementwise transform from a file's values to GGUF's convention.
+/// An elementwise transform from a Hugging Face tensor's stored values to GGUF's convention.
 public enum NumberChange: Hashable, Sendable {
     case none
-    /// Adds 1, for zero-centered norm weights.
+    /// Adds 1 to each value, for norm weights that a checkpoint stores zero-centered.
     case plusOne
-    /// Computes -e^x, for decay rates stored as logarithms.
+    /// Maps each value x to -e^x, for Gated DeltaNet decay rates that are stored as logarithms.
     case negativeExponential
 
     @inline(always)

@@ -3,28 +3,29 @@ import Primitives
 
 /// A tensor's name, shape, element type and location in a checkpoint.
 public struct TensorEntry: Hashable, Sendable {
-    /// The GGUF name (`blk.3.attn_q.weight`), whatever the file calls the tensor.
+    /// The tensor's GGUF name (`blk.3.attn_q.weight`), whatever its file calls it.
     public var name: String
-    /// The dimensions, outermost first: rows, then columns. Never empty; an empty tensor has a
-    /// dimension of 0.
+    /// The tensor's dimensions, outermost first: rows, then columns. Never empty; an empty tensor
+    /// has a dimension of 0.
     public var shape: [Int]
     public var type: ElementType
-    /// The file's name for the element type, if the type is unknown.
+    /// The name that a model file gives to a tensor's element type, if that type is not recognized.
     public var unknownType: String?
     /// The index in `Checkpoint.files` of the file with the tensor.
     public var fileIndex: Int
-    /// The tensor's byte range within that file.
+    /// The range of bytes that a tensor's data occupies in its checkpoint file.
     public var byteRange: Range<Int>
-    /// The order of the elements within `byteRange`, or nil if they are already in GGUF order.
+    /// The order of a tensor's elements in its file, or nil if they are already in GGUF order.
     public var arrangement: Arrangement?
-    /// The block scales, if they are stored outside `byteRange`.
+    /// The location of a quantized tensor's block scales, if its checkpoint stores them separately.
     public var scales: StoredScales?
-    /// The transform applied to the stored values when they are read.
+    /// The transform that converts a tensor's stored values to GGUF's convention as they are read.
     public var change = NumberChange.none
 
-    /// The number of elements per row: the innermost dimension.
+    /// The number of elements in each of a tensor's rows: its innermost dimension.
     public var columnCount: Int { shape[shape.count - 1] }
-    /// The product of all outer dimensions, which is 1 for a vector.
+    /// The number of rows in a tensor: the product of all dimensions but the last, or 1 for a
+    /// vector.
     public var rowCount: Int { shape.dropLast().reduce(1, *) }
     public var rowByteCount: Int {
         arrangement == nil && scales == nil
@@ -61,7 +62,7 @@ public struct Checkpoint: Sendable {
     /// The GGUF architecture name, such as `llama` or `qwen2`.
     public let architecture: String
     public let metadata: Metadata
-    /// The tensors, in file order.
+    /// All of a checkpoint's tensors, in file order.
     public let tensors: [TensorEntry]
     public let files: [NamedRegion]
     private let positions: [String: Int]
@@ -93,10 +94,11 @@ public struct Checkpoint: Sendable {
         self.positions = positions
     }
 
-    /// Returns the named tensor, or nil.
+    /// Looks up a checkpoint's tensor by its GGUF name. Returns nil if there is none.
     public func tensor(_ name: String) -> TensorEntry? { positions[name].map { tensors[$0] } }
 
-    /// Returns the named tensor. Throws if it is missing or has a different shape.
+    /// Looks up a checkpoint's tensor by its GGUF name. Throws if it is missing or has a different
+    /// shape.
     public func tensor(_ name: String, shape: [Int]) throws(CheckpointError) -> TensorEntry {
         let entry = try require(name)
         guard entry.shape == shape else {
@@ -113,13 +115,13 @@ public struct Checkpoint: Sendable {
         return ids.map { Int($0) }.filter { (0..<vocabularySize).contains($0) }
     }
 
-    /// Returns the named file, or nil.
+    /// Returns the contents of one of a checkpoint's files, or nil if none has that name.
     public func file(named name: String) -> Region? {
         files.first { $0.name == name }?.region
     }
 
-    /// Returns the named file, or nil. Throws if the file is empty, a Git LFS pointer or a web
-    /// page.
+    /// Returns the contents of one of a checkpoint's files, or nil if none has that name. Throws if
+    /// the file is empty, a Git LFS pointer or a web page.
     public func content(ofFile name: String) throws(CheckpointError) -> Region? {
         guard let file = files.first(where: { $0.name == name }) else { return nil }
         try file.requireContent()
@@ -145,7 +147,7 @@ public struct Checkpoint: Sendable {
             supported: ElementType.decodable.map(\.rawValue))
     }
 
-    /// The error to report for a directory without weights.
+    /// The error to report for a model directory that has no safetensors weights.
     public var missingWeights: CheckpointError {
         OtherFiles.error(in: HuggingFaceFiles(files: files), without: "model.safetensors")
     }

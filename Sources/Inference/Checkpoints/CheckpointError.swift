@@ -1,15 +1,16 @@
 /// An error in reading a model's files. Each case names the file and, where applicable, the
 /// location, the expected value and the actual one.
 public enum CheckpointError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// The file violates its format at byte `offset`.
+    /// A model file violates its format, such as GGUF or JSON, at byte `offset`.
     case malformed(file: String, offset: Int, expected: String, found: String)
     /// A metadata key or configuration field is missing or has an invalid value.
     case metadata(file: String, key: String, expected: String, found: String)
     /// A tensor is missing, has the wrong shape or cannot be converted.
     case tensor(file: String, name: String, expected: String, found: String)
-    /// A well-formed value is not supported. `supported` lists the alternatives.
+    /// A model file has a valid but unsupported value, such as an unknown architecture. `supported`
+    /// lists the alternatives.
     case unsupported(file: String, what: String, found: String, supported: [String])
-    /// A file is missing that another file refers to or that the format requires.
+    /// A model lacks a file that another of its files refers to, or that its format requires.
     case missingFile(name: String, wantedBy: String)
     /// The file is a Git LFS pointer or a web page instead of the actual content.
     case replaced(file: String, by: FileReplacement)
@@ -17,7 +18,7 @@ public enum CheckpointError: Error, Hashable, Sendable, CustomStringConvertible 
     case notModel(file: String, but: String)
     /// The weights are in an unsupported file format.
     case otherFormat(file: String, format: String)
-    /// The file is truncated.
+    /// A model file is truncated, as after an interrupted download.
     case cutShort(file: String, missingByteCount: Int)
     /// The weights use an unsupported quantization method, which `found` names.
     case quantized(file: String, found: String)

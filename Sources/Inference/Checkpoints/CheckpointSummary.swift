@@ -3,10 +3,11 @@ import Primitives
 /// A description of a model taken from its files, available even if the model is not supported.
 public struct CheckpointSummary: Hashable, Sendable {
     public var architecture: String
-    /// Empty if the files name no license.
+    /// The model's license, or an empty string if its files name none.
     public var license: String
     public var parameterCount: Int
-    /// This size and the following ones are nil if the files omit them.
+    /// The model's layer count, hidden size, context length and expert counts. Each is nil if the
+    /// model's files omit it.
     public var layerCount: Int?
     public var hiddenSize: Int?
     public var contextLength: Int?

@@ -9,7 +9,7 @@ struct ConfigurationFields: ExpressibleByDictionaryLiteral, Sendable {
         all = fields.map { ($0, $1.json) }
     }
 
-    /// Merges two sets. If both have a field, the first one's value wins.
+    /// Merges two sets of `config.json` defaults. If both have a field, the first one's value wins.
     static func + (first: ConfigurationFields, second: ConfigurationFields) -> ConfigurationFields {
         var both = first
         both.all += second.all

@@ -43,17 +43,19 @@ public enum ElementType: String, Hashable, Sendable, CaseIterable {
     case nvfp4 = "NVFP4"
     case q1_0 = "Q1_0"
     case q2_0 = "Q2_0"
-    /// Any other type. A file may contain such a tensor, but the tensor cannot be read.
+    /// An unrecognized tensor element type. A file may contain such a tensor, but it cannot be
+    /// read.
     case unknown = "an unknown type"
 
-    /// The types that can be decoded.
+    /// The tensor element types that can be decoded to Float32, and therefore imported.
     public static let decodable: [ElementType] = [
         .f32, .f16, .bf16, .q4_0, .q4_1, .q5_0, .q5_1, .q8_0, .q2_K, .q3_K, .q4_K, .q5_K, .q6_K,
         .q8_K, .iq1_s, .iq1_m, .iq2_xxs, .iq2_xs, .iq2_s, .iq3_xxs, .iq3_s, .iq4_nl, .iq4_xs,
         .tq1_0, .tq2_0, .mxfp4,
     ]
 
-    /// The number of elements and bytes per block, from ggml's type table.
+    /// The number of elements and bytes per quantization block, from ggml's type table. A block of
+    /// an unquantized type is one element.
     public var block: (elementCount: Int, byteCount: Int) {
         switch self {
         case .f64, .i64, .u64: (1, 8)
@@ -115,7 +117,7 @@ public enum ElementType: String, Hashable, Sendable, CaseIterable {
         return byteCount
     }
 
-    /// Creates the type for a GGML type ID in a GGUF file.
+    /// Looks up a tensor element type by its GGML type ID in a GGUF file.
     init(ggml number: UInt32) {
         let types: [UInt32: ElementType] = [
             0: .f32, 1: .f16, 2: .q4_0, 3: .q4_1, 6: .q5_0, 7: .q5_1, 8: .q8_0, 9: .q8_1,
@@ -135,7 +137,7 @@ public struct Conversion: Hashable, Sendable {
     public var to: ElementType
     public var tensorCount: Int
 
-    /// Whether the conversion is lossless.
+    /// Whether a model import converts matrices of this element type without loss.
     public var isExact: Bool { to != .f16 || from == .f16 }
 }
 
@@ -148,7 +150,8 @@ extension TensorEntry {
 }
 
 extension Checkpoint {
-    /// Returns the conversion for each matrix type in the checkpoint, most frequent first.
+    /// Returns the format conversion that importing a checkpoint applies to each element type of
+    /// its matrices, most frequent first.
     public func conversions(keepsMXFP4: Bool) -> [Conversion] {
         var conversions: [Conversion] = []
         for tensor in tensors where tensor.shape.count > 1 && !tensor.byteRange.isEmpty {

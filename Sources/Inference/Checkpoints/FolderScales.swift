@@ -35,8 +35,8 @@ extension FolderTensors {
 }
 
 extension StoredScales.Block {
-    /// Returns the scale index for the element at offset `place`, and the number of consecutive
-    /// elements from there that share the scale.
+    /// Returns the index of the block scale for an FP8 matrix's element at offset `place`, and the
+    /// number of consecutive elements from there that share the scale.
     func scale(at place: Int) -> (index: Int, count: Int) {
         let (row, column) = place.quotientAndRemainder(dividingBy: matrixColumnCount)
         let countInRow = (matrixColumnCount + columnCount - 1) / columnCount
@@ -46,7 +46,7 @@ extension StoredScales.Block {
     }
 }
 
-/// The values of E4M3's 256 bit patterns.
+/// The Float32 values of the 256 bit patterns of FP8 (E4M3).
 let eightBitFloats: [Float] = (0..<256).map { bits in
     let (exponent, fraction) = (bits >> 3 & 15, Float(bits & 7))
     let sign: Float = bits < 128 ? 1 : -1

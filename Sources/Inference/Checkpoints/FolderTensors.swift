@@ -45,12 +45,12 @@ extension TensorEntry {
         return layer >= layerCount
     }
 
-    /// Squeezes a convolution's middle dimension of size 1, leaving a matrix.
+    /// Drops a convolution weight tensor's middle dimension of size 1, leaving a matrix.
     mutating func dropMiddleDimension() {
         if shape.count == 3, shape[1] == 1 { shape.remove(at: 1) }
     }
 
-    /// Permutes a matrix's rows, or a vector's elements, by `places`.
+    /// Permutes the order in which a checkpoint matrix's rows, or a vector's elements, are read.
     mutating func reorder(_ places: Places) {
         arrangement =
             shape.count == 1

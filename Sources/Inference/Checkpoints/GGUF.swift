@@ -5,12 +5,12 @@ public enum GGUF {
     /// The first bytes of every GGUF file.
     public static let magic = Array("GGUF".utf8)
 
-    /// Reads a single-file model.
+    /// Reads a model that consists of a single GGUF file.
     public static func open(_ file: NamedRegion) throws(CheckpointError) -> Checkpoint {
         try open([file])
     }
 
-    /// Returns a file's zero-based shard index and the model's shard count.
+    /// Returns a GGUF file's zero-based shard index and its model's shard count.
     public static func part(_ file: NamedRegion) throws(CheckpointError)
         -> (index: Int, count: Int)
     {
@@ -54,8 +54,8 @@ public enum GGUF {
 }
 
 extension Checkpoint {
-    /// Throws if the file is a companion that is easily mistaken for a model, such as a multimodal
-    /// projector or a LoRA adapter.
+    /// Throws if a GGUF file is not a language model but is easily mistaken for one, such as a
+    /// multimodal projector or a LoRA adapter.
     public func requireTextModel() throws(CheckpointError) {
         guard format == .gguf else { return }
         let projector = "a multimodal projector (mmproj), which adds images or audio to a model"
@@ -82,7 +82,8 @@ private struct GGUFReader {
     var tensorCount = 0
     var valueCount = 0
 
-    /// Reads the header.
+    /// Reads a GGUF file's header: the magic bytes, the version, and the tensor and metadata
+    /// counts.
     init(file: NamedRegion, fileIndex: Int) throws(CheckpointError) {
         self.file = file
         self.fileIndex = fileIndex
@@ -121,7 +122,8 @@ private struct GGUFReader {
         return file.region.integer(type, at: offset)
     }
 
-    /// Reads a 64-bit count of items that take at least `byteCount` bytes each.
+    /// Reads a 64-bit item count from a GGUF file. Throws if it exceeds `limit`, or if that many
+    /// items of at least `byteCount` bytes cannot fit in the rest of the file.
     mutating func count(
         of things: String, atLeast byteCount: Int, limit: Int
     ) throws(CheckpointError) -> Int {
@@ -134,7 +136,7 @@ private struct GGUFReader {
         return Int(value)
     }
 
-    /// Reads a string, which must be valid UTF-8.
+    /// Reads a length-prefixed string from a GGUF file. Throws unless it is valid UTF-8.
     mutating func string(of thing: String, limit: Int) throws(CheckpointError) -> String {
         let place = offset
         guard let text = try text(of: thing, limit: limit) else {
@@ -143,7 +145,7 @@ private struct GGUFReader {
         return text
     }
 
-    /// Reads a string, or returns nil if it is not valid UTF-8.
+    /// Reads a length-prefixed string from a GGUF file, or returns nil if it is not valid UTF-8.
     mutating func text(of thing: String, limit: Int = .max) throws(CheckpointError) -> String? {
         let byteCount = try count(of: "bytes of \(thing)", atLeast: 1, limit: limit)
         defer { offset += byteCount }
@@ -155,7 +157,7 @@ private struct GGUFReader {
 // MARK: metadata
 
 extension GGUFReader {
-    /// Reads all keys and their values.
+    /// Reads all of a GGUF file's metadata keys and their values.
     mutating func readMetadata() throws(CheckpointError) -> Metadata {
         var metadata = Metadata(file: file.name)
         for _ in 0..<metadataCount {
@@ -275,8 +277,8 @@ extension GGUFReader {
 // MARK: tensors
 
 extension GGUFReader {
-    /// Reads the tensor list that follows the metadata, and checks that the tensors are within the
-    /// file, aligned and not overlapping.
+    /// Reads the tensor list that follows a GGUF file's metadata, and checks that the tensors are
+    /// within the file, aligned and not overlapping.
     mutating func readTensors(_ metadata: Metadata) throws(CheckpointError) -> [TensorEntry] {
         let alignment = try metadata.integer("general.alignment") ?? 32
         guard alignment >= 8, alignment % 8 == 0, alignment <= 1 << 20 else {
@@ -303,7 +305,7 @@ extension GGUFReader {
         return tensors
     }
 
-    /// Throws if the file is truncated, meaning that the tensors are densely packed but the last
+    /// Throws if a GGUF file is truncated, meaning that its tensors are densely packed but the last
     /// ones extend past its end. Any other out-of-range offset is reported as a bad tensor.
     private func requireEnd(
         of tensors: [TensorEntry], dataOffset: Int, alignment: Int

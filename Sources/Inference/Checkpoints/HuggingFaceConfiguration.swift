@@ -5,7 +5,7 @@ import JSON
 struct HuggingFaceConfiguration {
     let files: HuggingFaceFiles
     let family: any ModelFamily
-    /// The text model's configuration, with the family's defaults filled in.
+    /// The text model's part of `config.json`, with the model family's defaults filled in.
     let json: JSONValue
     /// Whether the text model is part of a multimodal model.
     let isPart: Bool
@@ -13,9 +13,10 @@ struct HuggingFaceConfiguration {
     /// Whether the embedding and output head are tied, or nil to infer it from the tensors.
     var isTied: Bool?
     var headSize = 0
-    /// The number of RoPE dimensions per head, if the family sets it.
+    /// The number of RoPE dimensions per head, if the model family overrides the usual calculation.
     var turnedCount: Int?
-    /// The RoPE parameters, if the family stores them in a nonstandard place or form.
+    /// The RoPE parameters, if a model family keeps them in a nonstandard place or form in
+    /// `config.json`.
     var rotation: JSONValue?
     /// Tensors synthesized from `config.json` because GGUF stores them as tensors, such as RoPE
     /// frequency divisors.
@@ -68,7 +69,8 @@ struct HuggingFaceConfiguration {
             || metadata[architecture + ".attention.causal"] == .bool(false)
     }
 
-    /// Returns the quantization method, or nil if the weights are not quantized.
+    /// Returns the quantization method that `config.json` names, or nil if the weights are not
+    /// quantized.
     private static func quantizer(_ json: JSONValue) -> String? {
         if let method = json["quantization_config"]?["quant_method"], method != .null {
             return method.string ?? method.kind
@@ -93,7 +95,8 @@ struct HuggingFaceConfiguration {
         return .object(text)
     }
 
-    /// Returns the configuration with standard field names and the family's defaults added.
+    /// Returns `config.json` with nonstandard fields added under their standard names, and with the
+    /// model family's defaults for absent fields.
     private static func completing(_ json: JSONValue, _ family: any ModelFamily) -> JSONValue {
         guard case .object(var object) = json else { return json }
         for (own, usual) in family.synonyms {
@@ -192,8 +195,8 @@ struct HuggingFaceConfiguration {
         try readTemplates(tokenizer)
     }
 
-    /// Reads the recommended sampling parameters. transformers omits its own defaults from the
-    /// file, so they apply if sampling is enabled (`do_sample`).
+    /// Reads the recommended sampling parameters from `generation_config.json`. transformers omits
+    /// its own defaults from that file, so they apply if sampling is enabled (`do_sample`).
     private mutating func readSampling(_ generation: JSONValue) {
         let isSampled = generation["do_sample"]?.bool == true
         let fields: [(field: String, key: String, usual: Double?)] = [

@@ -7,10 +7,11 @@ enum ExpertGating: Int {
     case sigmoid = 2
 }
 
-/// Readers for the layer settings that families have in common: layer types, sliding windows,
-/// experts and MTP layers.
+/// Readers for the `config.json` settings that model families have in common: layer types, sliding
+/// windows, experts and MTP layers.
 extension HuggingFaceConfiguration {
-    /// Reads the mixture-of-experts fields. Each family uses a subset of them.
+    /// Translates the mixture-of-experts fields of `config.json` to GGUF metadata. Each model
+    /// family uses a subset of them.
     mutating func readExperts() throws(CheckpointError) {
         let sizes = [
             ("n_group", "expert_group_count"), ("topk_group", "expert_group_used_count"),
@@ -38,7 +39,8 @@ extension HuggingFaceConfiguration {
         }
     }
 
-    /// Records the MTP layers, which GGUF counts as extra blocks after the last layer.
+    /// Records the number of multi-token prediction layers in the GGUF metadata, which counts them
+    /// as extra blocks after the last layer.
     mutating func addMTPLayers(_ count: Int?) throws(CheckpointError) {
         guard let count, count > 0 else { return }
         add(count, for: "nextn_predict_layers")
@@ -55,7 +57,7 @@ extension HuggingFaceConfiguration {
         add(size, for: "attention.value_length")
     }
 
-    /// Reads a required, positive size.
+    /// Reads a required, positive model dimension from `config.json`.
     func size(_ key: String) throws(CheckpointError) -> Int {
         guard let value = try integer(key), value > 0, value <= 1 << 20 else {
             throw wrong(key, "an integer from 1 to 1048576", json[key])
@@ -63,7 +65,7 @@ extension HuggingFaceConfiguration {
         return value
     }
 
-    /// Reads the number of layers, excluding MTP layers.
+    /// Reads the number of layers from `config.json`, excluding multi-token prediction layers.
     func layerCount() throws(CheckpointError) -> Int {
         let count = try size("num_hidden_layers")
         guard count <= Limits.layerCount else {
@@ -73,19 +75,22 @@ extension HuggingFaceConfiguration {
         return count
     }
 
-    /// Returns the per-layer flags that `addLayers` stored under `key`.
+    /// Returns the per-layer flags under a GGUF metadata key, such as which layers use a sliding
+    /// window. Empty if the key is absent.
     func layers(_ key: String) -> [Bool] {
         guard case .bools(let layers) = metadata[architecture + "." + key] else { return [] }
         return layers
     }
 
-    /// Records the sliding window size, if the configuration has one.
+    /// Copies the sliding attention window's size from `config.json` to the GGUF metadata, if it is
+    /// set.
     mutating func addWindow() throws(CheckpointError) {
         guard let window = try integer("sliding_window"), window > 0 else { return }
         add(window, for: "attention.sliding_window")
     }
 
-    /// Whether each layer uses the sliding window, or nil if `layer_types` is absent.
+    /// Whether each layer uses sliding-window attention, or nil if `config.json` has no
+    /// `layer_types`.
     var windowedLayers: [Bool]? {
         json["layer_types"]?.array?.map { $0.string == "sliding_attention" }
     }
@@ -94,8 +99,8 @@ extension HuggingFaceConfiguration {
         metadata.add(.bools(layers), for: architecture + ".attention.sliding_window_pattern")
     }
 
-    /// Records whether each layer has `type` in `layer_types`, falling back to `absent` if that
-    /// field is missing. MTP layers are recorded as false.
+    /// Records in the GGUF metadata whether each layer has a given type in the `layer_types` of
+    /// `config.json`. If that field is missing, `absent` decides. MTP layers are recorded as false.
     mutating func addLayers(
         _ key: String, of type: String, absent: (Int) -> Bool
     ) throws(CheckpointError) {

@@ -3,7 +3,8 @@ import JSON
 /// Readers for the RoPE settings: `rope_parameters` in transformers 5, or `rope_theta` and
 /// `rope_scaling` in transformers 4.
 extension HuggingFaceConfiguration {
-    /// The RoPE parameters. If a file has both fields, transformers uses the older one.
+    /// The RoPE parameters in `config.json`. If it has both `rope_scaling` and `rope_parameters`,
+    /// the older `rope_scaling` wins, as in transformers.
     var usualRotation: JSONValue {
         [json["rope_scaling"], json["rope_parameters"]].compactMap { $0 }
             .first { $0 != .null } ?? .null
@@ -49,8 +50,8 @@ extension HuggingFaceConfiguration {
         try readScaling(parameters, base: theta, dimension: dimension)
     }
 
-    /// Validates a RoPE base and rounds it to Float32, as GGUF does, so that both formats yield the
-    /// same model.
+    /// Validates a RoPE base from `config.json` and rounds it to Float32, as GGUF does, so that
+    /// safetensors and GGUF files yield the same model.
     func rotationBase(
         _ value: Double?, among parameters: JSONValue
     ) throws(CheckpointError) -> Double {
@@ -103,8 +104,8 @@ extension HuggingFaceConfiguration {
         }
     }
 
-    /// Returns the context length before RoPE scaling. The top-level field takes precedence over
-    /// the one among the RoPE parameters.
+    /// Returns the context length before RoPE scaling from `config.json`. The top-level field takes
+    /// precedence over the one among the RoPE parameters.
     private func originalContext(_ parameters: JSONValue) throws(CheckpointError) -> Int? {
         let key = "original_max_position_embeddings"
         return try integer(key) ?? parameters[key]?.integer
@@ -177,7 +178,8 @@ extension HuggingFaceConfiguration {
         }
     }
 
-    /// sqrt(1 + ln(factor) / ln(original)), from transformers' `_compute_longrope_parameters`.
+    /// Returns LongRoPE's attention factor, sqrt(1 + ln(factor) / ln(original context length)), as
+    /// in transformers' `_compute_longrope_parameters`.
     private func longRopeAttention(_ factor: Double, _ original: Int) -> Double {
         guard factor > 1, original > 1 else { return 1 }
         return (1 + ExactMath.logarithm(factor) / ExactMath.logarithm(Double(original)))

@@ -7,9 +7,9 @@
 /// entries are numbered with the first element's level as the least significant digit. The entries
 /// match ggml's `ggml-common.h`.
 struct IQCodebook: Sendable {
-    /// The number of elements per entry.
+    /// The number of weights in each entry of a quantization codebook.
     let dimension: Int
-    /// The entries in use, concatenated.
+    /// The unscaled weights of all entries of a quantization codebook, concatenated.
     let numbers: [Float]
 
     init(levels: [Int], dimension: Int, used digits: String) {
@@ -28,8 +28,8 @@ struct IQCodebook: Sendable {
         self.numbers = numbers
     }
 
-    /// Appends an entry multiplied by `scale`, negating each element whose bit is set in `signs`.
-    /// The lowest bit belongs to the first element.
+    /// Appends a codebook entry's weights multiplied by `scale`, negating each one whose bit is set
+    /// in `signs`. The lowest bit belongs to the first weight.
     @inline(__always)
     func append(_ entry: Int, scale: Float, signs: UInt8, to values: inout [Float]) {
         for index in 0..<dimension {
@@ -38,7 +38,7 @@ struct IQCodebook: Sendable {
         }
     }
 
-    /// IQ2_XXS: 256 entries of 8 elements.
+    /// The codebook of GGML's IQ2_XXS quantization: 256 entries of 8 weights.
     static let iq2XXS = IQCodebook(
         levels: [8, 25, 43], dimension: 8,
         used: """
@@ -65,7 +65,7 @@ struct IQCodebook: Sendable {
             40000000000000000000000000000000000000000
             """)
 
-    /// IQ2_XS: 512 entries of 8 elements.
+    /// The codebook of GGML's IQ2_XS quantization: 512 entries of 8 weights.
     static let iq2XS = IQCodebook(
         levels: [8, 25, 43], dimension: 8,
         used: """
@@ -92,7 +92,7 @@ struct IQCodebook: Sendable {
             40000000000000500000000000500000000010001
             """)
 
-    /// IQ2_S: 1,024 entries of 8 elements.
+    /// The codebook of GGML's IQ2_S quantization: 1,024 entries of 8 weights.
     static let iq2S = IQCodebook(
         levels: [8, 25, 43], dimension: 8,
         used: """
@@ -119,7 +119,7 @@ struct IQCodebook: Sendable {
             00000000040000400000041041100000000100001
             """)
 
-    /// IQ1_S and IQ1_M: 2,048 entries of 8 elements.
+    /// The codebook of GGML's IQ1_S and IQ1_M quantizations: 2,048 entries of 8 weights.
     static let iq1 = IQCodebook(
         levels: [-1, 0, 1], dimension: 8,
         used: """
@@ -146,7 +146,7 @@ struct IQCodebook: Sendable {
             808842808882a0048000541041500a20041580541
             """)
 
-    /// IQ3_XXS: 256 entries of 4 elements.
+    /// The codebook of GGML's IQ3_XXS quantization: 256 entries of 4 weights.
     static let iq3XXS = IQCodebook(
         levels: [4, 12, 20, 28, 36, 44, 52, 62], dimension: 4,
         used: """
@@ -165,7 +165,7 @@ struct IQCodebook: Sendable {
             0000200020000000500001000000000000000010000000000000000000000000
             """)
 
-    /// IQ3_S: 512 entries of 4 elements.
+    /// The codebook of GGML's IQ3_S quantization: 512 entries of 4 weights.
     static let iq3S = IQCodebook(
         levels: [1, 3, 5, 7, 9, 11, 13, 15], dimension: 4,
         used: """

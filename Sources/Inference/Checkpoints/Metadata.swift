@@ -1,6 +1,6 @@
 import JSON
 
-/// A typed metadata value. Arrays are homogeneous.
+/// A typed value in a model's GGUF-style metadata. Arrays are homogeneous.
 public enum MetadataValue: Hashable, Sendable {
     case string(String)
     case integer(Int64)
@@ -11,11 +11,11 @@ public enum MetadataValue: Hashable, Sendable {
     case doubles([Double])
     case bools([Bool])
     case arrays([MetadataValue])
-    /// A description of a value that cannot be represented. It causes an error only if it is
-    /// accessed.
+    /// A description of a metadata value that cannot be represented, such as a string that is not
+    /// UTF-8. It causes an error only if it is accessed.
     case unreadable(String)
 
-    /// A description of the value for error messages.
+    /// A description of a metadata value for error messages, such as "an array of 3 strings".
     public var kind: String {
         switch self {
         case .string(let text): "the string '\(text.prefix(80))'"
@@ -39,14 +39,15 @@ public enum MetadataValue: Hashable, Sendable {
 public struct Metadata: Sendable {
     public private(set) var keys: [String] = []
     private var values: [String: MetadataValue] = [:]
-    /// The file that the values came from, for messages.
+    /// The name of the model file that the metadata came from, for error messages.
     public let file: String
 
     public init(file: String) { self.file = file }
 
     public subscript(key: String) -> MetadataValue? { values[key] }
 
-    /// Adds a value. Returns false and changes nothing if the key already exists.
+    /// Adds a value to a model's metadata. Returns false and changes nothing if the key already
+    /// exists.
     @discardableResult
     public mutating func add(_ value: MetadataValue, for key: String) -> Bool {
         guard values[key] == nil else { return false }
@@ -55,8 +56,8 @@ public struct Metadata: Sendable {
         return true
     }
 
-    /// Returns the string under `key`, or nil if the key is absent. Throws if the value has another
-    /// type.
+    /// Returns the metadata string under `key`, or nil if the key is absent. Throws if the value
+    /// has another type.
     public func string(_ key: String) throws(CheckpointError) -> String? {
         switch values[key] {
         case nil: return nil
@@ -65,7 +66,8 @@ public struct Metadata: Sendable {
         }
     }
 
-    /// Returns the integer under `key`. A floating-point value without a fraction is accepted.
+    /// Returns the metadata integer under `key`. A floating-point value without a fraction is
+    /// accepted.
     public func integer(_ key: String) throws(CheckpointError) -> Int? {
         switch values[key] {
         case nil: return nil
@@ -75,7 +77,7 @@ public struct Metadata: Sendable {
         }
     }
 
-    /// Returns the integer or floating-point value under `key`.
+    /// Returns the metadata number under `key`, whether it is stored as an integer or a float.
     public func double(_ key: String) throws(CheckpointError) -> Double? {
         switch values[key] {
         case nil: return nil

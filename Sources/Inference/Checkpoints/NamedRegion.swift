@@ -10,10 +10,11 @@ public struct NamedRegion: Sendable {
         self.region = region
     }
 
-    /// Parses the file as JSON.
+    /// Parses a model file, such as `config.json`, as JSON.
     public func json() throws(CheckpointError) -> JSONValue { try json(region.bytes, at: 0) }
 
-    /// Parses `text`, which starts at `offset` in the file, as JSON.
+    /// Parses part of a model file as JSON. `offset` is where `text` starts in the file, for error
+    /// messages.
     func json(
         _ text: [UInt8], at offset: Int, refusesRepeatedNames: Bool = false
     ) throws(CheckpointError) -> JSONValue {
@@ -42,15 +43,17 @@ public struct NamedRegion: Sendable {
 
 /// The content commonly found in place of a model file that was never downloaded.
 public enum FileReplacement: Hashable, Sendable {
-    /// The pointer file that Git checks out when Git LFS is missing.
+    /// The pointer file that Git checks out in place of a model's weights when Git LFS is missing.
     case pointer
-    /// An HTML page, such as the file's web view or an error page, saved under the file's name.
+    /// An HTML page, such as a download's web view or an error page, saved under a model file's
+    /// name.
     case webPage
 
-    /// The number of leading bytes needed for detection.
+    /// The number of leading bytes needed to recognize a Git LFS pointer or a web page.
     static let byteCount = 64
 
-    /// Classifies a file by its first bytes. Returns nil if it looks like real content.
+    /// Recognizes a Git LFS pointer or a web page by a file's first bytes. Returns nil if they look
+    /// like real content.
     init?(_ start: some Collection<UInt8>) {
         let text = String(decoding: start, as: UTF8.self).lowercased()
         if text.hasPrefix("version https://git-lfs") {

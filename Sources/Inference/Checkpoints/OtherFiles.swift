@@ -28,8 +28,8 @@ public enum OtherFiles {
         return formats.first { name.hasPrefix($0.start) && name.hasSuffix($0.end) }?.format
     }
 
-    /// Returns the most helpful error for a directory that lacks the file `missing`, based on what
-    /// it contains instead.
+    /// Returns the most helpful error for a model directory that lacks a required file, based on
+    /// what it contains instead, such as a LoRA adapter or PyTorch weights.
     static func error(
         in files: HuggingFaceFiles, without missing: String
     ) -> CheckpointError {
@@ -52,8 +52,9 @@ public enum OtherFiles {
         ".crdownload", ".part", ".partial", ".download", ".incomplete", ".aria2", ".tmp",
     ]
 
-    /// Returns a hint about a file that appears to be `missing` under another name, or nil if there
-    /// is none. Without `missing`, looks for any incomplete GGUF download.
+    /// Returns a hint for the user if a missing model file appears in `names` as an incomplete
+    /// download or under an altered name. Without `missing`, looks for any incomplete GGUF
+    /// download.
     public static func hint(_ names: [String], missing: String? = nil) -> String? {
         for name in names.sorted() {
             if let ending = unfinished.first(where: { name.hasSuffix($0) }),

@@ -1,13 +1,14 @@
 /// The parsed name of one shard of a model, such as `model-00002-of-00003.gguf`.
 public struct PartName: Hashable, Sendable {
-    /// The text before and after the shard numbers.
+    /// The parts of a model shard's file name before and after its `-00002-of-00003` numbering.
     private let stem: Substring
     private let ending: Substring
-    /// The shard number, from 1 to `count`.
+    /// The shard's number among the files of a split model, from 1 to `count`.
     public let number: Int
     public let count: Int
 
-    /// Returns nil if the name does not follow the shard pattern.
+    /// Parses a shard's file name, such as `model-00002-of-00003.gguf`. Returns nil for any other
+    /// name.
     public init?(_ name: String) {
         guard let dot = name.lastIndex(of: ".") else { return nil }
         let numbers = name[..<dot].suffix("-00001-of-00003".utf8.count)

@@ -4,7 +4,7 @@ struct QuantizedBlock {
     let type: ElementType
     let bytes: [UInt8]
 
-    /// Appends the block's dequantized values.
+    /// Dequantizes a GGML block and appends its weights to `values`.
     func append(to values: inout [Float]) {
         switch type {
         case .q4_0: appendNibbles(from: 2, to: &values) { Float($0 - 8) * half(0) }
@@ -39,7 +39,8 @@ struct QuantizedBlock {
         }
     }
 
-    /// The block, losslessly re-encoded in its storage type (`ElementType.storage`).
+    /// The quantized block, losslessly re-encoded in a type that has a matmul kernel
+    /// (`ElementType.storage`).
     var recoded: [UInt8] {
         switch type {
         case .q5_0:
@@ -56,7 +57,7 @@ struct QuantizedBlock {
         }
     }
 
-    /// IQ4's nonlinear levels, which are denser near zero.
+    /// The 16 nonlinear levels of GGML's IQ4 quantization types, which are denser near zero.
     private static let curve = [
         -127, -104, -83, -65, -49, -35, -22, -10, 1, 13, 25, 38, 53, 69, 89, 113,
     ]
@@ -66,7 +67,8 @@ struct QuantizedBlock {
         0, 1, 2, 3, 4, 6, 8, 12, 0, -1, -2, -3, -4, -6, -8, -12,
     ]
 
-    /// Half of MXFP4's scale, which is a power of two with an exponent bias of 127.
+    /// Half of an MXFP4 block's scale, which is a power of two with an exponent bias of 127.
+    /// Halving it compensates for the doubled values in the lookup table.
     private var halfOfPower: Float {
         let exponent = UInt32(bytes[0])
         return Float(
@@ -81,8 +83,8 @@ struct QuantizedBlock {
     private func half(_ offset: Int) -> Float { float(halfBits: word(offset)) }
     private func signed(_ offset: Int) -> Int { Int(Int8(bitPattern: bytes[offset])) }
 
-    /// Decodes 16 bytes, with elements 0 ... 15 in the low nibbles and 16 ... 31 in the high
-    /// nibbles.
+    /// Dequantizes 32 4-bit weights packed in 16 bytes, with elements 0 ... 15 in the low nibbles
+    /// and 16 ... 31 in the high nibbles.
     private func appendNibbles(
         from offset: Int, to values: inout [Float], _ number: (Int) -> Float
     ) {
@@ -92,8 +94,8 @@ struct QuantizedBlock {
         }
     }
 
-    /// Q5_0 and Q5_1: the low four bits are packed as nibbles, preceded by a 32-bit word of fifth
-    /// bits.
+    /// Extracts a 5-bit quant from a Q5_0 or Q5_1 block. The low four bits are packed as nibbles,
+    /// preceded by a 32-bit word of fifth bits.
     private func fiveBits(_ index: Int) -> Int {
         let fifths = type == .q5_0 ? 2 : 4
         let byte = Int(bytes[fifths + 4 + index % 16])
@@ -110,7 +112,7 @@ struct QuantizedBlock {
         }
     }
 
-    /// IQ4_XS: eight groups with 6-bit scales.
+    /// Dequantizes an IQ4_XS block, which has eight groups of 32 weights with 6-bit scales.
     private func appendCurved(to values: inout [Float]) {
         for index in 0..<256 {
             let group = index / 32
@@ -122,8 +124,8 @@ struct QuantizedBlock {
         }
     }
 
-    /// Extracts one of 256 2-bit values packed in 64 bytes, with 32 bytes for each half of the
-    /// block.
+    /// Extracts one of a quantized block's 256 2-bit values, which are packed in 64 bytes, with 32
+    /// bytes for each half of the block.
     private func twoBits(_ index: Int, from offset: Int) -> Int {
         let byte = bytes[offset + index / 128 * 32 + index % 32]
         return Int(byte >> UInt8(index % 128 / 32 * 2)) & 3
@@ -137,7 +139,7 @@ struct QuantizedBlock {
         }
     }
 
-    /// Q3_K: quants in -4 ... 3 and sixteen scales in -32 ... 31.
+    /// A Q3_K block unpacked into 256 quants in -4 ... 3 and sixteen scales in -32 ... 31.
     private var threeBits: (quants: [Int], scales: [Int]) {
         let quants = (0..<256).map { index in
             let isHigh = bytes[index % 32] >> UInt8(index / 32) & 1 == 1
@@ -151,7 +153,8 @@ struct QuantizedBlock {
         return (quants, scales)
     }
 
-    /// Q4_K and Q5_K: eight groups, each with a 6-bit scale and a 6-bit minimum.
+    /// Dequantizes a Q4_K or Q5_K block, which has eight groups of 32 weights, each with a 6-bit
+    /// scale and a 6-bit minimum.
     private func appendWithMinima(to values: inout [Float]) {
         for index in 0..<256 {
             let group = index / 32
@@ -172,7 +175,8 @@ struct QuantizedBlock {
         }
     }
 
-    /// Q6_K: the low four bits are packed in 128 bytes, and the high two bits in 64.
+    /// Extracts a 6-bit quant from a Q6_K block. The low four bits are packed in 128 bytes, and the
+    /// high two bits in 64.
     private func sixBits(_ index: Int) -> Int {
         let (halfIndex, rest) = index.quotientAndRemainder(dividingBy: 128)
         let byte = Int(bytes[64 * halfIndex + rest % 64])
@@ -200,8 +204,8 @@ struct QuantizedBlock {
 
 // MARK: IQ types
 
-/// The IQ types, in which each group of four or eight weights is a codebook entry. A block of 256
-/// weights is decoded as 32 parts of eight.
+/// Decoders for GGML's IQ quantization types, in which each group of four or eight weights is a
+/// codebook entry. A block of 256 weights is decoded as 32 parts of eight.
 extension QuantizedBlock {
     private func appendFromCodebook(to values: inout [Float]) {
         switch type {
@@ -216,14 +220,15 @@ extension QuantizedBlock {
         }
     }
 
-    /// Expands seven sign bits to eight, choosing the last so that an even number of them are
-    /// negative.
+    /// Expands the seven stored sign bits of an IQ-quantized group of eight weights, choosing the
+    /// last sign so that an even number of them are negative.
     private func evenSigns(_ bits: UInt32) -> UInt8 {
         let seven = UInt8(truncatingIfNeeded: bits & 127)
         return seven | UInt8(seven.nonzeroBitCount & 1) << 7
     }
 
-    /// Returns nibble `index`, counting from byte `offset` with low nibbles first.
+    /// Returns a quantized block's nibble `index`, counting from byte `offset` with low nibbles
+    /// first.
     private func nibble(_ index: Int, from offset: Int) -> Int {
         Int(bytes[offset + index / 2] >> UInt8(4 * (index % 2))) & 15
     }
@@ -232,7 +237,8 @@ extension QuantizedBlock {
         UInt32(word(offset)) | UInt32(word(offset + 2)) << 16
     }
 
-    /// IQ2_XXS: per 32 weights, four 8-bit indices, then a word with their signs and a scale.
+    /// Dequantizes an IQ2_XXS block. Per 32 weights, it has four 8-bit codebook indices, then a
+    /// word with their signs and a scale.
     private func appendIQ2XXS(to values: inout [Float]) {
         let (codebook, scale) = (IQCodebook.iq2XXS, half(0))
         for part in 0..<32 {
@@ -244,7 +250,8 @@ extension QuantizedBlock {
         }
     }
 
-    /// IQ2_XS: a 9-bit index and signs per eight weights, and a scale per 16.
+    /// Dequantizes an IQ2_XS block. It has a 9-bit codebook index and signs per eight weights, and
+    /// a scale per 16.
     private func appendIQ2XS(to values: inout [Float]) {
         let (codebook, scale) = (IQCodebook.iq2XS, half(0))
         for part in 0..<32 {
@@ -256,8 +263,8 @@ extension QuantizedBlock {
         }
     }
 
-    /// IQ2_S: 10-bit indices with the top two bits stored separately, all eight sign bits, and a
-    /// scale per 16 weights.
+    /// Dequantizes an IQ2_S block. It has 10-bit codebook indices with the top two bits stored
+    /// separately, a sign bit for every weight, and a scale per 16 weights.
     private func appendIQ2S(to values: inout [Float]) {
         let (codebook, scale) = (IQCodebook.iq2S, half(0))
         for part in 0..<32 {
@@ -269,7 +276,8 @@ extension QuantizedBlock {
         }
     }
 
-    /// IQ3_XXS: two 8-bit indices per eight weights, and a word with signs and a scale per 32.
+    /// Dequantizes an IQ3_XXS block. It has two 8-bit codebook indices per eight weights, and a
+    /// word with signs and a scale per 32.
     private func appendIQ3XXS(to values: inout [Float]) {
         let (codebook, scale) = (IQCodebook.iq3XXS, half(0))
         for part in 0..<32 {
@@ -284,8 +292,8 @@ extension QuantizedBlock {
         }
     }
 
-    /// IQ3_S: 9-bit indices with the top bit stored separately, all eight sign bits, and a scale
-    /// per 32 weights.
+    /// Dequantizes an IQ3_S block. It has 9-bit codebook indices with the top bit stored
+    /// separately, a sign bit for every weight, and a scale per 32 weights.
     private func appendIQ3S(to values: inout [Float]) {
         let (codebook, scale) = (IQCodebook.iq3S, half(0))
         for part in 0..<32 {
@@ -300,8 +308,9 @@ extension QuantizedBlock {
         }
     }
 
-    /// IQ1_S: 11-bit indices. Per 32 weights, one word holds the top three bits of all four
-    /// indices, a scale, and the sign of a 1/8 offset that is added to every weight.
+    /// Dequantizes an IQ1_S block, which has 11-bit codebook indices. Per 32 weights, one word
+    /// holds the top three bits of all four indices, a scale, and the sign of a 1/8 offset that is
+    /// added to every weight.
     private func appendIQ1S(to values: inout [Float]) {
         let (codebook, scale) = (IQCodebook.iq1, half(0))
         for part in 0..<32 {
@@ -314,9 +323,9 @@ extension QuantizedBlock {
         }
     }
 
-    /// IQ1_M: like IQ1_S, but with a nibble per eight weights for the top three index bits and the
-    /// offset's sign, and a scale per 16. The block scale is spread across the words that hold
-    /// those scales.
+    /// Dequantizes an IQ1_M block. Per eight weights, a nibble holds the top three bits of an
+    /// 11-bit codebook index and the sign of a 1/8 offset. There is a scale per 16 weights, and the
+    /// block's own scale is spread across the words that hold those scales.
     private func appendIQ1M(to values: inout [Float]) {
         let codebook = IQCodebook.iq1
         let words = (0..<4).map { word(48 + 2 * $0) }
@@ -333,7 +342,7 @@ extension QuantizedBlock {
         }
     }
 
-    /// Appends an entry with ±1/8 added to each element before scaling.
+    /// Appends the weights of an IQ1 codebook entry, with ±1/8 added to each before scaling.
     private func appendShifted(
         _ codebook: IQCodebook, _ entry: Int, scale: Float, isDown: Bool, to values: inout [Float]
     ) {
@@ -346,9 +355,11 @@ extension QuantizedBlock {
 
 // MARK: ternary types
 
-/// The ternary types, in which each of a block's 256 weights is -1, 0 or 1 times a single scale.
+/// Decoders for GGML's ternary quantization types, in which each of a block's 256 weights is -1, 0
+/// or 1 times a single scale.
 extension QuantizedBlock {
-    /// The block's quants, in -1 ... 2. Only TQ2_0's 2-bit encoding can produce a 2.
+    /// A ternary block's unscaled weights, in -1 ... 2. Only TQ2_0's 2-bit encoding can produce a
+    /// 2.
     private var factors: [Int] {
         switch type {
         case .tq2_0: (0..<256).map { twoBits($0, from: 0) - 1 }
@@ -357,9 +368,9 @@ extension QuantizedBlock {
         }
     }
 
-    /// TQ1_0 packs five base-3 digits per byte for the first 160 weights and the next 80, then four
-    /// per byte for the last 16. Each byte is a fraction of 256, and multiplication shifts a digit
-    /// out.
+    /// Extracts a ternary weight from a TQ1_0 block, which packs five base-3 digits per byte for
+    /// the first 160 weights and the next 80, then four per byte for the last 16. Each byte is a
+    /// fraction of 256, and multiplication shifts a digit out.
     private func digit(_ index: Int) -> Int {
         let (start, width, place): (Int, Int, Int) =
             switch index {
@@ -379,7 +390,7 @@ extension QuantizedBlock {
         for factor in factors { values.append(Float(factor) * scale) }
     }
 
-    /// Re-encodes the block as eight Q4_0 blocks, whose quants span -8 ... 7.
+    /// A ternary block, losslessly re-encoded as eight Q4_0 blocks, whose quants span -8 ... 7.
     private var ternaryInNibbles: [UInt8] {
         let factors = factors
         return (0..<8).flatMap { block in

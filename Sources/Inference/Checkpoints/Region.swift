@@ -4,7 +4,7 @@
 /// access is a programming error and traps, so parsers check sizes against `byteCount` first.
 @safe
 public struct Region: Sendable {
-    /// The memory that backs a region.
+    /// The memory that holds a model file's bytes: an array, or an external mapping and its owner.
     private enum Storage: Sendable {
         case array([UInt8])
         // Stores an address because pointers are not Sendable. The owner keeps the bytes alive and
@@ -31,7 +31,8 @@ public struct Region: Sendable {
         }
     }
 
-    /// Calls `body` with the bytes in `range`. The pointer must not escape.
+    /// Calls `body` with a range of the file's bytes, without copying them. The pointer must not
+    /// escape.
     public func withUnsafeBytes<Result>(
         in range: Range<Int>, _ body: (UnsafeRawBufferPointer) -> Result
     ) -> Result {
@@ -51,20 +52,20 @@ public struct Region: Sendable {
         }
     }
 
-    /// A copy of the bytes of `range`.
+    /// Returns a copy of a range of the file's bytes.
     public func bytes(in range: Range<Int>) -> [UInt8] {
         unsafe withUnsafeBytes(in: range) { bytes in unsafe Array(bytes) }
     }
 
-    /// Appends the bytes in `range` to `bytes`.
+    /// Appends a range of the file's bytes to an array.
     public func append(bytesIn range: Range<Int>, to bytes: inout [UInt8]) {
         unsafe withUnsafeBytes(in: range) { own in unsafe bytes.append(contentsOf: own) }
     }
 
-    /// A copy of all bytes.
+    /// A copy of the file's entire contents.
     public var bytes: [UInt8] { bytes(in: 0..<byteCount) }
 
-    /// The little-endian integer at `offset`, which needs no alignment.
+    /// Reads the little-endian integer at a byte offset in the file. The offset needs no alignment.
     public func integer<Value: FixedWidthInteger>(_ type: Value.Type, at offset: Int) -> Value {
         let range = offset..<offset + MemoryLayout<Value>.size
         return unsafe withUnsafeBytes(in: range) { bytes in

@@ -4,8 +4,8 @@ import Primitives
 /// The reader for a Hugging Face model directory: `config.json`, one or more safetensors files, and
 /// the tokenizer's files.
 public enum SafetensorsDirectory {
-    /// Whether the reader may need a file with this name, so that the caller can avoid mapping the
-    /// others.
+    /// Whether a file in a Hugging Face model directory may be needed, judging by its name, so that
+    /// the caller can avoid memory-mapping the others.
     public static func isWanted(_ name: String) -> Bool {
         !name.hasPrefix(companionStart)
             && ([".safetensors", ".json", ".model", ".jinja"].contains { name.hasSuffix($0) }
@@ -16,7 +16,8 @@ public enum SafetensorsDirectory {
     /// systems.
     public static let companionStart = "._"
 
-    /// Whether a file with this name marks a directory without weights as a tokenizer.
+    /// Whether a file name is that of a tokenizer's vocabulary. A directory with such a file can be
+    /// opened as a tokenizer even if it has no weights.
     public static func isVocabulary(_ name: String) -> Bool {
         [
             "tokenizer.json", "tokenizer.model", "tekken.json", "vocab.json", "vocab.txt",
@@ -26,8 +27,8 @@ public enum SafetensorsDirectory {
     /// The path of the chat template for tool calls, which is in a subdirectory.
     public static let toolTemplateFile = "additional_chat_templates/tool_use.jinja"
 
-    /// Reads a model. `files` are the directory's wanted files, in any order. `name` is used if the
-    /// configuration has none.
+    /// Reads a model from the files of a Hugging Face directory, given in any order. `name` becomes
+    /// the model's name.
     ///
     /// Tensors get GGUF names and metadata gets GGUF keys. Llama's query and key rows are permuted
     /// for interleaved RoPE, as in its GGUF files.
@@ -78,9 +79,9 @@ public enum SafetensorsDirectory {
             metadata: configuration.metadata, tensors: [], files: files)
     }
 
-    /// Reads the tensors from the files that make up the model. A repository may also contain a
-    /// second copy of the weights under another name, or a stale index of shards that were since
-    /// merged or split again.
+    /// Lists the tensors in the safetensors files that make up a model. It ignores a second copy of
+    /// the weights under another name, and a stale index of shards that were since merged or split
+    /// again.
     private static func readTensors(
         of directory: HuggingFaceFiles
     ) throws(CheckpointError) -> [TensorEntry] {
@@ -111,8 +112,8 @@ public enum SafetensorsDirectory {
         return tensors
     }
 
-    /// Throws if a shard is missing and layers or the embedding are missing with it. A complete
-    /// model may still be named like a shard.
+    /// Throws if one of a model's safetensors shards is missing, and layers or the embedding are
+    /// missing with it. A file with a complete model may still be named like a shard.
     private static func requireAllParts(
         of tensors: [TensorEntry], _ configuration: HuggingFaceConfiguration, _ files: [NamedRegion]
     ) throws(CheckpointError) {
@@ -156,7 +157,7 @@ public enum SafetensorsDirectory {
 
     private static let indexName = "model.safetensors.index.json"
 
-    /// Returns the files listed in the index, or nil if there is no index.
+    /// Returns the shard files that `model.safetensors.index.json` lists, or nil if it is absent.
     private static func indexedNames(
         _ directory: HuggingFaceFiles
     ) throws(CheckpointError) -> [String]? {
@@ -177,8 +178,8 @@ public enum SafetensorsDirectory {
         return Array(names.keys)
     }
 
-    /// Returns the only complete set of shards, or an empty array if there is no such set or more
-    /// than one.
+    /// Returns the indices of the only complete set of shard files in a model directory, or an
+    /// empty array if there is no such set or more than one.
     private static func completeParts(_ files: [NamedRegion]) -> [Int] {
         let first = files.compactMap { PartName($0.name) }.filter { $0.number == 1 }
         let complete = first.map { part in
@@ -241,7 +242,8 @@ public enum SafetensorsDirectory {
         return true
     }
 
-    /// Compares two tensors one mebibyte at a time, since each may be a gigabyte in size.
+    /// Whether two checkpoint tensors are identical. They are compared one mebibyte at a time,
+    /// since each may be a gigabyte in size.
     private static func haveEqualNumbers(
         _ first: TensorEntry, _ second: TensorEntry, _ files: [NamedRegion]
     ) -> Bool {

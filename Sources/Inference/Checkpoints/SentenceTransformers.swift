@@ -4,7 +4,8 @@ public import JSON
 extension HuggingFaceConfiguration {
     /// The supported sentence-transformers modules, which yield one unit-length vector.
     private static let modules = ["Transformer", "Pooling", "Normalize"]
-    /// An encoder may also apply two dense layers to the pooled vector.
+    /// The sentence-transformers modules supported for encoders, which may also apply two dense
+    /// layers to the pooled vector.
     private static let encoderModules = modules + ["Dense"]
 
     /// Detects whether a causal model is configured for embeddings with last-token pooling.
@@ -13,7 +14,7 @@ extension HuggingFaceConfiguration {
         add(3, for: "pooling_type")
     }
 
-    /// Reads an encoder's pooling method.
+    /// Reads an encoder's pooling method from its sentence-transformers files into GGUF metadata.
     mutating func readPooling() throws(CheckpointError) {
         if let name = try unknownModule(known: Self.encoderModules) {
             throw .unsupported(
@@ -67,8 +68,8 @@ extension HuggingFaceConfiguration {
         return own.flatMap { $0 > 0 ? $0 : nil }
     }
 
-    /// Returns the pooling configuration file and the modes that it enables, or nil if the file is
-    /// absent.
+    /// Returns a model's sentence-transformers pooling configuration and the pooling modes that it
+    /// enables, or nil if the file is absent.
     private func poolingModes() throws(CheckpointError)
         -> (file: String, json: JSONValue, names: [String])?
     {
@@ -85,7 +86,8 @@ extension HuggingFaceConfiguration {
         return (file, pooling, names)
     }
 
-    /// Returns the first unsupported module. Skipping it would change the embedding.
+    /// Returns the first unsupported module in a model's sentence-transformers pipeline, if any.
+    /// Skipping such a module would change the embedding.
     private func unknownModule(
         known: [String] = HuggingFaceConfiguration.modules
     ) throws(CheckpointError) -> String? {
@@ -93,8 +95,8 @@ extension HuggingFaceConfiguration {
             .map(SafetensorsDirectory.name(ofModule:)).first { !known.contains($0) }
     }
 
-    /// Throws unless there are zero or two dense layers after pooling, without biases or
-    /// activations.
+    /// Throws unless an embedding model has zero or two dense layers after pooling, without biases
+    /// or activation functions.
     private func requirePlainDense() throws(CheckpointError) {
         let folders = try SafetensorsDirectory.folders(ofModules: "Dense") {
             name throws(CheckpointError) in try files.json(name)
@@ -131,14 +133,15 @@ extension SafetensorsDirectory {
     /// The file that lists the modules of a sentence-transformers pipeline.
     static let modulesFile = "modules.json"
 
-    /// Returns a module's short name, such as `Pooling` for `sentence_transformers.models.Pooling`.
+    /// Returns a sentence-transformers module's short name, such as `Pooling` for
+    /// `sentence_transformers.models.Pooling`.
     static func name(ofModule module: JSONValue) -> String {
         let type = module["type"]?.string ?? module.kind
         return type.split(separator: ".").last.map { String($0) } ?? type
     }
 
-    /// Returns the paths of the pooling and dense layer files in subdirectories, which the caller
-    /// adds to the directory's files. `json` reads a file from the directory.
+    /// Returns the paths of an embedding model's pooling and dense layer files, which are in
+    /// subdirectories, so that the caller can load them too. `json` reads one of the model's files.
     public static func moduleFiles(
         _ json: (String) throws(CheckpointError) -> JSONValue?
     ) throws(CheckpointError) -> [String] {
@@ -149,7 +152,7 @@ extension SafetensorsDirectory {
 
     static let denseWeights = "model.safetensors"
 
-    /// Returns the path of the pooling configuration.
+    /// Returns the path of the sentence-transformers pooling configuration in a model directory.
     static func poolingFile(
         _ json: (String) throws(CheckpointError) -> JSONValue?
     ) throws(CheckpointError) -> String {
@@ -157,7 +160,8 @@ extension SafetensorsDirectory {
         return folder + "/config.json"
     }
 
-    /// Returns the subdirectories of the modules of one kind.
+    /// Returns the subdirectories of a model's sentence-transformers modules of one kind, such as
+    /// `Dense`.
     static func folders(
         ofModules kind: String, _ json: (String) throws(CheckpointError) -> JSONValue?
     ) throws(CheckpointError) -> [String] {

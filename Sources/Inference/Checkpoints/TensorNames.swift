@@ -26,7 +26,8 @@ enum TensorNames {
         return expert(module, layer: layer, suffix: suffix) ?? name
     }
 
-    /// The name prefixes of vision and audio components.
+    /// The tensor name prefixes of a multimodal model's vision and audio components, which are not
+    /// imported.
     private static let notText = [
         "vision_tower.", "multi_modal_projector.", "visual.", "audio_tower.", "embed_vision.",
         "embed_audio.", "vision_adapter.", "vision_projection.",
@@ -59,9 +60,9 @@ enum TensorNames {
         "shared_head.norm": "nextn.shared_head_norm",
     ]
 
-    /// Maps expert tensors: `block_sparse_moe.experts.E.w1` in Mixtral and
-    /// `mlp.experts.E.gate_proj` in Qwen. Either may instead be stacked, with the gate rows before
-    /// the up rows.
+    /// Returns the GGUF name of a Hugging Face expert tensor: `block_sparse_moe.experts.E.w1` in
+    /// Mixtral, or `mlp.experts.E.gate_proj` in Qwen. Either may instead stack all experts, with
+    /// the gate rows before the up rows.
     private static func expert(_ module: String, layer: Int, suffix: Substring) -> String? {
         let parts = module.split(separator: ".")
         guard parts.count >= 2, parts[0] == "block_sparse_moe" || parts[0] == "mlp",

@@ -1,6 +1,7 @@
-/// Reading tensors, either as decoded values or in the format that an import stores.
+/// Readers for a checkpoint's tensors, which return either dequantized values or the format that an
+/// imported model stores.
 extension Checkpoint {
-    /// Returns the dequantized values of `rows`, in row-major order.
+    /// Returns the dequantized values of a range of a checkpoint tensor's rows, in row-major order.
     ///
     /// Throws if the tensor is missing or its type is not decodable. Traps if `rows` is out of
     /// range.
@@ -13,7 +14,8 @@ extension Checkpoint {
         try floats(name, rows: 0..<(try require(name)).rowCount)
     }
 
-    /// Returns the raw bytes of `rows`, as GGML blocks or plain values.
+    /// Returns the raw bytes of a range of a checkpoint tensor's rows, as GGML blocks or plain
+    /// values.
     ///
     /// Throws if the tensor is missing. Traps if `rows` is out of range.
     public func bytes(_ name: String, rows: Range<Int>) throws(CheckpointError) -> [UInt8] {
@@ -28,8 +30,8 @@ extension Checkpoint {
         return bytes
     }
 
-    /// Returns `rows` as Float16 bit patterns. F16 is copied exactly, and other types are rounded
-    /// to nearest with ties to even.
+    /// Returns a range of a checkpoint tensor's rows as Float16 bit patterns. F16 is copied
+    /// exactly, and other types are rounded to nearest with ties to even.
     ///
     /// Throws if a value is NaN or outside Float16's range.
     public func halves(_ name: String, rows: Range<Int>) throws(CheckpointError) -> [UInt16] {
@@ -41,7 +43,8 @@ extension Checkpoint {
         try halves(name, rows: 0..<(try require(name)).rowCount)
     }
 
-    /// Returns the bytes of `rows` in the tensor's storage type (`TensorEntry.storage`).
+    /// Returns a range of a checkpoint tensor's rows, converted to the element type that an
+    /// imported model stores (`TensorEntry.storage`).
     ///
     /// Throws if the tensor is missing or not decodable, or if a value does not fit in Float16.
     /// Traps if `rows` is out of range.
@@ -60,7 +63,8 @@ extension Checkpoint {
         }
     }
 
-    /// Returns `rows` as little-endian Float16. F16 tensors are only validated, not converted.
+    /// Returns a range of a checkpoint tensor's rows as little-endian Float16. F16 tensors are only
+    /// validated, not converted.
     private func halfBytes(_ name: String, rows: Range<Int>) throws(CheckpointError) -> [UInt8] {
         if tensor(name)?.type == .f16, tensor(name)?.change == NumberChange.none {
             let bytes = try bytes(name, rows: rows)
@@ -96,7 +100,7 @@ extension Checkpoint {
     }
 }
 
-/// Decodes the rows of one tensor.
+/// Decodes the rows of one checkpoint tensor to Float32 or Float16.
 private struct Rows {
     let entry: TensorEntry
     let source: StoredRows
@@ -184,7 +188,7 @@ private struct Rows {
 }
 
 extension UnsafeRawBufferPointer {
-    /// The little-endian integer at `offset`, checked against the end.
+    /// Loads the little-endian integer at `offset` in a buffer. Traps if it is out of bounds.
     @inline(always)
     func integer<Value: FixedWidthInteger>(_ type: Value.Type, at offset: Int) -> Value {
         precondition(offset >= 0 && offset + MemoryLayout<Value>.size <= count)
@@ -249,7 +253,7 @@ struct StoredRows {
         runs = entry.arrangement.map { $0.columns.runs(count: entry.columnCount) } ?? []
     }
 
-    /// Calls `body` with the bytes of a row. The pointer must not escape.
+    /// Calls `body` with the bytes of one row of a checkpoint tensor. The pointer must not escape.
     func withBytes<Result>(
         ofRow row: Int, _ body: (UnsafeRawBufferPointer) -> Result
     ) -> Result {
@@ -334,8 +338,8 @@ struct StoredRows {
 }
 
 extension Places {
-    /// Returns the offsets of the first `count` indices as contiguous ranges, or an empty array for
-    /// the identity mapping.
+    /// Returns the file offsets of a reordered tensor's first `count` columns as contiguous ranges,
+    /// or an empty array if the columns are not reordered.
     fileprivate func runs(count: Int) -> [Range<Int>] {
         guard self != Places() else { return [] }
         var runs: [Range<Int>] = []

@@ -2,7 +2,8 @@ import CKernels
 public import Primitives
 
 extension Kernels {
-    /// Rounds rows of `width` elements to an activation format, in place.
+    /// Rounds tokens' activations in place to a format such as bfloat16 or 8-bit. Each token's row
+    /// has `width` elements.
     public func round(
         _ x: inout FloatBuffer, rows: Range<Int>, width: Int, to format: ActivationFormat
     ) {

@@ -13,8 +13,8 @@ public struct AttentionRule: Sendable, Hashable {
     /// Whether attention is bidirectional rather than causal (BERT).
     public var seesAll: Bool
 
-    /// Traps if the window or the cap is not positive, or if a bidirectional window has an even
-    /// size.
+    /// Creates a layer's attention mask and score scaling. Traps if the sliding window or the soft
+    /// cap is not positive, or if a bidirectional window has an even size.
     public init(scale: Float, window: Int? = nil, cap: Float? = nil, seesAll: Bool = false) {
         precondition((window ?? 1) > 0 && (cap ?? 1) > 0 && !(seesAll && (window ?? 1) % 2 == 0))
         self.scale = scale
@@ -28,7 +28,7 @@ extension Kernels {
     /// The maximum number of tokens that one kernel pass processes for a KV head.
     private static let attentionRowCount = 8
 
-    /// The number of scratch floats that `attend` needs for any layer of `cache` with up to
+    /// The number of scratch floats that attention needs for any layer of a KV cache, with up to
     /// `queryHeadCount` query heads.
     public static func attentionScratchCount(
         queryHeadCount: Int, cache: borrowing KeyValueCache
@@ -121,16 +121,18 @@ extension Kernels {
     }
 }
 
-/// The positions that a token attends to, in a form that the kernel can extend to the following
-/// tokens.
+/// The range of positions that a token attends to, in a form from which the attention kernel can
+/// derive the ranges of the following tokens.
 private struct RowView {
-    /// One past the last visible position.
+    /// One past the last position that a token attends to.
     let end: Int
-    /// The number of visible positions before `end`, or 0 for all.
+    /// The number of positions in a token's attention window, or 0 if it reaches back to the start.
     let window: Int
-    /// Whether the following tokens see the same range, instead of one more position each.
+    /// Whether the following tokens attend to the same positions as this one, as in bidirectional
+    /// attention, instead of one more position each.
     let isCommon: Bool
-    /// The number of tokens, starting with this one, that the view can describe.
+    /// The number of consecutive tokens whose attention ranges the kernel can derive from the first
+    /// one's, and so process in one call.
     let rowCountMaximum: Int
 
     init(_ rule: AttentionRule, position: Int, of positionCount: Int) {
@@ -159,7 +161,7 @@ private struct RowView {
 /// threads, each KV head's query heads are split further.
 private struct AttentionParts {
     let count: Int
-    /// The maximum number of query heads per part.
+    /// The maximum number of query heads in one thread's attention task.
     let size: Int
     private let perCachedHead: Int
     private let shareCount: Int
@@ -181,11 +183,12 @@ private struct AttentionParts {
 
 // MARK: two-term mode
 
-/// Attention in two-term mode, which stores each value as a rounded term plus its rounded remainder
-/// (see `exact-1` in Protocol.md). A cache with double-width heads holds both terms.
+/// Attention in two-term mode, which adds precision by caching each key and value as a Float16 plus
+/// its rounding error, in a head of double width (see `exact-1` in Protocol.md).
 extension Kernels {
-    /// Expands heads to double width. Keys and values (`isCached`) are split into the nearest
-    /// Float16 and the remainder. Queries are duplicated, so that they multiply both terms.
+    /// Expands attention heads to double width for a higher-precision KV cache. Keys and values
+    /// (`isCached`) are split into the nearest Float16 and the remainder. Queries are duplicated,
+    /// so that they multiply both terms.
     public func writePairs(
         _ x: inout FloatBuffer, layout: RowLayout, pairs: RowLayout, rowCount: Int,
         headCount: Int, headSize: Int, isCached: Bool
@@ -208,8 +211,8 @@ extension Kernels {
         }
     }
 
-    /// Sums the two halves of each double-width head in `pairs`. The source and destination are
-    /// both in `x`.
+    /// Sums the two halves of each double-width attention output head: the results for the rounded
+    /// values and for their rounding errors. The source and destination are both in `x`.
     public func addPairs(
         _ x: inout FloatBuffer, pairs: RowLayout, into layout: RowLayout, rowCount: Int,
         headCount: Int, headSize: Int

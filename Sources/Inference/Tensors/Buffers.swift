@@ -57,14 +57,14 @@ import CKernels
         return try body(&span)
     }
 
-    /// Copies the elements into an array, for tests, logs and the wire.
+    /// Copies a float buffer's elements into an array, for tests, logs and the wire.
     public func array(_ range: Range<Int>? = nil) -> [Float] {
         let range = range ?? 0..<count
         precondition(range.lowerBound >= 0 && range.upperBound <= count)
         return unsafe Array(UnsafeBufferPointer(start: base + range.lowerBound, count: range.count))
     }
 
-    /// Overwrites the elements starting at `offset`.
+    /// Overwrites a float buffer's elements with `numbers`, starting at `offset`.
     public mutating func write(_ numbers: [Float], at offset: Int = 0) {
         precondition(offset >= 0 && numbers.count <= count - offset)
         for (index, number) in numbers.enumerated() { unsafe base[offset + index] = number }
@@ -74,13 +74,13 @@ import CKernels
 // MARK: rows
 
 extension FloatBuffer {
-    /// Copies the first `count` elements of another buffer.
+    /// Copies the first `count` elements of another float buffer into this one.
     public mutating func copy(_ other: borrowing FloatBuffer, count: Int) {
         precondition(count >= 0 && count <= min(self.count, other.count))
         unsafe base.update(from: other.base, count: count)
     }
 
-    /// Zeroes the first `count` elements.
+    /// Zeroes the first `count` elements of a float buffer.
     public mutating func clear(count: Int) {
         precondition(count >= 0 && count <= self.count)
         unsafe base.update(repeating: 0, count: count)
@@ -96,7 +96,8 @@ extension FloatBuffer {
         unsafe (base + place * width).update(from: other.base + row * width, count: width)
     }
 
-    /// Moves `rows` so that they start at row `place`. The ranges may overlap.
+    /// Moves a range of rows within a float buffer so that they start at row `place`. The source
+    /// and destination may overlap.
     public mutating func moveRows(_ rows: Range<Int>, to place: Int, width: Int) {
         precondition(rows.lowerBound >= 0 && width >= 0 && rows.upperBound * width <= count)
         precondition(place >= 0 && (place + rows.count) * width <= count)
@@ -104,7 +105,8 @@ extension FloatBuffer {
             from: base + rows.lowerBound * width, count: rows.count * width)
     }
 
-    /// y[i] = y[i] + factor * x[i], not fused, for row `place` of y and row `row` of x.
+    /// Adds `factor` times a row of another buffer to row `place` of this one, without fused
+    /// multiply-add.
     public mutating func add(
         row: Int, of other: borrowing FloatBuffer, times factor: Float, to place: Int, width: Int
     ) {
@@ -134,12 +136,12 @@ extension FloatBuffer {
     /// Overwrites the start of the buffer with little-endian Float32s.
     public mutating func write(littleEndian bytes: [UInt8]) { write(littleEndian: bytes[...]) }
 
-    /// Returns the first `numberCount` elements as little-endian bytes.
+    /// Serializes the first `numberCount` elements of a buffer as little-endian Float32s.
     public func littleEndianBytes(numberCount: Int) -> [UInt8] {
         littleEndianBytes(of: 0..<numberCount)
     }
 
-    /// Returns a range of elements as little-endian bytes.
+    /// Serializes a range of a buffer's elements as little-endian Float32s.
     public func littleEndianBytes(of numbers: Range<Int>) -> [UInt8] {
         precondition(numbers.lowerBound >= 0 && numbers.upperBound <= count)
         return unsafe [UInt8](unsafeUninitializedCapacity: numbers.count * 4) { target, written in
@@ -174,7 +176,7 @@ public struct RowLayout: Sendable, Hashable {
         self.stride = stride
     }
 
-    /// Returns the layout that skips the first `rowCount` rows.
+    /// Returns the strided buffer layout that starts `rowCount` rows later than this one.
     public func advanced(by rowCount: Int) -> RowLayout {
         RowLayout(offset: offset + rowCount * stride, stride: stride)
     }

@@ -4,24 +4,24 @@ import CKernels
 /// blocks of a layer if it supports all their operations, and individual matmuls otherwise. A
 /// failure has no lasting effect, and the CPU redoes the work.
 public protocol ComputeDevice: AnyObject, Sendable {
-    /// Whether the device would be faster than the CPU at this matmul.
+    /// Whether the GPU would be faster than the CPU at multiplying `rowCount` tokens by `matrix`.
     func wants(_ matrix: PanelMatrix, rowCount: Int) -> Bool
 
-    /// Runs a matmul. Returns false if the CPU has to compute it instead.
+    /// Runs a matmul on the GPU. Returns false if the CPU has to compute it instead.
     func multiply(_ product: DeviceProduct, pool: any ParallelFor) -> Bool
 
-    /// Runs blocks of operations on the step's activations until `next` returns nil or the device
-    /// declines a block. Only the `hidden` buffer persists between blocks.
+    /// Runs attention and feed-forward blocks on a step's activations on the GPU, until `next`
+    /// returns nil or the GPU declines a block. Only the residual stream persists between blocks.
     ///
     /// - Returns: the number of blocks run.
     func run(_ step: DeviceStep, pool: any ParallelFor, next: () -> [DeviceOperation]?) -> Int
 
-    /// Frees the device's copies of weights and caches that are no longer in use.
+    /// Frees the GPU's copies of weights and KV caches that are no longer in use.
     func sweep()
 }
 
-/// A step's activations, which a device loads as `hidden` and writes back. The pointer is valid
-/// only during the call.
+/// A step's activations in host memory, which a GPU loads as its residual stream and writes back.
+/// The pointer is valid only during the call that runs the step.
 @safe public struct DeviceStep: Sendable {
     public let rowCount: Int
     public let width: Int
@@ -29,7 +29,8 @@ public protocol ComputeDevice: AnyObject, Sendable {
 }
 
 extension Kernels {
-    /// Calls `ComputeDevice.run`, or returns 0 if there is no device.
+    /// Runs the attention and feed-forward blocks that `next` supplies on the GPU. Returns how many
+    /// ran, which is 0 if there is no GPU.
     public func runOnDevice(
         _ hidden: inout FloatBuffer, rowCount: Int, width: Int, pool: some ParallelFor,
         next: () -> [DeviceOperation]?
@@ -41,11 +42,12 @@ extension Kernels {
     }
 }
 
-/// A matmul offloaded to a device. Its pointers are valid only during the call.
+/// A matmul offloaded to a GPU. Its pointers are valid only during the call that runs it.
 @safe public struct DeviceProduct: Sendable {
     public let matrix: PanelMatrix
     public let rowCount: Int
-    /// The size of one input row: its floats, or its quantized groups if the weights are quantized.
+    /// The size in bytes of one token's input to an offloaded matmul: Float32 values, or 8-bit
+    /// blocks if the weights are quantized.
     public let rowByteCount: Int
     nonisolated(unsafe) private let product: bored_product
 

@@ -2,19 +2,19 @@ import CKernels
 
 /// An activation function, as applied between the matmuls of a feed-forward network.
 public enum Activation: Sendable, CaseIterable {
-    /// x / (1 + exp(-x)) (Llama, Qwen, Mistral, Phi 3).
+    /// The SiLU activation, x / (1 + exp(-x)) (Llama, Qwen, Mistral, Phi 3).
     case silu
     /// The tanh approximation of GELU (Gemma, Phi 2).
     case geluTanh
     /// Exact GELU, computed with the error function (BERT).
     case geluErf
-    /// 1 / (1 + exp(-x)), used for gating.
+    /// The sigmoid activation, 1 / (1 + exp(-x)), used for gating.
     case sigmoid
     /// Clamped SwiGLU (gpt-oss): g * sigmoid(1.702 * g) * (u + 1), with the gate g capped at 7 and
     /// the up projection u clamped to ±7.
     case clampedSilu
 
-    /// The constant that identifies this function to the kernels.
+    /// The constant that identifies an activation function to the C kernels.
     public var code: CInt {
         switch self {
         case .silu: CInt(BORED_SILU)
@@ -29,7 +29,7 @@ public enum Activation: Sendable, CaseIterable {
 // MARK: activations
 
 extension Kernels {
-    /// y = activation(x) for the first `count` elements.
+    /// Applies an activation function to the first `count` elements of `x`, and writes them to `y`.
     public func activate(
         _ activation: Activation, _ x: borrowing FloatBuffer, count: Int,
         into y: inout FloatBuffer, pool: some ParallelFor = SerialFor()
@@ -63,7 +63,7 @@ extension Kernels {
         }
     }
 
-    /// out = activation(gate) * up, element by element.
+    /// Applies a gated activation elementwise: out = activation(gate) * up.
     public func gate(
         _ activation: Activation, gate: borrowing FloatBuffer, up: borrowing FloatBuffer,
         count: Int, into out: inout FloatBuffer
@@ -143,7 +143,7 @@ extension Kernels {
         }
     }
 
-    /// y += x for the first `count` elements.
+    /// Adds the first `count` elements of buffer `x` to buffer `y`, in place.
     public func add(
         _ x: borrowing FloatBuffer, count: Int, into y: inout FloatBuffer,
         pool: some ParallelFor = SerialFor()
@@ -156,13 +156,13 @@ extension Kernels {
         }
     }
 
-    /// y = exp(x), element by element.
+    /// Computes the elementwise exponential of buffer `x` into buffer `y`.
     public func exponential(_ x: borrowing FloatBuffer, into y: inout FloatBuffer) {
         precondition(x.count == y.count)
         unsafe bored_exponential(code, x.base, x.count, y.base)
     }
 
-    /// Adds `bias` to the leading elements of every row.
+    /// Adds a bias vector to the leading elements of each token's row in a buffer.
     public func add(
         bias: FloatVector, to x: inout FloatBuffer, layout: RowLayout, rowCount: Int,
         pool: some ParallelFor = SerialFor()
@@ -176,20 +176,21 @@ extension Kernels {
         }
     }
 
-    /// x *= factor for the first `count` elements.
+    /// Multiplies the first `count` elements of a buffer by `factor`, in place.
     public func scale(_ x: inout FloatBuffer, by factor: Float, count: Int) {
         precondition(count >= 0 && count <= x.count)
         unsafe bored_scale(factor, count, x.base)
     }
 
-    /// x = cap * tanh(x / cap) for the first `count` elements (Gemma 2).
+    /// Soft-caps the first `count` elements of a buffer in place: x = cap * tanh(x / cap) (Gemma
+    /// 2).
     public func softCap(_ x: inout FloatBuffer, cap: Float, count: Int) {
         precondition(count >= 0 && count <= x.count && cap > 0)
         unsafe bored_soft_cap(code, x.base, cap, count, x.base)
     }
 
-    /// Computes the softmax of `range` in place: exp(x - max), divided by the 16-lane sum (sum16)
-    /// of these terms.
+    /// Computes the softmax of a range of a buffer in place. The denominator is summed in 16 lanes
+    /// in a fixed order (sum16 in Protocol.md), so that the result is deterministic.
     public func softmax(_ x: inout FloatBuffer, _ range: Range<Int>) {
         precondition(range.lowerBound >= 0 && range.upperBound <= x.count)
         guard !range.isEmpty else { return }
@@ -212,7 +213,8 @@ extension Kernels {
 // MARK: Float16
 
 extension Kernels {
-    /// Converts to Float16, rounding to nearest with ties to even. Every NaN becomes 0x7E00.
+    /// Converts a Float32 to Float16 bits, rounding to nearest with ties to even. Every NaN becomes
+    /// 0x7E00.
     public static func halfBits(_ number: Float) -> UInt16 {
         var number = number
         var half: UInt16 = 0
@@ -220,7 +222,7 @@ extension Kernels {
         return half
     }
 
-    /// Converts from Float16 exactly. Every NaN becomes 0x7FC00000.
+    /// Converts Float16 bits to a Float32 exactly. Every NaN becomes 0x7FC00000.
     public static func float(halfBits: UInt16) -> Float {
         var half = halfBits
         var number: Float = 0

@@ -6,16 +6,17 @@ public enum KernelLevel: String, Sendable, CaseIterable {
     /// AVX-512 without VNNI, the 8-bit dot product instructions.
     case avx512bw
 
-    /// The fastest target that this CPU supports.
+    /// The fastest SIMD instruction set that this CPU and the kernels both support.
     public static var detected: KernelLevel {
         let code = bored_level_detected()
         return allCases.first { $0.code == code } ?? .scalar
     }
 
-    /// Whether this CPU supports the target.
+    /// Whether this CPU supports the SIMD instruction set.
     public var isSupported: Bool { bored_level_supported(code) != 0 }
 
-    /// Looks up a target by name, ignoring case. Returns nil for an unknown name.
+    /// Looks up a SIMD target such as `avx2` by name, ignoring case. Returns nil for an unknown
+    /// name.
     public init?(named name: some StringProtocol) { self.init(rawValue: name.lowercased()) }
 
     var code: CInt {
@@ -50,12 +51,14 @@ public enum ProductKind: Int, Sendable, CaseIterable {
 /// A row's result never depends on the other rows in the batch or on the number of threads.
 public struct Kernels: Sendable {
     public let level: KernelLevel
-    /// The SIMD target for each `ProductKind`. If empty, every matmul uses `level`.
+    /// The SIMD target for each kind of matmul: single-token or batched, Float16 or quantized. If
+    /// empty, every matmul uses the default target.
     private let productLevels: [KernelLevel]
-    /// An optional accelerator, which chooses the work that it takes.
+    /// An optional accelerator, such as a GPU, which decides which operations it takes over from
+    /// the CPU.
     public let device: (any ComputeDevice)?
 
-    /// Traps if this CPU does not support one of the targets.
+    /// Selects the compute kernels for a SIMD target. Traps if this CPU does not support a target.
     ///
     /// - Parameter productLevel: the target for each kind of matmul, for CPUs on which no single
     ///   target is fastest at all of them.
@@ -81,7 +84,8 @@ public struct Kernels: Sendable {
 
     var code: CInt { level.code }
 
-    /// The number of panels that a kernel processes together for this row count.
+    /// The number of 32-row weight panels that the matmul kernel processes together, for a batch of
+    /// `rowCount` tokens.
     func panelsTogether(rowCount: Int, format: CInt) -> Int {
         let level = level(rowCount: rowCount, format: format)
         if level == .avx512 || level == .avx512bw {
@@ -91,10 +95,10 @@ public struct Kernels: Sendable {
         return rowCount <= mostRows ? 3 : 2
     }
 
-    /// The number of widely spaced panels that a thread reads at once, to keep several hardware
-    /// prefetchers busy. It exceeds one only if all the accumulators fit in registers and, for
-    /// quantized panels, only where that measured faster. Matches STREAMS, ROW_STREAMS and
-    /// PASS_STREAMS in each target's C file.
+    /// The number of widely spaced 32-row weight panels that a matmul thread reads at once, to keep
+    /// several hardware prefetchers busy. It exceeds one only if all the accumulators fit in
+    /// registers and, for quantized weights, only where that measured faster. Matches STREAMS,
+    /// ROW_STREAMS and PASS_STREAMS in each SIMD target's C file.
     func streamCount(rowCount: Int, format: CInt) -> Int {
         let isHalf = format == WeightFormat.float16.code
         let mostRows =

@@ -3,19 +3,21 @@ import CKernels
 /// One request's paged KV cache for a range of layers, with the page table that the kernels read.
 public struct KeyValueCache: ~Copyable {
     public let layout: KeyValueLayout
-    /// The number of positions that the page table can hold, a multiple of the page size.
+    /// The number of token positions that a KV cache's page table can hold, a multiple of the page
+    /// size.
     public let capacity: Int
-    /// The number of cached positions.
+    /// The number of token positions whose keys and values are cached.
     public private(set) var count = 0
     public private(set) var pages: [KeyValuePage] = []
-    /// The runs that this cache allocates its own pages from, newest last.
+    /// The contiguous address ranges that this KV cache allocates its own pages from, newest last.
     private var runs: [(firstPage: Int, run: KeyValueRun)] = []
-    /// The page table, which gives the kernels each page's address.
+    /// The KV cache's page table, which gives the attention kernels each page's address.
     private let tableMemory: OwnedMemory
-    /// One mirror per layer. Empty until a device first uses the cache.
+    /// A handle for the GPU's copy of each layer's keys and values. Empty until a GPU first uses
+    /// the KV cache.
     private var mirrors: [CacheMirror] = []
 
-    /// Creates an empty page table for at least `capacity` positions.
+    /// Creates an empty KV cache whose page table covers at least `capacity` positions.
     public init(_ layout: KeyValueLayout, capacity: Int) {
         precondition(capacity > 0)
         let pageCount = layout.pageCount(ofPositions: capacity)
@@ -31,20 +33,20 @@ public struct KeyValueCache: ~Copyable {
         unsafe tableMemory.base.assumingMemoryBound(to: bored_page.self)
     }
 
-    /// The number of positions that fit in the allocated pages.
+    /// The number of token positions that fit in the KV cache's allocated pages.
     public var pagedCount: Int { pages.count * layout.pagePositionCount }
 
-    /// Appends an empty page. Traps if the page table is full.
+    /// Appends an empty page to the KV cache. Traps if the page table is full.
     public mutating func addPage() { add(makePage(pages.count)) }
 
-    /// Appends another cache's page, which both caches then share.
+    /// Appends a page from another request's KV cache, which both caches then share.
     public mutating func add(_ page: KeyValuePage) {
         precondition(pagedCount < capacity && page.run.layout == layout)
         pages.append(page)
         setTableEntry(pages.count - 1)
     }
 
-    /// Replaces the page at `index` with another cache's page.
+    /// Replaces the KV page at `index` with a shared page from another request's cache.
     public mutating func replace(at index: Int, with page: KeyValuePage) {
         precondition(page.run.layout == layout)
         let run = pages[index].run
@@ -53,7 +55,7 @@ public struct KeyValueCache: ~Copyable {
         run.discardReleased()
     }
 
-    /// Replaces a shared page with a private copy (copy on write).
+    /// Replaces a shared KV cache page with a private copy (copy on write).
     public mutating func copyPage(at index: Int) {
         let page = makePage(index)
         page.copy(pages[index])
@@ -61,7 +63,7 @@ public struct KeyValueCache: ~Copyable {
         setTableEntry(index)
     }
 
-    /// Releases every page, and returns the memory of unshared pages to the system.
+    /// Releases every page of the KV cache, and returns the memory of unshared pages to the system.
     public mutating func removeAll() {
         let held = pages.map(\.run)
         runs = []
@@ -70,7 +72,8 @@ public struct KeyValueCache: ~Copyable {
         for run in held where run.isHeld { run.discardReleased() }
     }
 
-    /// Allocates a page in the same run as its neighbors, or in a new run if that slot is taken.
+    /// Allocates a KV cache page in the same contiguous address range as its neighbors, or in a new
+    /// range if its slot there is taken.
     private mutating func makePage(_ index: Int) -> KeyValuePage {
         let slot = index % KeyValueLayout.runPageCount
         let firstPage = index - slot
@@ -113,19 +116,19 @@ public struct KeyValueCache: ~Copyable {
         }
     }
 
-    /// Returns a view of one layer for a device, valid until the cache changes.
+    /// Returns a view of one layer's keys and values for a GPU, valid until the KV cache changes.
     public mutating func mirroredLayer(_ layer: Int) -> CacheLayer {
         if mirrors.isEmpty { mirrors = layout.layers.map { _ in CacheMirror() } }
         return CacheLayer(layer, of: self, mirror: mirrors[layer])
     }
 
-    /// Commits `rowCount` more positions, which every layer must have written.
+    /// Commits `rowCount` more positions to the KV cache. Every layer must have written them.
     public mutating func advance(by rowCount: Int) {
         precondition(rowCount >= 0 && rowCount <= pagedCount - count)
         count += rowCount
     }
 
-    /// Drops every position from `newCount` on, but keeps the pages.
+    /// Drops the KV cache's positions from `newCount` on, but keeps its pages allocated.
     public mutating func truncate(to newCount: Int) {
         precondition(newCount >= 0 && newCount <= count)
         count = newCount
@@ -136,7 +139,8 @@ public struct KeyValueCache: ~Copyable {
 /// A view of one layer's keys and values, valid until its cache changes.
 @safe public struct CacheLayer: Sendable {
     public let heads: CachedHeads
-    /// The number of cached positions, and the page table's capacity.
+    /// The number of token positions in a layer's KV cache, and the most that its page table can
+    /// hold.
     public let count: Int
     public let capacity: Int
     public let mirror: CacheMirror?
@@ -144,7 +148,8 @@ public struct KeyValueCache: ~Copyable {
     private let pagedCount: Int
     private let pageSize: Int
     private let runSize: Int
-    /// The layer's offset within a run, and the stride between its heads.
+    /// The offset of a layer's keys and values within each contiguous range of KV cache pages, and
+    /// the stride between its heads.
     private let start: Int
     private let stride: Int
 
@@ -158,15 +163,17 @@ public struct KeyValueCache: ~Copyable {
         (start, stride) = (layout.start(ofLayer: layer), layout.stride(of: heads))
     }
 
-    /// Returns the layer's base address in the run that holds `position`, and the position's index
-    /// in that run. Traps if the position has no page.
+    /// Locates a token position in a layer's KV cache. Returns the layer's base address in the
+    /// contiguous range of pages that holds the position, and its index there. Traps if the
+    /// position has no page.
     private func place(of position: Int) -> (run: UnsafePointer<UInt16>, position: Int) {
         precondition(position >= 0 && position < pagedCount)
         let page = unsafe pages[position / pageSize]
         return unsafe (page.run + start, page.position + position % pageSize)
     }
 
-    /// Writes the keys and values of all heads at position `count + row`.
+    /// Writes one new token's keys and values for all heads to a layer's KV cache, `row` positions
+    /// past the committed ones.
     public func write(
         row: Int, keys: UnsafePointer<Float>, values: UnsafePointer<Float>, level: KernelLevel
     ) {
@@ -179,7 +186,8 @@ public struct KeyValueCache: ~Copyable {
         }
     }
 
-    /// Visits every element of one position: the keys of all heads, then the values.
+    /// Visits every element of one position in a layer's KV cache: the keys of all heads, then the
+    /// values.
     public func visit(_ position: Int, _ body: (UnsafeMutablePointer<UInt16>) -> Void) {
         let width = PanelMatrix.panelWidth
         let (first, place) = unsafe place(of: position)
@@ -220,8 +228,9 @@ extension KeyValueCache {
         }
     }
 
-    /// Appends positions serialized by `bytes(of:)`. Returns false and changes nothing if the bytes
-    /// are not a whole number of positions or do not fit in the allocated pages.
+    /// Appends serialized keys and values from another node to the KV cache. Returns false and
+    /// changes nothing if the bytes are not a whole number of positions or do not fit in the
+    /// allocated pages.
     public mutating func append(bytes: [UInt8]) -> Bool {
         let (rowCount, rest) = bytes.count.quotientAndRemainder(
             dividingBy: max(1, layout.positionByteCount))
@@ -242,7 +251,8 @@ extension KeyValueCache {
         return true
     }
 
-    /// Visits every element of one position, in serialization order.
+    /// Visits the cached keys and values of one token position in all layers, in serialization
+    /// order.
     private func visit(_ position: Int, _ body: (UnsafeMutablePointer<UInt16>) -> Void) {
         for layer in layout.layers.indices {
             unsafe CacheLayer(layer, of: self, mirror: nil).visit(position, body)
@@ -255,7 +265,7 @@ extension KeyValueCache {
 /// The KV heads that a layer caches for each position.
 public struct CachedHeads: Hashable, Sendable {
     public var count: Int
-    /// The key and value head dimensions.
+    /// The dimensions of a key head and of a value head in the KV cache.
     public var keySize: Int
     public var valueSize: Int
 
@@ -267,7 +277,7 @@ public struct CachedHeads: Hashable, Sendable {
         self.valueSize = valueSize
     }
 
-    /// No heads, for a layer that has no attention or reads another layer's cache.
+    /// No KV heads, for a layer that has no attention or reads another layer's KV cache.
     public static let none = CachedHeads(count: 0, keySize: 0, valueSize: 0)
 }
 
@@ -283,16 +293,18 @@ public struct CachedHeads: Hashable, Sendable {
 /// as `[position / 32][keySize][32]`, then values as `[valueSize / 32][position][32]`. Both are
 /// read as panel matrices.
 public struct KeyValueLayout: Hashable, Sendable {
-    /// The default number of positions per page. Larger pages waste more memory at the end of each
-    /// request, and smaller ones interrupt the accumulation over values more often.
+    /// The default number of token positions per KV cache page. Larger pages waste more memory at
+    /// the end of each request, and smaller ones interrupt attention's sum over values more often.
     public static let pagePositionCountDefault = 32
-    /// The number of pages per run. Longer runs are barely faster.
+    /// The number of KV cache pages that are carved from one contiguous address range. Longer
+    /// ranges make attention barely faster.
     public static let runPageCount = 32
 
     public let layers: [CachedHeads]
-    /// A multiple of 32.
+    /// The number of token positions per KV cache page, a multiple of 32.
     public let pagePositionCount: Int
-    /// Prefix sums of each layer's elements per position, ending with the total.
+    /// The prefix sums of the KV cache elements that each layer stores per position, ending with
+    /// the total. They give each layer's offset.
     private let starts: [Int]
 
     public init(
@@ -306,7 +318,7 @@ public struct KeyValueLayout: Hashable, Sendable {
         self.starts = starts
     }
 
-    /// Creates a layout in which all layers have the same heads.
+    /// Creates a KV cache layout in which all layers have the same number and size of heads.
     public init(
         layerCount: Int, headCount: Int, headSize: Int,
         pagePositionCount: Int = Self.pagePositionCountDefault
@@ -325,7 +337,7 @@ public struct KeyValueLayout: Hashable, Sendable {
     func stride(of heads: CachedHeads) -> Int { heads.width * runPositionCount }
 
     var runByteCount: Int { 2 * start(ofLayer: layerCount) }
-    /// The size of one page.
+    /// The size of one KV cache page across all layers, in bytes.
     public var pageByteCount: Int { runByteCount / Self.runPageCount }
     /// The size of one position's keys and values across all layers, without padding.
     public var positionByteCount: Int {
@@ -338,19 +350,21 @@ public struct KeyValueLayout: Hashable, Sendable {
 }
 
 extension CachedHeads {
-    /// The value size, rounded up to whole panels.
+    /// The size of a value head in the KV cache, padded to a multiple of 32 for the kernels.
     var paddedValueSize: Int {
         let width = PanelMatrix.panelWidth
         return (valueSize + width - 1) / width * width
     }
 
-    /// The number of elements that one position occupies in one head.
+    /// The number of KV cache elements that one position occupies in one head: its key and its
+    /// padded value.
     var width: Int { keySize + paddedValueSize }
 }
 
 // MARK: pages
 
-/// A page of the KV cache: the slice of a run that holds a range of consecutive positions.
+/// A page of the KV cache, which holds consecutive token positions in a slice of a larger
+/// contiguous address range.
 ///
 /// Several caches may share a page for reading, but only a sole owner may write to it.
 public final class KeyValuePage {
@@ -364,19 +378,20 @@ public final class KeyValuePage {
 
     deinit { run.leave(slot) }
 
-    /// The page's first position within its run.
+    /// The index of a KV cache page's first position within the address range it was carved from.
     var firstPosition: Int { slot * run.layout.pagePositionCount }
 
     public var byteCount: Int { run.layout.pageByteCount }
 
-    /// Drops a reference to a page, and returns its memory to the system if that was the last one.
+    /// Drops a reference to a KV cache page, and returns its memory to the system if that was the
+    /// last one.
     public static func release(_ page: inout KeyValuePage?) {
         guard let run = page?.run else { return }
         page = nil
         if run.isHeld { run.discardReleased() }
     }
 
-    /// Copies the contents of another page with the same layout.
+    /// Copies the keys and values of another KV cache page with the same layout.
     func copy(_ other: KeyValuePage) {
         precondition(run.layout == other.run.layout)
         run.layout.forEachStretch { start, stride, count in
@@ -394,13 +409,13 @@ public final class KeyValuePage {
     }
 }
 
-/// A reserved address range that a request's consecutive pages are carved from. Only pages that
-/// have been written use physical memory.
+/// A reserved address range that a request's consecutive KV cache pages are carved from. Only pages
+/// that have been written use physical memory.
 @safe final class KeyValueRun {
     let layout: KeyValueLayout
     private let memory: UnsafeMutableRawPointer
-    /// Bit masks of the slots that hold a live page, and of those whose memory may have been
-    /// touched.
+    /// Bit masks over the page slots of a KV cache address range: those that hold a live page, and
+    /// those that may have physical memory behind them.
     private var held: UInt32 = 0
     private var touched: UInt32 = 0
 
@@ -422,7 +437,7 @@ public final class KeyValuePage {
     var isHeld: Bool { held != 0 }
     func isFree(_ slot: Int) -> Bool { held & 1 << slot == 0 }
 
-    /// Allocates the page in a free slot.
+    /// Allocates a KV cache page in a free slot of this reserved address range.
     func page(_ slot: Int) -> KeyValuePage {
         precondition(slot < KeyValueLayout.runPageCount && isFree(slot))
         held |= 1 << slot
@@ -432,7 +447,8 @@ public final class KeyValuePage {
 
     fileprivate func leave(_ slot: Int) { held &= ~(1 << slot) }
 
-    /// Returns the memory of released pages to the system while others of the run are in use.
+    /// Returns the physical memory of released KV cache pages to the system, while other pages in
+    /// the same address range are still in use.
     func discardReleased() {
         for slot in 0..<KeyValueLayout.runPageCount where touched & ~held & 1 << slot != 0 {
             page(slot).discard()
@@ -442,8 +458,9 @@ public final class KeyValuePage {
 }
 
 extension KeyValueLayout {
-    /// Visits each contiguous segment of a page. All arguments are in Float16 elements: the
-    /// segment's base offset in the run, its stride per position, and its length per page.
+    /// Visits each contiguous segment of a KV cache page. All arguments are in Float16 elements:
+    /// the segment's base offset in the page's address range, its stride per position, and its
+    /// length per page.
     fileprivate func forEachStretch(_ body: (_ start: Int, _ stride: Int, _ count: Int) -> Void) {
         let width = PanelMatrix.panelWidth
         for (layer, heads) in layers.enumerated() {

@@ -5,7 +5,7 @@ extension Kernels {
     /// `outputCount` elements.
     ///
     /// Rows are contiguous unless a layout is given. With quantized weights, the input is first
-    /// quantized to 8 bits in `scratch`, in two terms if the scratch was created for two-term mode.
+    /// quantized to 8 bits in `scratch`. In two-term mode, its rounding error is quantized too.
     public func multiply(
         _ matrix: PanelMatrix, by x: borrowing FloatBuffer, inputLayout: RowLayout? = nil,
         rowCount: Int, into y: inout FloatBuffer, outputLayout: RowLayout? = nil,
@@ -30,8 +30,8 @@ extension Kernels {
         unsafe multiply(product, of: matrix, pool: pool)
     }
 
-    /// Builds the kernel descriptor for a whole matmul, without the quantized input. Traps if a row
-    /// is out of bounds.
+    /// Builds the C kernel's argument struct for a whole matmul, leaving the quantized input unset.
+    /// Traps if a row is out of bounds.
     private func product(
         _ matrix: PanelMatrix, by x: borrowing FloatBuffer, _ input: RowLayout, rowCount: Int,
         into y: inout FloatBuffer, _ output: RowLayout
@@ -64,7 +64,8 @@ extension Kernels {
         }
     }
 
-    /// Runs a matmul. Threads divide the work by rows if there are many, and by panels otherwise.
+    /// Runs a matmul. Threads divide the work by input rows if there are many, and otherwise by
+    /// panels, which are groups of 32 weight rows.
     func multiply(_ product: bored_product, of matrix: PanelMatrix, pool: some ParallelFor) {
         if let device, unsafe device.wants(matrix, rowCount: product.row_count),
             unsafe device.multiply(DeviceProduct(matrix, product), pool: pool)
@@ -98,12 +99,12 @@ extension Kernels {
         }
     }
 
-    /// The number of multiply-adds between checks of `ParallelFor.isAbandoned`, a few milliseconds
-    /// of work. A single row is never split.
+    /// The number of multiply-adds that a kernel runs between checks for cancellation, a few
+    /// milliseconds of work. A single token's row is never split.
     static let workLimit = 1 << 27
 
-    /// Dequantizes one output's weights to Float32. For an embedding matrix, this is a token's
-    /// embedding.
+    /// Dequantizes one row of a weight matrix to Float32. For an embedding matrix, this is a
+    /// token's embedding.
     public func copyRow(
         _ output: Int, of matrix: PanelMatrix, into y: inout FloatBuffer, at offset: Int = 0
     ) {
@@ -119,7 +120,8 @@ extension Kernels {
 /// Matmuls in two-term mode, which represents each input as a quantized term plus its quantized
 /// remainder (see `exact-1` in Protocol.md).
 extension Kernels {
-    /// Splits each input row into its two terms, multiplies both, and adds the results.
+    /// Runs a quantized matmul with extra precision: splits each input row into its 8-bit rounding
+    /// and the remainder, multiplies both by the weights, and adds the results.
     func multiplyTwoTerms(
         _ product: inout bored_product, of matrix: PanelMatrix, scratch: inout ProductScratch,
         pool: some ParallelFor
@@ -182,21 +184,24 @@ extension Kernels {
         }
     }
 
-    /// A matmul's kernel descriptor and the parts of the loop that compute it.
+    /// One matmul of a batch, prepared to run: its kernel arguments and the range of the parallel
+    /// loop's tasks that compute it.
     @safe fileprivate struct Cut {
         var product: bored_product
-        /// The number of panels per part, and the number read concurrently.
+        /// The number of 32-row weight panels in each of a matmul's parallel tasks, and the number
+        /// of them that the kernel reads concurrently.
         let partSize: Int
         let streamCount: Int
         let parts: Range<Int>
-        /// Whether this matmul quantizes its input, rather than reusing the previous one's.
+        /// Whether a matmul in a batch quantizes its input, rather than reusing the previous
+        /// matmul's quantized input.
         let roundsRows: Bool
     }
 
     fileprivate var entries: [Entry] = []
     fileprivate var cuts: [Cut] = []
 
-    /// - Parameter capacity: the maximum number of matmuls in a batch.
+    /// Creates an empty batch with room for `capacity` matmuls.
     public init(capacity: Int) {
         entries.reserveCapacity(capacity)
         cuts.reserveCapacity(capacity)
@@ -204,7 +209,8 @@ extension Kernels {
 
     public mutating func removeAll() { entries.removeAll(keepingCapacity: true) }
 
-    /// Adds a matmul. Its layouts refer to the buffers that are later passed to `Kernels.multiply`.
+    /// Adds a matmul to the batch. Its row layouts refer to the input and output buffers that are
+    /// passed to `Kernels.multiply` when the batch runs.
     public mutating func append(
         _ matrix: PanelMatrix, input: RowLayout, rowCount: Int, output: RowLayout
     ) {
@@ -214,8 +220,9 @@ extension Kernels {
 }
 
 extension Kernels {
-    /// The target number of multiply-adds per part, a few microseconds of work. A part always has
-    /// at least one group of panels.
+    /// The target number of multiply-adds per parallel task in a batch of matmuls, a few
+    /// microseconds of work. A task always has at least as many weight panels as the kernel
+    /// processes together.
     private static let listedWork = 1 << 18
 
     /// Runs every matmul in a list, from rows of `x` to non-overlapping rows of `y`. Each result is
@@ -269,8 +276,8 @@ extension Kernels {
         }
     }
 
-    /// Builds the kernel descriptors for a list, divides them into parts, and assigns scratch space
-    /// for the quantized inputs.
+    /// Prepares a batch of matmuls: builds their kernel arguments, divides them into parallel
+    /// tasks, and assigns scratch space for the quantized inputs.
     private func cut(
         _ list: inout ProductList, _ x: borrowing FloatBuffer, _ y: inout FloatBuffer,
         _ scratch: inout ProductScratch
@@ -316,7 +323,8 @@ extension Kernels {
         }
     }
 
-    /// Runs one part of a matmul: an equal number of panels in each stream, then the remainder.
+    /// Runs one parallel task of a batched matmul. Reads the task's weight panels as several equal,
+    /// concurrent streams to speed up prefetching, and then any panels left over.
     private func multiply(_ cut: ProductList.Cut, part: Int) {
         var product = unsafe cut.product
         let code = unsafe level(rowCount: product.row_count, format: product.format).code
@@ -343,16 +351,20 @@ extension Kernels {
 /// the largest row count and input size. Matmuls with Float16 weights need none.
 @safe public struct ProductScratch: ~Copyable {
     private let memory: OwnedMemory
-    /// Whether matmuls that use this scratch run in two-term mode.
+    /// Whether quantized matmuls that use this scratch memory also multiply their input's rounding
+    /// error, for extra precision (two-term mode).
     let isTwoTerm: Bool
-    /// Two-term mode only, (rows, inputCount): the quantization remainders, which become the second
-    /// terms.
+    /// The errors left by quantizing a matmul's input, (rows, inputCount). Only two-term mode uses
+    /// them, as a second input that adds precision.
     private let remainder: FloatBuffer
-    /// Two-term mode only, (2 * rows, outputCount): the results for the first terms, then for the
-    /// second.
+    /// A matmul's partial results in two-term mode, (2 * rows, outputCount): those for the
+    /// quantized input, then those for its rounding error.
     private let sums: FloatBuffer
 
-    /// - Parameter outputCount: the largest output size in two-term mode, or nil to use one term.
+    /// Allocates scratch memory for the quantized inputs of matmuls.
+    ///
+    /// - Parameter outputCount: the largest output size, to also multiply each input's rounding
+    ///   error (two-term mode), or nil not to.
     public init(rowCount: Int, inputCount: Int, twoTermOutputCount outputCount: Int? = nil) {
         precondition(rowCount >= 0 && inputCount >= 0 && (outputCount ?? 0) >= 0)
         isTwoTerm = outputCount != nil
@@ -367,8 +379,8 @@ extension Kernels {
         rowCount * bored_group_stride(inputCount) * MemoryLayout<bored_input_group>.stride
     }
 
-    /// Returns memory for all terms of `rowCount` quantized rows of `inputCount` elements. Traps if
-    /// the scratch is too small.
+    /// Returns scratch memory for a matmul's quantized input of `rowCount` rows of `inputCount`
+    /// elements, including its rounding error in two-term mode. Traps if the scratch is too small.
     mutating func groups(rowCount: Int, inputCount: Int)
         -> UnsafeMutablePointer<bored_input_group>
     {
@@ -379,7 +391,7 @@ extension Kernels {
         return unsafe memory.base.assumingMemoryBound(to: bored_input_group.self)
     }
 
-    /// Returns memory for `count` quantized groups. Traps if the scratch is too small.
+    /// Returns scratch memory for `count` blocks of 8-bit matmul input. Traps if it is too small.
     mutating func groups(count: Int) -> UnsafeMutablePointer<bored_input_group> {
         precondition(
             count * MemoryLayout<bored_input_group>.stride <= memory.byteCount,
@@ -387,16 +399,17 @@ extension Kernels {
         return unsafe memory.base.assumingMemoryBound(to: bored_input_group.self)
     }
 
-    /// Returns the width of a single row that needs as much scratch as `rowCount` rows of
-    /// `inputCount` elements.
+    /// Returns the width of a single matmul input row that needs as much scratch memory, once
+    /// quantized, as `rowCount` rows of `inputCount` elements.
     public static func inputCount(ofRows rowCount: Int, inputCount: Int) -> Int {
         rowCount * bored_group_stride(inputCount) * Int(BORED_GROUP)
     }
 
-    /// Returns memory for the remainders of the rows last requested from `groups`.
+    /// Returns scratch memory for the rounding errors left by quantizing a matmul's input rows.
     mutating func remainders() -> UnsafeMutablePointer<Float> { unsafe remainder.base }
 
-    /// Returns memory for the results of both terms. Traps if the scratch is too small.
+    /// Returns scratch memory for a matmul's results on both its quantized input and that input's
+    /// rounding error. Traps if the scratch is too small.
     mutating func sums(rowCount: Int, outputCount: Int) -> UnsafeMutablePointer<Float> {
         precondition(2 * rowCount * outputCount <= sums.count, "the scratch is too small")
         return unsafe sums.base
@@ -405,8 +418,9 @@ extension Kernels {
 
 // MARK: work partitioning
 
-/// The partition of a matmul into parts, ordered so that each thread's parts are adjacent. Each
-/// thread gets its own rows if there are many, and its own panels otherwise.
+/// The partition of a matmul into parts for a thread pool, ordered so that each thread's parts are
+/// adjacent. Each thread gets its own input rows if there are many, and otherwise its own panels,
+/// which are groups of 32 weight rows.
 ///
 /// If the kernel reads several panels at once, a thread's panels are divided into that many
 /// streams, and each part covers a span of every stream. A part starts where the thread's previous
@@ -416,27 +430,33 @@ struct ProductParts {
     private let rowsPerPart: Int
     private let stripeCount: Int
     private let panelCount: Int
-    /// The number of panels with all 32 outputs. Streams contain only these full panels.
+    /// The number of a weight matrix's panels that have all 32 rows. Only these full panels are
+    /// read as concurrent streams.
     private let wholeCount: Int
-    /// The number of panels per thread, when the work is divided by panels.
+    /// The number of 32-row weight panels that each thread gets when a matmul is divided by weights
+    /// rather than by tokens.
     private let panelsPerThread: Int
     private let shares: PanelShares
-    /// The number of parts per thread and stripe of rows: the shares, plus one for the panels that
-    /// do not divide evenly into streams.
+    /// The number of tasks into which a matmul divides one thread's weights for one group of
+    /// tokens. It includes a task for any panels that do not divide evenly into concurrent read
+    /// streams.
     private let partCount: Int
-    /// The number of streams per thread.
+    /// The number of sequential streams of weights that each thread of a matmul reads concurrently,
+    /// to keep several hardware prefetchers busy.
     let streamCount: Int
     let count: Int
 
     private static let rowCountMaximum = 256
-    /// The minimum rows per thread for dividing by rows. With fewer, all threads would stall on the
-    /// same weights.
+    /// The minimum number of tokens per thread for dividing a matmul among threads by token. With
+    /// fewer, all threads would stall on the same weights.
     private static let rowsPerThread = 16
 
+    /// Divides a matmul into tasks for `threadCount` threads.
+    ///
     /// - Parameters:
-    ///   - least: the number of panels that the kernel processes together.
+    ///   - least: the number of 32-row weight panels that the kernel processes together.
     ///   - streamCount: the number of panels that a thread reads concurrently when there are few
-    ///     rows.
+    ///     input rows.
     init(
         _ product: bored_product, panelCount: Int, threadCount: Int, least: Int, streamCount: Int
     ) {
@@ -461,9 +481,9 @@ struct ProductParts {
         wholeCount = unsafe product.output_count / PanelMatrix.panelWidth
     }
 
-    /// Returns a part's rows, its panels, and the distance in panels between streams, which is 0
-    /// for a single stream. The panel range may be empty if the last thread has fewer panels than
-    /// the others.
+    /// Returns one parallel task of a matmul: its input rows, its 32-row weight panels, and the
+    /// distance in panels between its concurrent read streams, which is 0 for a single stream. The
+    /// panel range may be empty if the last thread has fewer panels than the others.
     subscript(index: Int) -> (rows: Range<Int>, panels: Range<Int>, streamDistance: Int) {
         let (thread, own) = index.quotientAndRemainder(dividingBy: stripeCount * partCount)
         let (stripe, part) = own.quotientAndRemainder(dividingBy: partCount)
@@ -484,24 +504,27 @@ struct ProductParts {
     }
 }
 
-/// The partition of one thread's panels. Large parts come first and keep the prefetchers busy.
-/// Small parts follow, which idle threads can steal so that all threads finish at about the same
-/// time.
+/// The division of one thread's share of a matmul's weights into tasks. Large tasks come first and
+/// keep the hardware prefetchers busy. Small tasks follow, which idle threads can steal so that all
+/// threads finish at about the same time.
 struct PanelShares {
     private let panelCount: Int
     private let large: Int
     private let largeCount: Int
     private let small: Int
 
-    /// The target number of multiply-adds per large part. A large part is never smaller than a
-    /// small one.
+    /// The target number of multiply-adds in each of the large tasks that begin a thread's share of
+    /// a matmul. They are never smaller than the tasks that follow them for work stealing.
     private static let work = 1 << 21
     static let most = 32
 
+    /// Divides one thread's share of a matmul, `panelCount` panels of 32 weight rows, into large
+    /// tasks followed by small ones.
+    ///
     /// - Parameters:
     ///   - panelWork: the number of multiply-adds per panel.
     ///   - least: the number of panels that the kernel processes together.
-    ///   - most: the maximum number of panels in a large part.
+    ///   - most: the maximum number of panels in a large task.
     init(panelCount: Int, panelWork: Int, least: Int, most: Int) {
         self.panelCount = panelCount
         let wanted = min(most, panelCount * 3 / 8, Self.work / max(1, panelWork))
@@ -512,7 +535,7 @@ struct PanelShares {
         largeCount = (panelCount - tail) / large
     }
 
-    /// The number of parts.
+    /// The number of tasks that one thread's share of a matmul is divided into.
     var count: Int { largeCount + (panelCount - largeCount * large + small - 1) / small }
 
     subscript(part: Int) -> Range<Int> {

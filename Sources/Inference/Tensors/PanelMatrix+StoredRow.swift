@@ -2,8 +2,8 @@ import CKernels
 public import Primitives
 
 extension PanelMatrix {
-    /// Returns one row in the matrix's stored precision. Dequantizing it yields the result of
-    /// `Kernels.copyRow`.
+    /// Returns one row of a weight matrix, such as a token's embedding, without dequantizing it.
+    /// Dequantizing it yields the result of `Kernels.copyRow`.
     public func storedRow(_ row: Int) -> StoredEmbedding {
         precondition(row >= 0 && row < outputCount)
         // Each array has exactly the length that the kernel writes.

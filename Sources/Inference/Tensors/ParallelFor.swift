@@ -1,11 +1,11 @@
 /// An executor for the independent parts of a loop, on one thread or several. The conforming type
 /// owns the threads.
 public protocol ParallelFor: Sendable {
-    /// How many parts can run at the same time.
+    /// The number of threads that run the parts of a parallel loop.
     var threadCount: Int { get }
 
-    /// Whether the work was canceled, in which case the remaining parts are skipped and the results
-    /// must not be used. Long-running parts check this periodically.
+    /// Whether a parallel loop's work was canceled, in which case its remaining parts are skipped
+    /// and the results must not be used. Long-running parts check this periodically.
     var isAbandoned: Bool { get }
 
     /// Runs `part` once for each index in `0..<partCount`, in any order. Returns when all parts
@@ -42,7 +42,8 @@ extension ParallelFor {
     }
 }
 
-/// An executor that runs all parts in order on the calling thread.
+/// A single-threaded executor for parallel loops, which runs all parts in order on the calling
+/// thread.
 public struct SerialFor: ParallelFor {
     public init() {}
     public var threadCount: Int { 1 }

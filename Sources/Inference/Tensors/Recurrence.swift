@@ -1,6 +1,6 @@
 import CKernels
 
-/// Kernels for recurrent layers (see `exact-1` in Protocol.md).
+/// The compute kernels for recurrent layers, whose arithmetic Protocol.md specifies as `exact-1`.
 extension Kernels {
     /// Applies a causal depthwise convolution across rows, in place.
     ///
@@ -48,10 +48,10 @@ extension Kernels {
     /// The head configuration of a Gated DeltaNet layer, in which each value head has a `headSize`
     /// x `headSize` state.
     public struct DeltaHeads: Hashable, Sendable {
-        /// For each value head, the key head that it reads.
+        /// For each Gated DeltaNet value head, the index of the key head that it reads.
         public var keyHeads: [Int]
         public var keyHeadCount: Int
-        /// A multiple of 16.
+        /// The dimension of a Gated DeltaNet head, a multiple of 16.
         public var headSize: Int
 
         public init(keyHeads: [Int], keyHeadCount: Int, headSize: Int) {
@@ -110,7 +110,7 @@ extension Kernels {
 
     // MARK: row operations
 
-    /// y = activation(x) * y for `width` elements of each row.
+    /// Gates `y` in place, computing y = activation(x) * y for `width` elements of each row.
     public func gate(
         _ activation: Activation, rows x: borrowing FloatBuffer, layout: RowLayout,
         rowCount: Int, width: Int, times y: inout FloatBuffer, outputLayout: RowLayout,
@@ -129,7 +129,7 @@ extension Kernels {
         }
     }
 
-    /// x = activation(x) for `width` elements of each row.
+    /// Applies an activation function in place to `width` elements of each row.
     public func activate(
         _ activation: Activation, rows x: inout FloatBuffer, layout: RowLayout, rowCount: Int,
         width: Int, pool: some ParallelFor = SerialFor()
@@ -158,8 +158,8 @@ extension Kernels {
         }
     }
 
-    /// Calls `body` in parallel to modify `width` elements of each row. Intended for expensive
-    /// functions.
+    /// Transforms `width` elements of each row of a buffer in place by calling `body` on several
+    /// threads. Intended for expensive functions such as logarithms.
     public func change(
         rows x: inout FloatBuffer, layout: RowLayout, rowCount: Int, width: Int,
         pool: some ParallelFor, _ body: @Sendable (inout MutableSpan<Float>) -> Void
@@ -176,7 +176,8 @@ extension Kernels {
         }
     }
 
-    /// The assumed cost of an expensive function per element, measured in plain element writes.
+    /// The assumed cost per element of an expensive function such as a logarithm, in plain element
+    /// writes. It determines how finely the work is divided among threads.
     private static let slowWork = 64
 
     /// Gathers the rows of `x` whose indices are `rows[places]` into `y`. Rows have `width`
@@ -197,8 +198,9 @@ extension Kernels {
         }
     }
 
-    /// Scatter-add: y[rows[p]] = y[rows[p]] + factors[p] * x[p], not fused, for each p in `places`
-    /// in order. Row 0 of `x` belongs to the first place.
+    /// Scatter-adds scaled rows, as when combining expert outputs: y[rows[p]] += factors[p] * x[p]
+    /// for each p in `places` in order, without fused multiply-add. Row 0 of `x` belongs to the
+    /// first p.
     public func add(
         _ x: borrowing FloatBuffer, times factors: [Float], _ places: Range<Int>, width: Int,
         to rows: [Int], of y: inout FloatBuffer, pool: some ParallelFor
@@ -219,7 +221,7 @@ extension Kernels {
         }
     }
 
-    /// x *= factor for `width` elements starting at `offset`.
+    /// Multiplies `width` elements of a buffer, starting at `offset`, by `factor` in place.
     public func scale(row x: inout FloatBuffer, at offset: Int, width: Int, by factor: Float) {
         precondition(offset >= 0 && width >= 0 && width <= x.count - offset)
         unsafe bored_scale(factor, width, x.base + offset)

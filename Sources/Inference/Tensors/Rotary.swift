@@ -2,9 +2,10 @@ import CKernels
 
 /// The way in which RoPE pairs up the dimensions of a head (Su et al. 2021).
 public enum RotaryStyle: Sendable {
-    /// (0, 1), (2, 3) ...: the order of GGUF llama files.
+    /// Interleaved RoPE, which pairs dimensions (0, 1), (2, 3) and so on, as in GGUF llama files.
     case neighbouringPairs
-    /// (0, n/2), (1, n/2 + 1) ...: the order of Hugging Face files, and of all other architectures.
+    /// Half-split RoPE, which pairs dimensions (0, n/2), (1, n/2 + 1) and so on, as in Hugging Face
+    /// files and most other GGUF architectures.
     case halves
 }
 
@@ -14,10 +15,10 @@ public struct RotaryTable: Sendable {
     public let style: RotaryStyle
     public let pairCount: Int
     public let positionCount: Int
-    /// (position, pair, [cosine, sine])
+    /// The precomputed RoPE factors, with the shape (position, dimension pair, [cosine, sine]).
     let entries: [Float]
 
-    /// Creates a table with frequencies `base^(-2i / headSize)` for positions `0..<positions`.
+    /// Creates a RoPE table with frequencies `base^(-2i / headSize)` for positions `0..<positions`.
     public init(headSize: Int, base: Double, positions: Int, style: RotaryStyle) {
         self.init(
             frequencies: Self.frequencies(headSize: headSize, base: base), positions: positions,
@@ -47,12 +48,12 @@ public struct RotaryTable: Sendable {
         self.entries = entries
     }
 
-    /// Returns the entries for `positions`, as (position, pair, [cosine, sine]).
+    /// Returns the RoPE cosines and sines for `positions`, as (position, pair, [cosine, sine]).
     public func angles(at positions: Range<Int>) -> ArraySlice<Float> {
         entries[2 * pairCount * positions.lowerBound..<2 * pairCount * positions.upperBound]
     }
 
-    /// `base^(-2i / headSize)` for i in `0..<headSize / 2`.
+    /// Returns the unscaled RoPE frequencies, `base^(-2i / headSize)` for i in `0..<headSize / 2`.
     public static func frequencies(headSize: Int, base: Double) -> [Double] {
         precondition(headSize > 0 && headSize % 2 == 0 && base >= 1)
         return (0..<headSize / 2).map { pair in

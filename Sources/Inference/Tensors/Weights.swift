@@ -6,10 +6,11 @@ import CKernels
     // Written only before `init` returns, freed only in `deinit`: sharing it is safe.
     nonisolated(unsafe) let base: UnsafeRawPointer
     public let byteCount: Int
-    /// Keeps externally owned memory alive, or nil if this object owns the memory.
+    /// The object that keeps externally owned weight memory alive, such as a file mapping. Nil if
+    /// the memory was allocated here.
     public let owner: (any AnyObject & Sendable)?
 
-    /// Allocates zeroed memory and initializes it with `fill`, rethrowing any error.
+    /// Allocates zeroed memory for weights and initializes it with `fill`, rethrowing any error.
     public init<Failure: Error>(
         byteCount: Int, fill: (inout MutableRawSpan) throws(Failure) -> Void
     ) throws(Failure) {
@@ -28,9 +29,9 @@ import CKernels
         self.init(byteCount: bytes.count) { span in span.write(bytes, at: 0) }
     }
 
-    /// Wraps externally owned memory. While `owner` lives, the memory must neither move nor change,
-    /// and must be readable up to the next multiple of 64 bytes. Traps unless `base` is 64-byte
-    /// aligned.
+    /// Wraps externally owned weights, such as a mapped file. While `owner` lives, the memory must
+    /// neither move nor change, and must be readable up to the next multiple of 64 bytes. Traps
+    /// unless `base` is 64-byte aligned.
     @unsafe
     public init(owner: any AnyObject & Sendable, base: UnsafeRawPointer, byteCount: Int) {
         precondition(byteCount >= 0 && Int(bitPattern: base) % 64 == 0)
@@ -44,7 +45,8 @@ import CKernels
         if owner == nil { unsafe bored_free(UnsafeMutableRawPointer(mutating: base), byteCount) }
     }
 
-    /// Copies the bytes in `range`. Intended for headers and other small sections.
+    /// Copies a range of the weight memory into an array. Intended for headers and other small
+    /// sections.
     public func bytes(in range: Range<Int>) -> [UInt8] {
         precondition(range.lowerBound >= 0 && range.upperBound <= byteCount)
         // In bounds as checked above, and the memory is immutable.
@@ -54,7 +56,7 @@ import CKernels
 }
 
 extension MutableRawSpan {
-    /// Copies `bytes` to `byteOffset`. Traps if they don't fit.
+    /// Copies `bytes` into this memory span at `byteOffset`. Traps if they don't fit.
     public mutating func write(_ bytes: [UInt8], at byteOffset: Int) {
         precondition(byteOffset >= 0 && bytes.count <= byteCount - byteOffset)
         unsafe withUnsafeMutableBytes { target in
@@ -78,7 +80,8 @@ extension MutableRawSpan {
     public let bytes: WeightBytes
     let byteOffset: Int
 
-    /// Traps unless the offset is a multiple of 64 and the whole matrix lies inside `bytes`.
+    /// Creates a view of a packed weight matrix. Traps unless the offset is a multiple of 64 and
+    /// the whole matrix lies inside `bytes`.
     public init(
         bytes: WeightBytes, byteOffset: Int, outputCount: Int, inputCount: Int,
         format: WeightFormat = .float16
@@ -97,8 +100,8 @@ extension MutableRawSpan {
     public var panelCount: Int { (outputCount + Self.panelWidth - 1) / Self.panelWidth }
     public var panelByteCount: Int { bored_panel_bytes(format.code, inputCount) }
 
-    /// The packed size of a matrix, always a multiple of 64 bytes. Traps unless the format can
-    /// represent rows of `inputCount` elements.
+    /// The size of a weight matrix packed for the matmul kernels, always a multiple of 64 bytes.
+    /// Traps unless the format can represent rows of `inputCount` elements.
     public static func byteCount(
         outputCount: Int, inputCount: Int, format: WeightFormat = .float16
     ) -> Int {
@@ -112,7 +115,8 @@ extension MutableRawSpan {
         unsafe UnsafePointer((bytes.base + byteOffset).assumingMemoryBound(to: UInt8.self))
     }
 
-    /// Packs row-major Float16 bit patterns into little-endian panels, as stored in a model piece.
+    /// Packs a row-major Float16 matrix into little-endian panels of 32 rows, the layout that model
+    /// pieces store and the matmul kernels read.
     public static func pack(rows: [UInt16], outputCount: Int, inputCount: Int) -> [UInt8] {
         unsafe rows.withUnsafeBytes {
             unsafe pack(
@@ -120,7 +124,8 @@ extension MutableRawSpan {
         }
     }
 
-    /// Packs row-major checkpoint data, either GGML blocks or little-endian Float16, into panels.
+    /// Packs a checkpoint's row-major matrix, either GGML blocks or little-endian Float16, into the
+    /// panels of 32 rows that the matmul kernels read.
     public static func pack(
         bytes rows: [UInt8], outputCount: Int, inputCount: Int, format: WeightFormat
     ) -> [UInt8] {
@@ -149,7 +154,8 @@ extension MutableRawSpan {
     public let bytes: WeightBytes
     let byteOffset: Int
 
-    /// Traps unless the offset is a multiple of 4 and `count` floats lie inside `bytes`.
+    /// Creates a view of a Float32 weight vector. Traps unless the offset is a multiple of 4 and
+    /// `count` floats lie inside `bytes`.
     public init(bytes: WeightBytes, byteOffset: Int, count: Int) {
         precondition(count >= 0 && count <= bytes.byteCount / 4)
         precondition(byteOffset >= 0 && byteOffset % 4 == 0)
@@ -188,7 +194,7 @@ public enum WeightFormat: UInt8, Sendable, CaseIterable {
     /// Open Compute Project's microscaling formats. Row lengths must be multiples of 64.
     case mxfp4
 
-    /// The name that GGUF tools use.
+    /// The weight format's name in GGUF tools, such as `Q4_K`.
     public var name: String {
         switch self {
         case .float16: "F16"
@@ -201,18 +207,20 @@ public enum WeightFormat: UInt8, Sendable, CaseIterable {
         }
     }
 
-    /// The number of weights per block, or per pair of blocks for MXFP4. Row lengths must be
-    /// multiples of it.
+    /// The number of weights per quantization block, or per pair of blocks for MXFP4. A matrix's
+    /// row length must be a multiple of it.
     public var blockInputCount: Int { bored_block_inputs(code) }
-    /// The size of `blockInputCount` weights, which is the same in a checkpoint and in a panel.
+    /// The size in bytes of one quantization block, or of a pair for MXFP4. It is the same in a
+    /// checkpoint and in a packed matrix.
     public var blockByteCount: Int { bored_block_bytes(code) }
 
-    /// Whether the format can store rows of `inputCount` elements.
+    /// Whether a matrix row of `inputCount` weights divides into whole blocks of this weight
+    /// format.
     public func holds(inputCount: Int) -> Bool {
         inputCount > 0 && inputCount % blockInputCount == 0
     }
 
-    /// The size of an unpacked row, as stored in a checkpoint.
+    /// The size in bytes of a matrix row in this weight format, as a checkpoint stores it.
     public func rowByteCount(inputCount: Int) -> Int {
         precondition(holds(inputCount: inputCount))
         return inputCount / blockInputCount * blockByteCount

@@ -4,32 +4,34 @@ public struct ArchitectureTraits: Sendable {
     /// An architecture's default feed-forward activation function.
     public enum Activation: Sendable { case silu, geluTanh, geluErf, clampedSilu }
 
-    /// Another architecture with the same text layers. Any extra parts of a layer are detected from
-    /// its tensors.
+    /// The name of another GGUF architecture that has the same text layers, and that this one runs
+    /// as. Any extra parts of a layer are detected from its tensors.
     public var sameAs: String?
     public var activation = Activation.silu
     /// Whether RoPE rotates adjacent dimensions, in GGUF order, rather than the two halves of a
     /// head.
     public var rotatesNeighbours = false
-    /// Every n-th layer skips RoPE, or no layer if this is 0.
+    /// The period of the layers without RoPE: every n-th layer skips it, or none if this is 0.
     public var unrotatedPeriod = 0
     /// Whether only sliding-window layers apply RoPE.
     public var rotatesOnlyInWindows = false
 
     // MARK: sliding windows and scores
 
-    /// The default sliding window size.
+    /// The sliding attention window's size if the GGUF metadata omits it, or 0 for no window.
     public var window = 0
-    /// One in this many layers has full attention. If 0, every layer uses the sliding window.
+    /// The period of the attention pattern: one in this many layers has full attention, and the
+    /// rest use a sliding window. If 0, every layer uses the window.
     public var windowPeriod = 0
-    /// Whether the full-attention layer comes first in each period rather than last.
+    /// Whether each repeating group of layers has its full-attention layer before its
+    /// sliding-window layers rather than after them.
     public var beginsWithoutWindow = false
     /// Whether sliding-window layers have their own RoPE base.
     public var hasLocalBase = false
     /// The default soft caps for attention scores and for logits, or 0 for none.
     public var attentionCap = 0.0
     public var logitCap = 0.0
-    /// The factor applied to attention scores, overriding the metadata.
+    /// A fixed factor for attention scores, which overrides the one in the GGUF metadata.
     public var attentionScale: Double?
     /// The layer count that identifies the family's largest model, which scales attention scores by
     /// 1 / sqrt(hiddenSize / headCount) instead of 1 / sqrt(headSize).
@@ -39,7 +41,7 @@ public struct ArchitectureTraits: Sendable {
 
     /// Whether token embeddings are multiplied by sqrt(hiddenSize).
     public var scalesEmbedding = false
-    /// Whether logits are divided by the logit scale rather than multiplied.
+    /// Whether logits are divided by the metadata's `logit_scale` rather than multiplied by it.
     public var dividesLogits = false
     /// Whether the norms are LayerNorm even though they have no bias tensor to show it.
     public var hasLayerNorm = false
@@ -51,7 +53,7 @@ public struct ArchitectureTraits: Sendable {
     public var normsValues = false
     /// Whether the router, routed experts and shared expert have their own norms.
     public var expertsHaveNorms = false
-    /// Whether layers without attention have only a short convolution.
+    /// Whether layers without attention mix tokens with only a short convolution (LFM 2).
     public var hasShortConvolutions = false
     /// Whether Gated DeltaNet's value head i uses key head i modulo the number of key heads.
     public var takesKeysInTurn = true
@@ -69,7 +71,8 @@ public struct ArchitectureTraits: Sendable {
 }
 
 extension Checkpoint {
-    /// The checkpoint's architecture, after resolving `sameAs`, and that architecture's traits.
+    /// The architecture that a checkpoint runs as, after resolving aliases, and the properties that
+    /// GGUF files of that architecture leave implicit.
     public var traits: (architecture: String, traits: ArchitectureTraits) {
         let own = ModelFamilies.traits[architecture] ?? ArchitectureTraits()
         guard let name = own.sameAs else { return (architecture, own) }

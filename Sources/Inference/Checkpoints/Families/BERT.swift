@@ -24,7 +24,7 @@ struct BERT: ModelFamily {
     let defaults: ConfigurationFields
     /// Whether position IDs start just after the padding token's ID (RoBERTa).
     let countsBehindPadding: Bool
-    /// DistilBERT's field names.
+    /// Maps DistilBERT's `config.json` field names to their standard equivalents.
     let synonyms = [
         (own: "dim", usual: "hidden_size"), (own: "hidden_dim", usual: "intermediate_size"),
         (own: "n_layers", usual: "num_hidden_layers"),
@@ -102,7 +102,7 @@ struct BERT: ModelFamily {
         return start..<start + min(count - start, try configuration.textLimit() ?? count)
     }
 
-    /// Trims the position embedding table to the usable rows.
+    /// Trims a BERT-style model's position embedding table to the rows that inputs can use.
     func arrange(_ tensors: inout FolderTensors) throws(CheckpointError) {
         guard let positions = try positions(tensors.configuration),
             let index = tensors.entries.firstIndex(where: { $0.name == "position_embd.weight" })

@@ -51,13 +51,13 @@ struct DeepSeek2: ModelFamily {
         "glm-dsa": ArchitectureTraits { $0.sameAs = "deepseek2" },
     ]
 
-    /// The default latent attention parameters.
+    /// The default latent attention parameters for a DeepSeek-style model's `config.json`.
     private static let latent: ConfigurationFields = [
         "rms_norm_eps": 1e-6, "kv_lora_rank": 512, "q_lora_rank": 1_536, "qk_rope_head_dim": 64,
         "qk_nope_head_dim": 128, "v_head_dim": 128,
     ]
 
-    /// DeepSeek V3's defaults.
+    /// The values of fields that DeepSeek V3's `config.json` omits.
     private static let third: ConfigurationFields =
         [
             "vocab_size": 129_280, "hidden_size": 7_168, "intermediate_size": 18_432,
@@ -71,7 +71,7 @@ struct DeepSeek2: ModelFamily {
     var architecture = "deepseek2"
     /// Whether MTP layers are imported. GGUF omits them for DeepSeek V3 and Kimi K2.
     var hasMTPLayers = false
-    /// The router's gating function if the configuration names none.
+    /// The expert router's gating function, softmax or sigmoid, if `config.json` names none.
     var gating = ExpertGating.sigmoid
     let defaults: ConfigurationFields
     let names = [
@@ -147,7 +147,7 @@ struct DeepSeek2: ModelFamily {
     /// The head dimensions of latent attention.
     private struct Heads {
         let count: Int
-        /// The size of the KV latent, excluding the RoPE dimensions.
+        /// The size of latent attention's compressed KV vector, excluding the RoPE dimensions.
         let rank: Int
         /// The number of RoPE dimensions per head.
         let turnedSize: Int
@@ -163,7 +163,8 @@ struct DeepSeek2: ModelFamily {
             valueSize = try configuration.size("v_head_dim")
         }
 
-        /// Splits `attn_kv_b`, in which each head's key rows are followed by its value rows.
+        /// Splits latent attention's fused up-projection, `attn_kv_b`, into key and value tensors.
+        /// In the fused tensor, each head's key rows are followed by its value rows.
         func split(
             _ both: TensorEntry, _ tensors: FolderTensors
         ) throws(CheckpointError) -> [TensorEntry] {

@@ -65,8 +65,8 @@ struct GPTOSS: ModelFamily {
         tensors.entries = arranged
     }
 
-    /// Splits a fused tensor into gate (even rows) and up (odd rows). A bias has one row per
-    /// expert, with interleaved columns.
+    /// Splits gpt-oss's fused expert tensor into the gate projection (even rows) and the up
+    /// projection (odd rows). A bias has one row per expert, with interleaved columns.
     private func split(
         _ both: TensorEntry, _ tensors: FolderTensors
     ) throws(CheckpointError) -> [TensorEntry] {
@@ -91,13 +91,13 @@ struct GPTOSS: ModelFamily {
 }
 
 extension TensorEntry {
-    /// Whether this tensor consists of 16-byte blocks with one scale each in `scales`.
+    /// Whether a tensor holds MXFP4 weights: 16-byte blocks, each with one scale byte in `scales`.
     fileprivate func isMXFP4(scales: TensorEntry) -> Bool {
         type == .u8 && scales.type == .u8 && shape.count == 4 && shape[3] == 16
             && Array(shape[..<3]) == scales.shape
     }
 
-    /// Transposes each matrix of a stacked tensor.
+    /// Transposes each expert's matrix in a tensor that stacks all experts.
     fileprivate mutating func transpose() {
         let (rows, columns) = (shape[1], shape[2])
         arrangement = Arrangement(

@@ -20,17 +20,17 @@ struct GatedDeltaNet {
         }
     }
 
-    /// The total size of all value heads.
+    /// The total size of a Gated DeltaNet layer's value heads.
     var innerSize: Int { valueCount * valueSize }
 
-    /// The configuration defaults that both families share.
+    /// The `config.json` defaults that Qwen 3.5 and Qwen3-Next share.
     static let defaults: ConfigurationFields = [
         "head_dim": 256, "rms_norm_eps": 1e-6, "partial_rotary_factor": 0.25,
         "linear_conv_kernel_dim": 4, "linear_key_head_dim": 128, "linear_value_head_dim": 128,
         "linear_num_key_heads": 16, "linear_num_value_heads": 32,
     ]
 
-    /// The GGUF names of the tensors that both families share.
+    /// Maps the Hugging Face tensor names that Qwen 3.5 and Qwen3-Next share to GGUF names.
     static let names = [
         "post_attention_layernorm": "post_attention_norm", "linear_attn.A_log": "ssm_a",
         "linear_attn.dt_bias": "ssm_dt.bias", "linear_attn.conv1d": "ssm_conv1d",
@@ -57,8 +57,8 @@ struct GatedDeltaNet {
             absent: { interval == 0 || ($0 + 1) % interval != 0 })
     }
 
-    /// Converts tensors to GGUF's conventions. Norm weights are stored zero-centered, except for
-    /// the value heads' norm, and decay rates are stored as logarithms.
+    /// Converts a Gated DeltaNet model's tensors to GGUF's conventions. Hugging Face stores norm
+    /// weights zero-centered, except for the value heads' norm, and decay rates as logarithms.
     static func changeNumbers(of tensors: inout FolderTensors) {
         tensors.addOneToNorms(except: ["ssm_norm.weight"])
         for index in tensors.entries.indices {

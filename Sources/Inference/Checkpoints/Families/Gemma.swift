@@ -28,13 +28,15 @@ struct Gemma: ModelFamily {
         "query_pre_attn_scalar": 256, "tie_word_embeddings": true,
     ]
 
-    /// The names of the norms before and after each block, in Gemma 2 and later.
+    /// Maps the Hugging Face names of the norms around each block, in Gemma 2 and later, to GGUF
+    /// names.
     static let laterNames = [
         "post_attention_layernorm": "post_attention_norm",
         "pre_feedforward_layernorm": "ffn_norm", "post_feedforward_layernorm": "post_ffw_norm",
     ]
 
-    /// Gemma 2 and later divide attention scores by sqrt(`query_pre_attn_scalar`).
+    /// Reads the attention scale of Gemma 2 and later, 1 / sqrt(`query_pre_attn_scalar`), from
+    /// `config.json`.
     static func readScale(
         _ configuration: inout HuggingFaceConfiguration
     ) throws(CheckpointError) {

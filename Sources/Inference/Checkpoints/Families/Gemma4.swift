@@ -71,7 +71,7 @@ struct Gemma4: ModelFamily {
         try configuration.readExperts()
     }
 
-    /// Reads the head sizes of the full-attention layers, which `config.json` gives either in
+    /// Reads the head sizes of Gemma 4's full-attention layers, which `config.json` gives either in
     /// separate fields or per layer.
     private func readHeads(
         _ configuration: inout HuggingFaceConfiguration
@@ -100,8 +100,8 @@ struct Gemma4: ModelFamily {
         }
     }
 
-    /// Reads KV sharing. The last layers may reuse the keys and values of earlier ones, and may
-    /// have a double-width feed-forward network instead.
+    /// Reads Gemma 4's KV sharing settings from `config.json`. The last layers may reuse the keys
+    /// and values of earlier ones, and may then have a double-width feed-forward network.
     private func readSharing(
         _ configuration: inout HuggingFaceConfiguration
     ) throws(CheckpointError) {
@@ -115,7 +115,8 @@ struct Gemma4: ModelFamily {
             for: architecture + ".feed_forward_length")
     }
 
-    /// Drops the key and value tensors of layers that reuse another layer's.
+    /// Drops the key and value weights of Gemma 4 layers that reuse another layer's keys and
+    /// values.
     func arrange(_ tensors: inout FolderTensors) throws(CheckpointError) {
         let count = try tensors.configuration.size("num_hidden_layers")
         let sharedCount = try tensors.configuration.integer("num_kv_shared_layers") ?? 0

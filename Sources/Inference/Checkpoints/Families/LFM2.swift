@@ -37,8 +37,8 @@ struct LFM2: ModelFamily {
         configuration.add(try innerSize(configuration), for: "feed_forward_length")
     }
 
-    /// Returns the intermediate size. The configured size may be that of an ungated network, in
-    /// which case the gated network uses two thirds of it.
+    /// Returns LFM2's feed-forward intermediate size. The size in `config.json` may be that of an
+    /// ungated network, in which case the gated network uses two thirds of it.
     private func innerSize(
         _ configuration: HuggingFaceConfiguration
     ) throws(CheckpointError) -> Int {

@@ -7,46 +7,49 @@ import JSON
 /// Each family has a file in this directory and an entry in `ModelFamilies`. The common logic is in
 /// `HuggingFaceConfiguration` and `TensorNames`, neither of which tests for a specific family.
 protocol ModelFamily: Sendable {
-    /// One instance for each `model_type` in the family.
+    /// The variants of a model family, one for each Hugging Face `model_type`.
     static var members: [Self] { get }
 
-    /// The `model_type` of the text model, which is the whole model unless it is multimodal.
+    /// The Hugging Face `model_type` of the text model, which is the whole model unless it is
+    /// multimodal.
     var type: String { get }
-    /// Other types that map to this text model: multimodal models and their text components.
+    /// Other Hugging Face `model_type` values that load as this text model: multimodal models and
+    /// their text components.
     var seeingTypes: [String] { get }
-    /// The GGUF architecture name.
+    /// The model family's architecture name in GGUF files.
     var architecture: String { get }
-    /// The traits of the family's GGUF architectures, by name. Architectures that need only the
-    /// defaults are omitted.
+    /// The model properties that GGUF files leave implicit, for each of the family's architecture
+    /// names. Architectures that need only the defaults are omitted.
     static var traits: [String: ArchitectureTraits] { get }
 
-    /// The values of absent fields, taken from the configuration classes of transformers 5.27. An
-    /// explicit null is not the same as an absent field.
+    /// The values of fields that a model's `config.json` omits, taken from the configuration
+    /// classes of transformers 5.27. An explicit null is not the same as an absent field.
     var defaults: ConfigurationFields { get }
-    /// The family's nonstandard field names, each with its standard equivalent.
+    /// A model family's nonstandard `config.json` field names, each with its standard equivalent.
     var synonyms: [(own: String, usual: String)] { get }
-    /// The supported quantization methods (`quant_method`).
+    /// The quantization methods (`quant_method` in `config.json`) supported for a model family.
     var quantizations: [String] { get }
-    /// The field that names the activation.
+    /// The `config.json` field that names the feed-forward activation function.
     var activationField: String { get }
-    /// The only supported activation, if GGUF cannot express another, or nil if the configuration
-    /// may choose.
+    /// The only activation function supported for a model family, if GGUF cannot express another,
+    /// or nil if `config.json` may choose.
     var activation: String? { get }
-    /// Whether the norms are LayerNorm, whose epsilon is in a different field.
+    /// Whether a model family uses LayerNorm rather than RMSNorm, in which case a different
+    /// `config.json` field holds the epsilon.
     var hasLayerNorm: Bool { get }
     /// Whether the model uses RoPE.
     var isRotated: Bool { get }
 
-    /// GGUF names that extend or override `TensorNames`. A key is a layer's module
-    /// (`self_attn.q_a_proj`), a whole tensor in a layer (`mlp.gate.e_score_correction_bias`) or a
-    /// tensor outside the layers.
+    /// A model family's additions and overrides to the mapping from Hugging Face tensor names to
+    /// GGUF names. A key is a layer's module (`self_attn.q_a_proj`), a whole tensor in a layer
+    /// (`mlp.gate.e_score_correction_bias`) or a tensor outside the layers.
     var names: [String: String] { get }
     /// Normalizes a tensor's name to the common Hugging Face form, numbering MTP layers from
     /// `layerCount`. Returns nil if the forward pass does not use the tensor.
     func plainName(_ name: String, layerCount: Int) -> String?
 
-    /// Adds family-specific metadata. These values take precedence, because the common fields are
-    /// read afterward and never overwrite a key.
+    /// Translates a model family's own `config.json` fields to GGUF metadata. These values take
+    /// precedence, because the common fields are read afterward and never overwrite a key.
     func read(_ configuration: inout HuggingFaceConfiguration) throws(CheckpointError)
     /// Converts tensors, which already have GGUF names, to GGUF's shapes and element orders.
     func arrange(_ tensors: inout FolderTensors) throws(CheckpointError)
@@ -104,12 +107,13 @@ enum ModelFamilies {
         return byType
     }()
 
-    /// The traits of all families, by GGUF architecture name.
+    /// The model properties that GGUF files leave implicit, for all families, by architecture name.
     static let traits: [String: ArchitectureTraits] = all.reduce(into: [:]) { traits, family in
         traits.merge(family.traits) { first, _ in first }
     }
 
-    /// Returns the family of the text model for a `model_type`, or nil.
+    /// Returns the model family for a Hugging Face `model_type`, or nil if it is unsupported. A
+    /// multimodal type yields the family of its text model.
     static func family(of type: String) -> (any ModelFamily)? { byType[type] }
 }
 

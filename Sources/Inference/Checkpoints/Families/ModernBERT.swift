@@ -37,7 +37,8 @@ struct ModernBERT: ModelFamily {
         "attn_norm": "attn_norm", "mlp.Wi": "ffn_up", "mlp.Wo": "ffn_down",
     ]
 
-    /// Drops the masked language modeling and classification heads, which embeddings do not need.
+    /// Filters out the tensors of ModernBERT's masked language modeling and classification heads,
+    /// which embeddings do not need.
     func plainName(_ name: String, layerCount: Int) -> String? {
         ["head.", "decoder.", "classifier."].contains { name.hasPrefix($0) } ? nil : name
     }

@@ -14,7 +14,8 @@ struct NomicBERT: ModelFamily {
     ]
     let activation: String? = nil
     let hasLayerNorm = true
-    /// The field names in the model's own repository, which predate those in transformers.
+    /// Maps the `config.json` field names in nomic-embed-text's own repository to the later ones of
+    /// transformers.
     let synonyms = [
         (own: "n_embd", usual: "hidden_size"), (own: "n_inner", usual: "intermediate_size"),
         (own: "n_layer", usual: "num_hidden_layers"), (own: "n_head", usual: "num_attention_heads"),

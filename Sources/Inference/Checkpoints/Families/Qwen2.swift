@@ -21,7 +21,7 @@ struct Qwen2: ModelFamily {
             ] + dense),
     ]
 
-    /// The multimodal variants have their own GGUF architecture names.
+    /// Maps the GGUF architecture names of Qwen's multimodal variants to those of its text models.
     static let traits = [
         "qwen2vl": ArchitectureTraits { $0.sameAs = "qwen2" },
         "qwen3vl": ArchitectureTraits { $0.sameAs = "qwen3" },

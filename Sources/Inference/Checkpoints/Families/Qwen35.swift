@@ -33,7 +33,8 @@ struct Qwen35: ModelFamily {
         "linear_attn.in_proj_qkv": "attn_qkv", "linear_attn.in_proj_z": "attn_gate",
     ]) { $1 }
 
-    /// Renames the MTP tensors, both `mtp.layers.0.…` and those outside that layer.
+    /// Renames Qwen 3.5's multi-token prediction tensors (`mtp.…`) as those of extra layers after
+    /// the model's last one.
     func plainName(_ name: String, layerCount: Int) -> String? {
         let parts = name.split(separator: ".", omittingEmptySubsequences: false)
         guard let start = parts.firstIndex(of: "mtp"), start < 2, parts.count > start + 2 else {
@@ -73,7 +74,8 @@ struct Qwen35: ModelFamily {
         }
     }
 
-    /// Permutes a tensor's value heads, if it has any, into GGUF order.
+    /// Permutes a Gated DeltaNet tensor's value heads, if it has any, from Hugging Face order to
+    /// GGUF order.
     private func order(
         _ entry: inout TensorEntry, _ net: GatedDeltaNet, _ tensors: FolderTensors
     ) throws(CheckpointError) {
@@ -104,7 +106,8 @@ struct Qwen35: ModelFamily {
         entry.reorder(places)
     }
 
-    /// Returns GGUF's interleaved order for value heads of `size` rows each.
+    /// Returns the permutation that interleaves Gated DeltaNet's value heads across key heads, as
+    /// GGUF does. Each head has `size` rows.
     private func inTurns(_ net: GatedDeltaNet, size: Int) -> Places {
         let share = net.valueCount / net.keyCount
         return Places(digits: [

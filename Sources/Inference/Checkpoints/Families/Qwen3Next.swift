@@ -20,7 +20,8 @@ struct Qwen3Next: ModelFamily {
         "linear_attn.in_proj_qkvz": "attn_qkvz", "linear_attn.in_proj_ba": "ssm_ba",
     ]) { $1 }
 
-    /// Drops the MTP layer, which `config.json` does not describe.
+    /// Filters out the tensors of Qwen3-Next's multi-token prediction layer, which `config.json`
+    /// does not describe.
     func plainName(_ name: String, layerCount: Int) -> String? {
         name.hasPrefix("mtp.") ? nil : name
     }
@@ -52,7 +53,8 @@ struct Qwen3Next: ModelFamily {
         guard all.shape.count == 2, all.rowCount == net.keyCount * rowCount else {
             throw tensors.wrong(all, "\(net.keyCount * rowCount) rows")
         }
-        /// Selects `size` rows at offset `start` within each key head's group.
+        /// Selects `size` rows at offset `start` within each key head's group of rows in
+        /// Qwen3-Next's fused query, key, value and gate matrix.
         func section(_ start: Int, _ size: Int, isLast: Bool = false) -> Places.Section {
             Places.Section(
                 count: isLast ? .max : net.keyCount * size, start: start,

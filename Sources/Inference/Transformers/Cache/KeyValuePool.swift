@@ -1,7 +1,7 @@
 public import Primitives
 import Tensors
 
-/// The error thrown when the pool has too little free memory for a request's KV cache.
+/// The error thrown when a stage's KV cache pool has too little free memory for a request.
 public struct KeyValueRefusal: Error, Hashable, Sendable, CustomStringConvertible {
     public var neededByteCount: Int
     public var freeByteCount: Int
@@ -23,21 +23,22 @@ public struct KeyValueRefusal: Error, Hashable, Sendable, CustomStringConvertibl
 /// pages are either freed or retained in the prefix cache until they expire or the memory is
 /// needed.
 public final class KeyValuePool {
-    /// A snapshot of the pool's usage.
+    /// A snapshot of the KV cache pool's usage: its requests, pages and prefix cache.
     public struct Figures: Hashable, Sendable {
         public var requestCount = 0
-        /// The number of allocated pages.
+        /// The number of allocated KV cache pages.
         public var pageCount = 0
-        /// The memory used by allocated pages.
+        /// The memory used by allocated KV cache pages, in bytes.
         public var pageByteCount = 0
-        /// The memory reserved by requests, including their allocated pages.
+        /// The KV cache memory that requests have reserved, including their allocated pages.
         public var promisedByteCount = 0
-        /// The number of pages in the prefix cache, and the memory used by their cached outputs.
+        /// The number of pages in the prefix cache, and the memory used by the output activations
+        /// that are cached with them.
         public var knownPageCount = 0
         public var outputByteCount = 0
         /// The number of prefix cache pages that no request references.
         public var keptPageCount = 0
-        /// The number of recurrent state snapshots, and the memory they use.
+        /// The number of recurrent state snapshots in the prefix cache, and the memory they use.
         public var keptStateCount = 0
         public var keptStateByteCount = 0
         /// The total number of tokens served from the prefix cache instead of being computed.
@@ -49,10 +50,10 @@ public final class KeyValuePool {
     public let byteLimit: Int
     private var counted = Figures()
     private var prefixes = PrefixCache()
-    /// Recurrent state snapshots, ordered by expiry, earliest first.
+    /// The prefix cache's snapshots of recurrent layer state, ordered by expiry, earliest first.
     private var keptStates: [KeptStates] = []
 
-    /// - Parameter byteLimit: the total memory that requests can reserve.
+    /// Creates an empty KV cache pool from which requests can reserve `byteLimit` bytes in total.
     public init(byteLimit: Int) { self.byteLimit = byteLimit }
 
     public var figures: Figures {
@@ -65,8 +66,8 @@ public final class KeyValuePool {
         return figures
     }
 
-    /// The memory that can still be reserved. Unreferenced cached pages count as free, because they
-    /// are evicted on demand.
+    /// The KV cache memory that requests can still reserve. Unreferenced pages in the prefix cache
+    /// count as free, because they are evicted on demand.
     public var freeByteCount: Int { byteLimit - counted.promisedByteCount }
 
     /// Creates a request's KV cache for up to `capacity` positions of `layers`. Throws if there is
@@ -95,7 +96,7 @@ public final class KeyValuePool {
             shape: shape, layers: layers, capacity: capacity, promisedByteCount: first, pool: self)
     }
 
-    /// Reserves more memory for a request. Returns false if not enough is free.
+    /// Reserves more KV cache memory for a running request. Returns false if not enough is free.
     func promise(_ byteCount: Int) -> Bool {
         guard byteCount <= freeByteCount else { return false }
         counted.promisedByteCount += byteCount
@@ -105,25 +106,26 @@ public final class KeyValuePool {
 
     // MARK: cached pages
 
-    /// The time at which the next cached page or state snapshot expires.
+    /// The time at which the prefix cache's next page or recurrent state snapshot expires.
     public var nextForgetting: Instant? {
         guard let states = keptStates.first else { return prefixes.nextForgetting }
         return min(states.until, prefixes.nextForgetting ?? .never)
     }
 
-    /// Frees the cached pages and state snapshots that have expired.
+    /// Frees the prefix cache's expired pages and recurrent state snapshots.
     public func forget(at now: Instant) {
         while let next = nextForgetting, next <= now { forgetNext() }
     }
 
-    /// Frees all unreferenced pages and state snapshots, and cancels the retention of pages that
-    /// are still in use.
+    /// Empties the prefix cache: frees its unreferenced pages and recurrent state snapshots, and
+    /// marks pages that requests still use to be freed when those requests end.
     public func forgetKept() {
         while forgetNext() {}
         prefixes.forgetKeeping()
     }
 
-    /// Evicts the page or snapshot that expires first. Returns false if there is none.
+    /// Evicts the prefix cache's page or recurrent state snapshot that expires first. Returns false
+    /// if there is none.
     @discardableResult
     private func forgetNext() -> Bool {
         if let states = keptStates.first, states.until <= prefixes.nextForgetting ?? .never {
@@ -141,8 +143,9 @@ public final class KeyValuePool {
         KeyValuePage.release(&page)
     }
 
-    /// Evicts cached pages and snapshots until `byteCount` more bytes fit. Returns false if they
-    /// still don't fit once everything is evicted.
+    /// Evicts pages and recurrent state snapshots from the prefix cache until `byteCount` more
+    /// bytes fit in the KV cache pool. Returns false if they still don't fit once everything is
+    /// evicted.
     func makeRoom(_ byteCount: Int) -> Bool {
         func isRoom() -> Bool {
             prefixes.keptByteCount + keptStateByteCount + prefixes.outputByteCount + byteCount
@@ -156,15 +159,15 @@ public final class KeyValuePool {
 
     private var keptStateByteCount: Int { keptStates.reduce(0) { $0 + $1.byteCount } }
 
-    /// Stores a snapshot, replacing any snapshot of the same prefix. The caller must have freed
-    /// enough memory for it.
+    /// Stores a recurrent state snapshot in the prefix cache, replacing any snapshot of the same
+    /// token prefix. The caller must have freed enough memory for it.
     func keep(_ states: KeptStates) {
         keptStates.removeAll { $0.digests.last == states.digests.last }
         keptStates.append(states)
         if keptStates.count > Limits.keptStateCount { keptStates.removeFirst() }
     }
 
-    /// Extends the lifetime of the snapshot whose last prefix digest is `key`.
+    /// Postpones the expiry of the recurrent state snapshot whose token sequence hashes to `key`.
     func renewStates(_ key: Digest, until moment: Instant) {
         guard let place = keptStates.firstIndex(where: { $0.digests.last == key }) else { return }
         let states = keptStates.remove(at: place)
@@ -172,13 +175,14 @@ public final class KeyValuePool {
         keptStates.append(states)
     }
 
-    /// Returns a snapshot that can resume after the first `place` tokens, whose prefix digest is
-    /// `digest`.
+    /// Finds a cached snapshot of recurrent state from which a request can resume after its first
+    /// `place` tokens, which hash to `digest`.
     func states(behind digest: Digest, at place: Int) -> KeptStates? {
         keptStates.last { $0.places.contains(place) && $0.follows(digest, at: place) }
     }
 
-    /// Whether a snapshot exists at the end of this prefix or shortly after it.
+    /// Whether the prefix cache has a recurrent state snapshot at the end of a token prefix or
+    /// shortly after it. Without one, recurrent layers must recompute the prefix anyway.
     ///
     /// - Parameter first: the position that the request's own recurrent state has reached.
     func leadsToStates(_ digest: Digest, at place: Int, from first: Int) -> Bool {
@@ -189,10 +193,12 @@ public final class KeyValuePool {
 
     // MARK: prefix sharing
 
-    /// Returns the key of the page in which the prefix with this digest ends.
+    /// Returns the prefix cache key of the KV page in which a token prefix ends, given the prefix's
+    /// hash.
     func pageKey(of digest: Digest) -> Digest? { prefixes.pageKey(of: digest) }
 
-    /// Returns the cached outputs for a range of a page's tokens, or nil if any are missing.
+    /// Returns the output activations that the prefix cache holds for a range of a KV page's
+    /// tokens, or nil if any are missing.
     func output(
         of key: Digest, rows: Range<Int>, rowByteCount: Int
     ) -> ArraySlice<UInt8>? {
@@ -219,21 +225,22 @@ public final class KeyValuePool {
         return (key, found)
     }
 
-    /// Gives the caller exclusive write access to a page, provided that no other request references
-    /// it and it holds at most `rowCount` tokens.
+    /// Gives a request exclusive write access to a page in the prefix cache, provided that no other
+    /// request references the page and it holds at most `rowCount` tokens.
     func takeOwnership(_ key: Digest, rowCount: Int) -> Bool {
         prefixes.takeOwnership(key, rowCount: rowCount)
     }
 
-    /// Drops a reference when a request ends. Returns true if the page stays in memory.
+    /// Drops a finished request's reference to a page in the prefix cache. Returns true if the page
+    /// stays in memory.
     func release(_ key: Digest, keptUntil: Instant?) -> Bool {
         let isKept = prefixes.release(key, keptUntil: keptUntil)
         while prefixes.keptCount > Limits.keptPageCount { forgetOldest() }
         return isKept
     }
 
-    /// Drops a reference when a request switches to another page. Returns true if the old page
-    /// stays in memory.
+    /// Drops a request's reference to a page in the prefix cache when the request switches to
+    /// another page. Returns true if the old page stays in memory.
     func detach(_ key: Digest) -> Bool {
         let isKept = prefixes.detach(key)
         // The request has already reserved this memory and now needs it for its own page.
@@ -267,24 +274,27 @@ public final class KeyValuePool {
 /// is the prefix digest of its last token. A page can also be looked up by the prefix digest of any
 /// other token in it, since a common prefix may end mid-page.
 struct PrefixCache {
-    /// A cached page and its bookkeeping.
+    /// A KV page in the prefix cache, with its token hashes, reference count and expiry.
     struct Page {
         var page: KeyValuePage
-        /// The prefix digest of each token in the page.
+        /// For each token in a cached KV page, the hash of the input up to and including that
+        /// token.
         var digests: [Digest]
-        /// The outputs for the page's last tokens. Empty if they were not requested or have been
-        /// evicted.
+        /// The stage's output activations for the last tokens of a cached KV page. Empty if they
+        /// were not requested or have been evicted.
         var output: [UInt8]
         var referenceCount: Int
-        /// The page's position in the eviction order, and its expiry. Stays set when a cached page
-        /// is referenced again.
+        /// A cached KV page's place in the eviction order, and its expiry. Stays set when a request
+        /// references the page again.
         var keeping: (number: UInt64, until: Instant)?
     }
 
     private var pages: [Digest: Page] = [:]
-    /// Maps each token's prefix digest to the key of the page that contains the token.
+    /// Maps the hash of each cached token prefix to the key of the KV page in which that prefix
+    /// ends.
     private var pageKeys: [Digest: Digest] = [:]
-    /// Unreferenced pages and their expiry times, in eviction order.
+    /// The prefix cache pages that no request references, with their expiry times, in eviction
+    /// order.
     private var kept = OrderedTable<UInt64, (key: Digest, until: Instant)>()
     private var nextNumber: UInt64 = 0
     private(set) var outputByteCount = 0
@@ -292,13 +302,15 @@ struct PrefixCache {
 
     var count: Int { pages.count }
     var keptCount: Int { kept.count }
-    /// The time at which the next unreferenced page expires.
+    /// The time at which the next unreferenced page in the prefix cache expires.
     var nextForgetting: Instant? { kept.values.first?.until }
 
-    /// Returns the key of the page in which the prefix with this digest ends.
+    /// Returns the prefix cache key of the KV page in which a token prefix ends, given the prefix's
+    /// hash.
     func pageKey(of digest: Digest) -> Digest? { pageKeys[digest] }
 
-    /// Returns the cached outputs for a range of a page's tokens, or nil if any are missing.
+    /// Returns the output activations that the prefix cache holds for a range of a KV page's
+    /// tokens, or nil if any are missing.
     func output(
         of key: Digest, rows: Range<Int>, rowByteCount: Int
     ) -> ArraySlice<UInt8>? {
@@ -309,7 +321,8 @@ struct PrefixCache {
         return start >= 0 ? page.output[start..<end] : nil
     }
 
-    /// Adds a reference to a page.
+    /// Increments the reference count of a page in the prefix cache, which protects it from
+    /// eviction, and returns the page.
     mutating func retain(_ key: Digest) -> KeyValuePage? {
         guard let page = pages[key] else { return nil }
         pages[key]?.referenceCount += 1
@@ -320,7 +333,7 @@ struct PrefixCache {
         return page.page
     }
 
-    /// Inserts a new page with a reference count of one.
+    /// Inserts a new KV page into the prefix cache, with a reference count of one.
     mutating func add(_ page: KeyValuePage, digests: [Digest], output: [UInt8]) {
         guard let key = digests.last else { return }
         precondition(pages[key] == nil)
@@ -330,8 +343,8 @@ struct PrefixCache {
         outputByteCount += output.count
     }
 
-    /// Removes a page from the index so that its sole owner can append to it. Returns false if
-    /// other requests reference the page or it holds more than `rowCount` tokens.
+    /// Removes a page from the prefix cache so that the only request using it can append to it.
+    /// Returns false if other requests reference the page or it holds more than `rowCount` tokens.
     mutating func takeOwnership(_ key: Digest, rowCount: Int) -> Bool {
         guard let page = pages[key], page.referenceCount == 1, page.digests.count <= rowCount else {
             return false
@@ -340,15 +353,15 @@ struct PrefixCache {
         return true
     }
 
-    /// Replaces a page's cached outputs if `output` covers more tokens.
+    /// Replaces the output activations cached with a KV page if `output` covers more tokens.
     mutating func extendOutput(of key: Digest, to output: [UInt8]) {
         guard let count = pages[key]?.output.count, count < output.count else { return }
         pages[key]?.output = output
         outputByteCount += output.count - count
     }
 
-    /// Drops a reference when a request ends. Returns true if the page stays in memory, either
-    /// because other requests reference it or because it is retained until `keptUntil`.
+    /// Drops a finished request's reference to a page in the prefix cache. Returns true if the page
+    /// stays in memory, because other requests reference it or it is retained until `keptUntil`.
     mutating func release(_ key: Digest, keptUntil: Instant?) -> Bool {
         guard let page = pages[key] else { return false }
         if let keptUntil {
@@ -360,8 +373,8 @@ struct PrefixCache {
         return detach(key)
     }
 
-    /// Drops a reference. Returns true if the page stays in memory, either because other requests
-    /// reference it or because it was already marked for retention.
+    /// Drops a reference to a page in the prefix cache. Returns true if the page stays in memory,
+    /// because other requests reference it or an earlier request asked to retain it.
     mutating func detach(_ key: Digest) -> Bool {
         guard let page = pages[key] else { return false }
         pages[key]?.referenceCount -= 1
@@ -375,7 +388,7 @@ struct PrefixCache {
         return true
     }
 
-    /// Evicts the unreferenced page that expires first.
+    /// Evicts the prefix cache's unreferenced page that expires first.
     mutating func forgetOldest() -> KeyValuePage? {
         guard let number = kept.keys.first, let key = kept[number]?.key else { return nil }
         kept[number] = nil
@@ -385,8 +398,8 @@ struct PrefixCache {
         return page
     }
 
-    /// Cancels the retention of pages in use. Each is freed with its last reference, unless a
-    /// request asks to retain it again.
+    /// Marks the prefix cache pages that are in use to be freed with their last reference, unless a
+    /// request asks to retain them again.
     mutating func forgetKeeping() {
         pages = pages.mapValues { page in
             var page = page
@@ -395,7 +408,7 @@ struct PrefixCache {
         }
     }
 
-    /// Frees all cached outputs but keeps the pages.
+    /// Frees the output activations in the prefix cache, but keeps its KV pages.
     mutating func forgetOutputs() {
         pages = pages.mapValues { page in
             var page = page

@@ -8,11 +8,13 @@ import Tensors
 /// changes nothing. Short steps also record their per-token inputs in a replay log, `notes`.
 /// Rejected draft tokens are rolled back by replaying the accepted tokens from that log.
 final class RecurrentState {
-    /// The offset of each layer's state within the buffers, or nil for a non-recurrent layer.
+    /// The offset of each layer's state in a request's recurrent state buffers, or nil for a layer
+    /// that is not recurrent.
     struct Layout {
         var offsets: [Int?] = []
         var count = 0
-        /// The offset of each layer's values within one token's replay log record.
+        /// The offset of each recurrent layer's inputs within one token's record in the replay log,
+        /// which is used to roll back rejected draft tokens.
         var noteOffsets: [Int] = []
         var noteWidth = 0
 
@@ -26,29 +28,35 @@ final class RecurrentState {
             }
         }
 
-        /// The memory used by both state buffers and the replay log.
+        /// The memory that a request's recurrent layers use: two copies of their state, and a log
+        /// of recent inputs for rollback.
         var byteCount: Int { 4 * (2 * count + RecurrentState.noteRowCount * noteWidth) }
     }
 
     let layout: Layout
-    /// The state after the last position.
+    /// The recurrent layers' state after the request's last position.
     var current: FloatBuffer
-    /// The state after the first `start` positions. The next step overwrites this buffer.
+    /// The recurrent layers' state before the last step, at position `start`. The next step
+    /// overwrites this buffer.
     var previous: FloatBuffer { didSet { isOverwritten = true } }
     private var isOverwritten = false
-    /// The replay log: the inputs of the tokens after `start`, indexed by layer and then by token.
+    /// The replay log: the recurrent layers' inputs for the tokens of the last step, indexed by
+    /// layer and then by token. Replaying part of it rolls back rejected draft tokens.
     var notes: FloatBuffer
     private(set) var positionCount = 0
     private var start = 0
     private var notedRowCount = 0
-    /// The number of logged tokens to replay to rebuild `current`, or nil if `current` is valid.
+    /// The number of accepted tokens to replay to rebuild the recurrent state after a rollback, or
+    /// nil if the state is up to date.
     private(set) var pendingRowCount: Int?
-    /// The value of `pendingRowCount` before the step in progress.
+    /// The number of tokens that the step in progress replayed to rebuild the recurrent state. It
+    /// is kept so that the replay can be repeated if the step is canceled.
     private var settledRowCount: Int?
-    /// The number of parts received from another stage during a migration.
+    /// The number of chunks of recurrent state received so far from another stage during a
+    /// migration.
     private var takenPartCount = 0
 
-    /// The maximum number of tokens that can be rolled back.
+    /// The maximum number of tokens by which a recurrent layer's state can be rolled back.
     static var noteRowCount: Int { Limits.shortStepRowCount }
 
     init(_ layout: Layout) {
@@ -60,21 +68,24 @@ final class RecurrentState {
 
     var byteCount: Int { layout.byteCount }
 
-    /// The memory needed per request, or 0 if none of the layers is recurrent.
+    /// The memory that one request needs for the recurrent state of `layers`, or 0 if none of them
+    /// is recurrent.
     static func byteCount(_ shape: ModelShape, _ layers: LayerRange) -> Int {
         Layout(shape, layers).byteCount
     }
 
-    /// The offset of a layer's records in the replay log.
+    /// The offset of a recurrent layer's inputs in the log that is replayed to roll back draft
+    /// tokens.
     func noteOffset(layer: Int) -> Int { Self.noteRowCount * layout.noteOffsets[layer] }
 
-    /// Whether the state after the first `count` positions can be restored.
+    /// Whether the recurrent state can be rolled back to the first `count` positions.
     func canTruncate(to count: Int) -> Bool {
         count == positionCount || count == 0 || count == start
             || (start...start + notedRowCount).contains(count)
     }
 
-    /// Rolls back to the first `count` positions. Traps unless `canTruncate` allows it.
+    /// Rolls the recurrent state back to the first `count` positions. Traps unless `canTruncate`
+    /// allows it.
     func truncate(to count: Int) {
         precondition(canTruncate(to: count), "the caller must check canTruncate first")
         guard count != positionCount else { return }
@@ -90,15 +101,16 @@ final class RecurrentState {
         }
     }
 
-    /// Records that `current` has been rebuilt from the accepted tokens.
+    /// Records that the recurrent state has been rebuilt after a rollback, by replaying the
+    /// accepted draft tokens.
     func settle() {
         settledRowCount = pendingRowCount
         pendingRowCount = nil
         isOverwritten = false
     }
 
-    /// Commits a step that has written `previous`. `isNoted` means that the step's tokens are in
-    /// the replay log and can be rolled back.
+    /// Commits a step of `rowCount` tokens by making the recurrent state that it wrote the current
+    /// one. `isNoted` means that the tokens' inputs were logged, so they can be rolled back.
     func advance(by rowCount: Int, isNoted: Bool) {
         guard rowCount > 0 else { return }
         swap(&current, &previous)
@@ -108,7 +120,7 @@ final class RecurrentState {
         settledRowCount = nil
     }
 
-    /// Discards whatever a canceled step wrote.
+    /// Discards the recurrent state that a canceled step wrote.
     func giveUp() {
         defer { settledRowCount = nil }
         if let settledRowCount, !isOverwritten {
@@ -122,18 +134,18 @@ final class RecurrentState {
 
     // MARK: migration to another stage
 
-    /// The number of accepted tokens after `start`. Replaying them on top of `previous` yields the
-    /// current state.
+    /// The number of the last step's tokens that were accepted and whose inputs are logged.
+    /// Replaying them on the recurrent state from before that step yields the current state.
     private var heldRowCount: Int { notedRowCount > 0 ? positionCount - start : 0 }
 
-    /// The size of the serialized state in 4-byte words: `heldRowCount`, the state before those
-    /// tokens, and the replay log.
+    /// The size of a recurrent state serialized for migration, in 4-byte words: a count of tokens
+    /// to replay, the state before those tokens, and the log of their inputs.
     private var travellingCount: Int { 1 + layout.count + notes.count }
     private static var partSize: Int { Limits.cachePartByteCount / 4 }
     var partCount: Int { (travellingCount + Self.partSize - 1) / Self.partSize }
 
-    /// The words that make up a part, as ranges into the serialized state, the state buffer and the
-    /// replay log.
+    /// Locates one chunk of a migrating recurrent state, as ranges of 4-byte words in the
+    /// serialized form, in the state buffer and in the log of recent inputs.
     private func numbers(ofPart part: Int) -> (
         all: Range<Int>, states: Range<Int>, notes: Range<Int>
     ) {
@@ -158,8 +170,8 @@ final class RecurrentState {
         return bytes + notes.littleEndianBytes(of: numbers.notes)
     }
 
-    /// Receives the next part. After the last part, the state is that after the first
-    /// `positionCount` positions.
+    /// Receives the next chunk of a recurrent state that is migrating from another stage. After the
+    /// last chunk, the state reflects the first `positionCount` positions.
     func take(_ bytes: [UInt8], asPart part: Int, positionCount: Int) -> Bool {
         guard part == takenPartCount, part < partCount else { return false }
         let numbers = numbers(ofPart: part)
@@ -180,8 +192,8 @@ final class RecurrentState {
         return true
     }
 
-    /// Resumes from a state that was just loaded into `previous`, with `rowCount` logged tokens
-    /// still to replay on top of it.
+    /// Resumes a request from a recurrent state that was just loaded from a snapshot or a
+    /// migration, with `rowCount` logged tokens still to replay on top of it.
     private func goOn(behind positionCount: Int, _ rowCount: Int) {
         start = positionCount - rowCount
         self.positionCount = positionCount
@@ -192,14 +204,14 @@ final class RecurrentState {
 
     // MARK: snapshots for the prefix cache
 
-    /// The memory needed for a snapshot.
+    /// The memory needed for a snapshot of a request's recurrent state in the prefix cache.
     func copyByteCount(positionCount: Int) -> Int {
         4 * (layout.count + notes.count) + MemoryLayout<Digest>.stride * positionCount
     }
 
-    /// Takes a snapshot.
+    /// Takes a snapshot of a request's recurrent state for the prefix cache.
     ///
-    /// - Parameter digests: the prefix digest of each position.
+    /// - Parameter digests: for each position, the hash of the input up to and including it.
     func copy(_ digests: [Digest], until: Instant) -> KeptStates {
         precondition(digests.count == positionCount)
         var states = FloatBuffer(count: layout.count)
@@ -215,7 +227,8 @@ final class RecurrentState {
             until: until)
     }
 
-    /// Restores a snapshot at `place`, which must be one of its resumable positions.
+    /// Restores a request's recurrent state from a snapshot in the prefix cache, at position
+    /// `place`. The snapshot must be able to resume there.
     func take(_ kept: KeptStates, at place: Int) {
         precondition(kept.places.contains(place))
         previous.copy(kept.states, count: layout.count)
@@ -227,9 +240,11 @@ final class RecurrentState {
 /// A snapshot of a request's recurrent state, which later requests with the same prefix can resume
 /// from.
 final class KeptStates {
-    /// The prefix digest of each position.
+    /// For each position of a recurrent state snapshot, the hash of the input up to and including
+    /// it.
     let digests: [Digest]
-    /// The prefix lengths at which a request can resume. The replay log covers this range.
+    /// The prefix lengths at which a request can resume from a recurrent state snapshot, by
+    /// replaying some of the token inputs that are stored with it.
     let places: ClosedRange<Int>
     let states: FloatBuffer
     let notes: FloatBuffer
@@ -250,8 +265,8 @@ final class KeptStates {
         4 * (states.count + notes.count) + MemoryLayout<Digest>.stride * digests.count
     }
 
-    /// Whether the snapshot's sequence starts with the prefix of `place` tokens whose digest is
-    /// `digest`.
+    /// Whether a recurrent state snapshot was taken from a sequence whose first `place` tokens hash
+    /// to `digest`.
     func follows(_ digest: Digest, at place: Int) -> Bool {
         place <= digests.count && digests[place - 1] == digest
     }
@@ -269,7 +284,8 @@ extension ModelShape {
         }
     }
 
-    /// The number of values that a layer records per token in the replay log.
+    /// The number of input values that a recurrent layer logs per token, so that its state can be
+    /// rebuilt after draft tokens are rejected.
     func notedSize(ofLayer layer: Int) -> Int {
         switch mixer(ofLayer: layer) {
         case .attention, .latentAttention: 0

@@ -5,24 +5,25 @@ import Tensors
 /// stage's layers, in Float16 pages. Pages are allocated on demand from the request's reservation.
 public final class RequestKVCache {
     public let layers: LayerRange
-    /// The maximum number of positions.
+    /// The maximum number of token positions that a request's KV cache can hold.
     public let capacity: Int
-    /// The format that the residual stream is rounded to after each layer. Set it before the first
-    /// step.
+    /// The format that a request's residual stream is rounded to after each layer. Set it before
+    /// the first step.
     public var activations = ActivationFormat.f32
     var keyValues: KeyValueCache
-    /// The state of the recurrent layers, or nil if there are none.
+    /// A request's state in the stage's recurrent layers, or nil if there are none.
     let states: RecurrentState?
     private let pool: KeyValuePool?
-    /// The memory reserved in the pool.
+    /// The memory that this request has reserved in the stage's KV cache pool.
     public private(set) var promisedByteCount: Int
-    /// Each page's key in the prefix cache, or nil if the page is private to this request.
+    /// Each KV page's key in the prefix cache, or nil if the page is private to this request.
     private var pageKeys: [Digest?] = []
     private var keptUntil: Instant?
-    /// The keys of the state snapshots that this request created or used.
+    /// The prefix cache keys of the recurrent state snapshots that this request created or used.
     private var stateKeys: [Digest] = []
 
-    /// Creates a cache for `capacity` positions that does not belong to a pool.
+    /// Creates a standalone KV cache for `capacity` positions, with no memory limit or prefix
+    /// cache.
     public convenience init(shape: ModelShape, layers: LayerRange, capacity: Int) {
         self.init(
             shape: shape, layers: layers, capacity: capacity, promisedByteCount: 0, pool: nil)
@@ -42,13 +43,13 @@ public final class RequestKVCache {
         states = layout.count > 0 ? RecurrentState(layout) : nil
     }
 
-    /// Calls `body` with the recurrent state. Traps if there are no recurrent layers.
+    /// Calls `body` with a request's recurrent state. Traps if there are no recurrent layers.
     func withStates(_ body: (RecurrentState) -> Void) {
         guard let states else { preconditionFailure("the cache has no recurrent layers") }
         body(states)
     }
 
-    /// Retains the pages in the prefix cache until `moment` after this request ends.
+    /// Keeps a request's KV pages in the prefix cache after the request ends, until `moment`.
     public func keepPages(until moment: Instant) {
         keptUntil = moment
         for key in stateKeys { pool?.renewStates(key, until: moment) }
@@ -66,8 +67,8 @@ public final class RequestKVCache {
         pool.close(promisedByteCount: promisedByteCount)
     }
 
-    /// The memory needed for `positionCount` positions of `layers`: the pages plus the fixed-size
-    /// state of any recurrent layers.
+    /// The memory that a request's KV cache needs for `positionCount` positions of `layers`,
+    /// including the fixed-size state of any recurrent layers.
     public static func byteCount(shape: ModelShape, layers: LayerRange, positionCount: Int) -> Int {
         let layout = layout(shape, layers)
         return layout.pageCount(ofPositions: positionCount) * layout.pageByteCount
@@ -97,14 +98,14 @@ public final class RequestKVCache {
             })
     }
 
-    /// The number of cached positions.
+    /// The number of token positions in a request's KV cache.
     public var positionCount: Int { keyValues.count }
     public var pageCount: Int { keyValues.pages.count }
     /// The serialized size of one position's keys and values, or one byte if no layer has any.
     public var positionByteCount: Int { max(1, keyValues.layout.positionByteCount) }
 
-    /// Grows the reservation to cover `positionCount` positions in total. Returns false if the pool
-    /// has too little free memory.
+    /// Grows a request's KV cache reservation to cover `positionCount` positions in total. Returns
+    /// false if the stage has too little free memory.
     public func promise(positionCount: Int) -> Bool {
         let wanted =
             keyValues.layout.pageCount(ofPositions: positionCount) * keyValues.layout.pageByteCount
@@ -115,8 +116,8 @@ public final class RequestKVCache {
         return true
     }
 
-    /// Allocates pages for `rowCount` more positions, and copies any shared page that would be
-    /// written to. Traps if this exceeds the capacity or the memory cannot be reserved.
+    /// Allocates KV cache pages for `rowCount` more positions, and copies any shared page that
+    /// would be written to. Traps if this exceeds the capacity or the memory cannot be reserved.
     public func reserve(rowCount: Int) {
         precondition(rowCount >= 0 && positionCount + rowCount <= capacity)
         let isPromised = promise(positionCount: positionCount + rowCount)
@@ -134,7 +135,8 @@ public final class RequestKVCache {
         }
     }
 
-    /// Copies a page on write if other requests hold it.
+    /// Makes a KV cache page private to this request before a write, copying it if other requests
+    /// or the prefix cache still need it.
     private func makeWritable(_ index: Int) {
         guard let key = pageKeys[index], let pool else { return }
         pageKeys[index] = nil
@@ -145,29 +147,30 @@ public final class RequestKVCache {
         pool.countPage(keyValues.layout.pageByteCount)
     }
 
-    /// Whether the cache can be truncated to `newCount` positions. Recurrent layers can only roll
-    /// back to the start of the sequence or to a token of the last short step.
+    /// Whether a request's KV cache can be truncated to `newCount` positions. Recurrent layers can
+    /// only roll back to the start of the sequence, or into the last step if it had few tokens.
     public func canTruncate(to newCount: Int) -> Bool {
         guard (0...positionCount).contains(newCount) else { return false }
         guard let states, newCount < states.positionCount else { return true }
         return states.canTruncate(to: newCount)
     }
 
-    /// Drops every position from `newCount` on. Traps unless `canTruncate` allows it.
+    /// Drops the KV cache's positions from `newCount` on. Traps unless `canTruncate` allows it.
     public func truncate(to newCount: Int) {
         precondition(newCount >= 0 && newCount <= positionCount)
         keyValues.truncate(to: newCount)
         if let states, newCount < states.positionCount { states.truncate(to: newCount) }
     }
 
-    /// Commits `rowCount` positions after every layer has processed them.
+    /// Commits `rowCount` new positions to the KV cache after every layer has processed them.
     func advance(by rowCount: Int) {
         precondition(lateRowCount == 0, "the recurrent state lags the KV cache")
         keyValues.advance(by: rowCount)
         states?.advance(by: rowCount, isNoted: rowCount <= RecurrentState.noteRowCount)
     }
 
-    /// Discards a step that was canceled before all layers had run.
+    /// Discards what a step wrote to the KV cache and the recurrent state, if the step was canceled
+    /// before all layers had run.
     func giveUp() {
         keyValues.truncate(to: positionCount)
         states?.giveUp()
@@ -175,16 +178,16 @@ public final class RequestKVCache {
 
     // MARK: prefix sharing
 
-    /// Whether some layers are recurrent.
+    /// Whether any of the stage's layers keeps a recurrent state instead of keys and values.
     public var hasStates: Bool { states != nil }
 
     /// The number of positions by which the recurrent state lags the KV cache. A lag arises on a
     /// prefix cache hit, because state snapshots exist at only a few positions.
     public var lateRowCount: Int { states.map { positionCount - $0.positionCount } ?? 0 }
 
-    /// Stores a snapshot of the recurrent state for later requests with the same prefix.
+    /// Stores a snapshot of a request's recurrent state for later requests with the same prefix.
     ///
-    /// - Parameter digests: the prefix digest of each position.
+    /// - Parameter digests: for each position, the hash of the input up to and including it.
     public func keepStates(_ digests: some Collection<Digest>, until moment: Instant) {
         guard let pool, let states, lateRowCount == 0, positionCount > 0,
             digests.count == positionCount,
@@ -195,8 +198,8 @@ public final class RequestKVCache {
         stateKeys += copy.digests.suffix(1)
     }
 
-    /// Restores the latest state snapshot among the most recently cached positions, whose prefix
-    /// digests are `digests`.
+    /// After a prefix cache hit, restores the recurrent state from the latest snapshot among the
+    /// reused positions, whose prefix hashes are `digests`.
     private func takeStates(_ digests: ArraySlice<Digest>) {
         guard let pool, let states else { return }
         let first = positionCount - digests.count
@@ -209,15 +212,15 @@ public final class RequestKVCache {
         }
     }
 
-    /// The number of positions per page.
+    /// The number of token positions per KV cache page.
     public var pagePositionCount: Int { keyValues.layout.pagePositionCount }
 
     /// Takes up to one page of keys and values from the prefix cache instead of computing them.
     ///
     /// - Parameters:
-    ///   - digests: the prefix digests of the upcoming tokens.
-    ///   - silentCount: how many of the leading tokens need no output.
-    ///   - rowByteCount: the size of one token's output.
+    ///   - digests: for each upcoming token, the hash of the input up to and including it.
+    ///   - silentCount: how many of the leading tokens need no output activations.
+    ///   - rowByteCount: the size of one token's output activations.
     /// - Returns: the number of tokens reused and the outputs of those that need one, or nil on a
     ///   cache miss.
     public func share(
@@ -246,7 +249,7 @@ public final class RequestKVCache {
         return nil
     }
 
-    /// Replaces this request's page at `index` with a shared page.
+    /// Replaces this request's KV page at `index` with a shared page from the prefix cache.
     private func usePage(_ key: Digest, at index: Int) {
         guard index == pageKeys.count || pageKeys[index] != key, let pool,
             let page = pool.retain(key)
@@ -264,13 +267,13 @@ public final class RequestKVCache {
         keyValues.replace(at: index, with: page)
     }
 
-    /// Adds a page to the prefix cache. If an equivalent page is already cached, this request
-    /// switches to that page.
+    /// Adds one of a request's KV pages to the prefix cache. If an equivalent page is already
+    /// cached, the request switches to that page.
     ///
     /// - Parameters:
-    ///   - digests: the prefix digest of each token in the page. The last page may be partly
-    ///     filled.
-    ///   - output: the outputs to cache, for all of the page's tokens or only the last ones.
+    ///   - digests: for each token in the page, the hash of the input up to and including it. The
+    ///     last page may be partly filled.
+    ///   - output: the output activations to cache, for all of the page's tokens or only the last.
     public func publish(page index: Int, digests: [Digest], output: [UInt8]) {
         guard let pool, pageKeys[index] == nil,
             index * pagePositionCount + digests.count <= positionCount
@@ -300,8 +303,8 @@ public final class RequestKVCache {
         return keyValues.bytes(of: positions)
     }
 
-    /// Appends positions serialized by `bytes(of:)`. Returns false and changes nothing if the bytes
-    /// are not a whole number of positions or do not fit.
+    /// Appends keys and values that another node serialized to a request's KV cache. Returns false
+    /// and changes nothing if the bytes are not a whole number of positions or do not fit.
     public func append(bytes: [UInt8]) -> Bool {
         let rowCount = bytes.count / positionByteCount
         guard rowCount <= capacity - positionCount,
@@ -315,15 +318,15 @@ public final class RequestKVCache {
         return keyValues.append(bytes: bytes)
     }
 
-    /// The number of parts in which the recurrent state is sent after all positions, or 0 if there
-    /// are no recurrent layers.
+    /// The number of chunks in which a migration sends a request's recurrent state, after its KV
+    /// cache. It is 0 if there are no recurrent layers.
     public var statePartCount: Int { states?.partCount ?? 0 }
 
-    /// Serializes one part of the recurrent state after the last position.
+    /// Serializes one chunk of a request's current recurrent state, for migration to another node.
     public func stateBytes(ofPart part: Int) -> [UInt8] { states?.bytes(ofPart: part) ?? [] }
 
-    /// Receives a part serialized by `stateBytes(ofPart:)`. Parts must arrive in order. Returns
-    /// false if the part is invalid.
+    /// Receives one chunk of a request's recurrent state during a migration. Chunks must arrive in
+    /// order. Returns false if the chunk is invalid.
     public func append(stateBytes bytes: [UInt8], ofPart part: Int) -> Bool {
         states?.take(bytes, asPart: part, positionCount: positionCount) ?? false
     }

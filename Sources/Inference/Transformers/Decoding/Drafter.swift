@@ -3,12 +3,13 @@ public import Tensors
 /// A source of draft tokens for speculative decoding. A wrong draft costs time but never changes
 /// the output, because each token depends only on its position's logits and random number.
 public protocol Drafter: AnyObject {
-    /// Proposes up to `count` tokens to follow `ids`. Within one response, `ids` only grows between
-    /// calls.
+    /// Proposes up to `count` draft tokens to follow the sequence `ids`. Within one response, `ids`
+    /// only grows between calls.
     func draft(after ids: [Int], count: Int) -> [Int]
 
-    /// Receives the last layer's hidden states for the sampled positions from `start` on. These
-    /// include rejected draft positions, which the next call replaces.
+    /// Gives a speculative decoding drafter the last layer's hidden states for the sampled
+    /// positions from `start` on. These include rejected draft positions, which the next call
+    /// replaces.
     func read(_ rows: [Float], start: Int)
 }
 
@@ -16,7 +17,8 @@ extension Drafter {
     public func read(_ rows: [Float], start: Int) {}
 }
 
-/// A drafter paired with a clock, so that the draft length can adapt to the time it saves.
+/// A source of draft tokens paired with a clock, so that speculative decoding can adapt its draft
+/// length to the time it saves.
 public struct Drafting {
     public var drafter: any Drafter
     public var microseconds: () -> UInt64
@@ -30,16 +32,16 @@ public struct Drafting {
 /// A drafter that finds an earlier occurrence of the last few tokens and proposes what followed it
 /// (prompt lookup decoding, Saxena 2023).
 public final class PromptLookup: Drafter {
-    /// A 2-gram or 3-gram. The IDs are copied, because slices would keep every version of the
-    /// growing array alive.
+    /// A token 2-gram or 3-gram for prompt lookup decoding. The IDs are copied, because slices
+    /// would keep every version of the growing token array alive.
     private struct Run: Hashable {
         var first: Int
         var second: Int
-        /// -1 in a 2-gram.
+        /// The n-gram's third token ID, or -1 in a 2-gram.
         var third = -1
     }
 
-    /// The index just past each n-gram's most recent occurrence.
+    /// Maps each token n-gram to the index just past its most recent occurrence in the sequence.
     private var places: [Run: Int] = [:]
     private var indexedCount = 0
 
@@ -66,7 +68,7 @@ public final class PromptLookup: Drafter {
         run(of: runCount, endingAt: ids.count, in: ids).flatMap { places[$0] }
     }
 
-    /// Indexes every n-gram that is followed by a token.
+    /// Adds every n-gram that is followed by a token to the index for prompt lookup decoding.
     private func index(_ ids: [Int]) {
         while indexedCount < ids.count {
             for runCount in 2...3 {
@@ -98,6 +100,8 @@ public final class ModelDrafter<Members: ParallelFor>: Drafter {
     /// The tokens in the draft model's KV cache.
     private var ids: [Int] = []
 
+    /// Creates a drafter for speculative decoding that runs a small draft model.
+    ///
     /// - Parameter positionCount: the maximum sequence length. The draft model proposes nothing
     ///   beyond its own context length.
     public init(
@@ -147,29 +151,31 @@ public final class ModelDrafter<Members: ParallelFor>: Drafter {
 /// the machine and the network, while each accepted token saves a whole step. Drafting may waste
 /// only a small fraction of the total time, so it never slows a response noticeably.
 struct DraftBudget: Sendable {
-    /// The fraction of the total time that drafting may waste.
+    /// The fraction of a response's decoding time that speculative decoding may waste.
     private static let loss = 0.03
-    /// The number of steps timed without a draft before drafting starts.
+    /// The number of decode steps that are timed as a baseline before speculative decoding starts.
     private static let plainCount = 2
-    /// The cap on accumulated savings, in single-token steps, since later output may be less
-    /// repetitive.
+    /// The most saved time, in single-token steps, that speculative decoding can carry forward to
+    /// offset rejected drafts. It is capped because later output may be less repetitive.
     private static let savingsCount = 8.0
-    /// The length of the first draft, before any cost has been measured.
+    /// The number of tokens in the first speculative draft, before its cost has been measured.
     private static let firstCount = 4
-    /// The minimum assumed cost of a draft token, in steps. A measured cost of 0 is noise.
+    /// The minimum assumed cost of verifying a draft token, as a fraction of a single-token decode
+    /// step. A measured cost of 0 is noise.
     private static let leastCost = 1.0 / 64
-    /// The factor by which each new draft decays the weight of earlier ones.
+    /// The decay factor of speculative decoding's acceptance statistics, applied at each new draft.
     private static let memory = 0.85
 
     private var plainCount = 0
-    /// The moving average of the time of a step without a draft, in microseconds.
+    /// The moving average of the time of a decode step without draft tokens, in microseconds.
     private var plainTime = 0.0
     private var wholeTime = 0.0
     private var savedTime = 0.0
     /// The moving average of the time that each draft token adds to a step, or nil before the first
     /// draft.
     private var rowTime: Double?
-    /// Exponentially decayed counts of accepted tokens and of drafts that had a rejection.
+    /// Exponentially decayed counts of accepted draft tokens and of drafts that had a rejection,
+    /// which together estimate the acceptance rate.
     private var heldWeight = 1.0
     private var missWeight = 1.0
 
@@ -189,7 +195,8 @@ struct DraftBudget: Sendable {
         return min(count, maximum)
     }
 
-    /// Records the time of a step, how many ids were drafted for it, and how many were accepted.
+    /// Records a decode step's time and how many draft tokens it proposed and accepted, to adapt
+    /// the length of later drafts.
     mutating func note(
         draftCount: Int, acceptedCount: Int, microseconds: UInt64
     ) {

@@ -7,17 +7,17 @@ public import Grammars
 /// result to `accept`. Several prefill steps may be in flight at once, and only the final position
 /// of the last one yields a token. Local and distributed generation share this loop.
 public struct Generation: Sendable {
-    /// The input of one step: the generation's `ids[start ..< start + count]`, followed by any
+    /// The input of one forward pass: a range of the prompt and response tokens, followed by any
     /// draft tokens.
     public struct Rows: Hashable, Sendable {
         public var start: Int
         public var count: Int
-        /// The draft tokens. Always empty if the step yields no token.
+        /// The speculative draft tokens that a step verifies. Empty if the step samples no token.
         public var draft: [Int]
-        /// Whether a token is sampled from the last position's logits, and from those of any draft
-        /// positions.
+        /// Whether a step samples a token from its last position's logits, and from those of any
+        /// draft positions.
         public var yieldsToken: Bool
-        /// Whether every position's logits are needed, to compute the prompt logprobs.
+        /// Whether a step needs the logits of every position, to compute the prompt logprobs.
         public var foretellsPrompt: Bool
 
         public init(
@@ -33,16 +33,16 @@ public struct Generation: Sendable {
 
         /// The number of tokens in the step, including draft tokens.
         public var rowCount: Int { count + draft.count }
-        /// The number of trailing positions whose logits `accept` needs.
+        /// The number of positions at the end of a step whose logits are needed.
         public var yieldingRowCount: Int {
             foretellsPrompt ? rowCount : yieldsToken ? 1 + draft.count : 0
         }
-        /// The first position whose logits are needed.
+        /// The first sequence position in a step whose logits are needed.
         public var firstYieldingPosition: Int { start + rowCount - yieldingRowCount }
     }
 
     public let settings: GenerationSettings
-    /// The prompt and the response so far. These tokens are enough to resume the request.
+    /// The token IDs of the prompt and the response so far, which are enough to resume the request.
     public private(set) var ids: [Int]
     public let promptCount: Int
     public private(set) var finishReason: FinishReason?
@@ -56,12 +56,12 @@ public struct Generation: Sendable {
     /// The initial KV cache capacity, which applies until the sequence outgrows it.
     private let firstCachePositionCount: Int
     private var sampler: Sampler
-    /// The response's progress through its grammar. Restarting this matcher speeds up a later
-    /// response with the same grammar.
+    /// The response's progress through its grammar in constrained decoding. A later response with
+    /// the same grammar is faster if it restarts this matcher, which caches token masks.
     public private(set) var matcher: GrammarMatcher?
-    /// Positions handed out by `nextRows`.
+    /// The number of sequence positions that have been handed out for a forward pass.
     private var issuedCount = 0
-    /// The number of positions whose results have come back.
+    /// The number of sequence positions whose forward pass has completed.
     private var acceptedCount = 0
     private var budget = DraftBudget()
     /// The maximum number of prompt tokens in each upcoming step. Affects speed but never the
@@ -71,10 +71,12 @@ public struct Generation: Sendable {
     public private(set) var draftedCount = 0
     public private(set) var heldDraftCount = 0
 
+    /// Starts generating a response to a prompt. Throws if the prompt or the settings are invalid.
+    ///
     /// - Parameters:
     ///   - contextLength: the maximum combined length of the prompt and the response.
-    ///   - originalContextLength: the length beyond which a sequence uses the long RoPE factors for
-    ///     all of its positions, or 0 if the model has only one set.
+    ///   - originalContextLength: the length beyond which a sequence uses LongRoPE's long factors
+    ///     for all of its positions, or 0 if the model has only one set.
     ///   - firstCachePositionCount: the initial KV cache capacity. Caches grow only if the sequence
     ///     exceeds it.
     public init(
@@ -99,17 +101,18 @@ public struct Generation: Sendable {
 
     /// The tokens generated so far.
     public var answerIDs: ArraySlice<Int> { ids[promptCount...] }
-    /// Whether more than one position is waiting to be issued, as during prefill or after `rewind`.
+    /// Whether more than one token is waiting for a forward pass, as during prefill or while a KV
+    /// cache is rebuilt.
     public var hasPromptRows: Bool { ids.count - issuedCount > 1 }
-    /// The maximum length that the sequence can reach.
+    /// The maximum number of tokens that the prompt and the response can reach together.
     public var positionCountMaximum: Int {
         min(contextLength, promptCount + settings.maximumTokenCount)
     }
 
-    /// The KV cache capacity currently needed: the maximum sequence length, capped at the original
-    /// context length and at the initial capacity while the sequence fits in them. When this value
-    /// grows, the caller must create new caches and call `rewind`, because RoPE may have changed
-    /// for every position.
+    /// The KV cache capacity that a response currently needs: its maximum sequence length, capped
+    /// at the context length before RoPE scaling and at the initial capacity while the sequence
+    /// fits in them. When this value grows, the caller must create new caches and call `rewind`,
+    /// because RoPE may have changed for every position.
     public var cachePositionCount: Int {
         var count = positionCountMaximum
         for limit in [originalContextLength, firstCachePositionCount]
@@ -119,7 +122,8 @@ public struct Generation: Sendable {
         return count
     }
 
-    /// Returns the next positions to run, or nil if all are in flight or generation has finished.
+    /// Returns the token positions for the next forward pass, or nil if all are in flight or
+    /// generation has finished.
     public mutating func nextRows() -> Rows? {
         guard finishReason == nil, issuedCount < ids.count else { return nil }
         let start = issuedCount
@@ -135,7 +139,8 @@ public struct Generation: Sendable {
             foretellsPrompt: foretellsPrompt)
     }
 
-    /// Like `nextRows()`, but appends draft tokens from `drafter` to a single-token step.
+    /// Returns the token positions for the next forward pass, and appends speculative draft tokens
+    /// from `drafter` if it is a single-token decode step.
     public mutating func nextRows(draftedBy drafter: (any Drafter)?) -> Rows? {
         guard var rows = nextRows() else { return nil }
         guard let drafter, rows.count == 1, rows.yieldsToken else { return rows }
@@ -153,12 +158,13 @@ public struct Generation: Sendable {
         return rows
     }
 
-    /// Returns a step's input tokens, including the draft.
+    /// Returns the token IDs that a step feeds to the model, including any draft tokens.
     public func ids(of rows: Rows) -> [Int] {
         Array(ids[rows.start..<rows.start + rows.count]) + rows.draft
     }
 
-    /// Completes a step that needs no logits. Steps must complete in the order they were issued.
+    /// Completes a prefill step that needs no logits. Steps must complete in the order they were
+    /// issued.
     public mutating func accept(_ rows: Rows) {
         precondition(
             rows.yieldingRowCount == 0 && rows.start == acceptedCount, "rows out of order")
@@ -231,7 +237,7 @@ public struct Generation: Sendable {
             draftCount: rows.draft.count, acceptedCount: heldCount, microseconds: microseconds)
     }
 
-    /// Records the prompt logprobs from this step, skipping any that are already recorded.
+    /// Records the prompt logprobs from a prefill step's logits, skipping any already recorded.
     private mutating func notePrompt(_ rows: Rows, _ logits: Span<Float>, width: Int) {
         for row in 0..<rows.count {
             let next = rows.start + row + 1
@@ -246,11 +252,11 @@ public struct Generation: Sendable {
     /// Ends the response because it has reached a stop string.
     public mutating func stop() { finishReason = .stop }
 
-    /// Ends the response early because no memory is available for more positions.
+    /// Ends the response early because no KV cache memory is available for more tokens.
     public mutating func cut() { finishReason = .length }
 
-    /// Restarts from position 0 but keeps the tokens, so that new KV caches are filled and the
-    /// response continues unchanged.
+    /// Restarts a response's forward passes from position 0 but keeps its tokens, so that new KV
+    /// caches are filled and the response continues unchanged.
     public mutating func rewind() {
         issuedCount = 0
         acceptedCount = 0
@@ -259,11 +265,13 @@ public struct Generation: Sendable {
 
 /// A stop condition that is evaluated on a response's streamed text.
 public protocol TextStops: Sendable {
-    /// The text that triggered the stop, if any.
+    /// The text that matched a stop condition and ended the response, if any.
     var found: String? { get }
-    /// Appends text and returns the part that is safe to emit.
+    /// Checks more of a response's text for a stop condition, and returns the part that can be
+    /// streamed because it cannot belong to a match.
     mutating func append(_ text: String) -> String
-    /// Ends the stream and returns any text that was held back.
+    /// Ends a response's text and returns whatever was held back as a possible start of a stop
+    /// match.
     mutating func finish() -> String
 }
 
@@ -272,7 +280,7 @@ public protocol TextStops: Sendable {
 public struct StopStrings: TextStops {
     private let patterns: [[UInt8]]
     private var held: [UInt8] = []
-    /// The stop string that matched, if any.
+    /// The stop string that was found in the response, if any.
     public private(set) var found: String?
     public var isFound: Bool { found != nil }
 
@@ -281,8 +289,8 @@ public struct StopStrings: TextStops {
         patterns = texts.map { Array($0.utf8) }
     }
 
-    /// Appends text and returns the part that is safe to emit. Returns nothing once a stop string
-    /// has matched.
+    /// Scans more of a response's text for stop strings, and returns the part that can be streamed.
+    /// Returns nothing once a stop string has matched.
     public mutating func append(_ text: String) -> String {
         guard !isFound else { return "" }
         guard !patterns.isEmpty else { return text }
@@ -290,10 +298,11 @@ public struct StopStrings: TextStops {
         return scan(isComplete: false)
     }
 
-    /// Ends the stream and returns the held-back text, up to any stop string in it.
+    /// Ends a response and returns the text that was held back as a possible start of a stop
+    /// string, up to any complete stop string in it.
     public mutating func finish() -> String { isFound ? "" : scan(isComplete: true) }
 
-    /// Releases the text before the first full or partial match of a stop string.
+    /// Returns a response's buffered text up to the first full or partial match of a stop string.
     private mutating func scan(isComplete: Bool) -> String {
         var shownCount = 0
         while shownCount < held.count {
@@ -311,7 +320,8 @@ public struct StopStrings: TextStops {
         return release(shownCount, keepRest: true)
     }
 
-    /// How much of a stop string matches at an offset.
+    /// Whether none, the beginning or all of a stop string matches at an offset in a response's
+    /// text.
     private enum Match { case none, beginning, whole }
 
     private func matches(_ pattern: [UInt8], at start: Int) -> Match {

@@ -4,13 +4,14 @@ public import Primitives
 /// A request's generation parameters: everything except the prompt.
 public struct GenerationSettings: Hashable, Sendable {
     public var sampling: SamplingSettings
-    /// The activation format. Like the seed, it affects the output.
+    /// The number format that activations are rounded to after each layer. Like the seed, it
+    /// affects the output.
     public var activations = ActivationFormat.f32
     /// The maximum number of tokens to generate, at least 1.
     public var maximumTokenCount: Int
     /// The tokens that end the response. They are not included in it.
     public var stopIDs: [Int]
-    /// The strings that end the response. It is cut off just before the match.
+    /// The stop strings that end a response. The response is cut off just before the match.
     public var stopStrings: [String]
     /// The prefill chunk size in tokens, at least 1. Affects speed but never the output.
     public var prefillRowCount: Int
@@ -41,10 +42,10 @@ public struct GenerationSettings: Hashable, Sendable {
         self.likelihoodCount = likelihoodCount
     }
 
-    /// The size of the next prefill chunk: a tenth of the `left` remaining tokens plus ten, rounded
-    /// down to whole kernel passes. The last chunk is small, because only the last stage is busy
-    /// while it finishes. Each chunk is only slightly smaller than the one before, so that later
-    /// stages keep up.
+    /// The size of the next prefill chunk: a tenth of the `left` remaining prompt tokens plus ten,
+    /// rounded down to a multiple of the matmul kernels' batch size. The last chunk is small,
+    /// because only the chain's last stage is busy while it finishes. Each chunk is only slightly
+    /// smaller than the one before, so that later stages keep up.
     ///
     /// - Parameter limit: an additional cap, for example for a slow link.
     public func rowCount(left: Int, limit: Int = .max) -> Int {
@@ -83,7 +84,7 @@ public enum FinishReason: String, Hashable, Sendable {
 /// The parameters for sampling the next token from its logits. Every parameter except the
 /// temperature has a default that disables it.
 public struct SamplingSettings: Hashable, Sendable {
-    /// A number added to a token's logit.
+    /// A logit bias: a number added to one token's logit before sampling.
     public struct Bias: Hashable, Sendable {
         public var id: Int
         public var value: Float
@@ -103,12 +104,15 @@ public struct SamplingSettings: Hashable, Sendable {
     public let topP: Float
     /// Drops tokens whose probability is below this fraction of the top token's. 0 disables it.
     public let minP: Float
-    /// Values above 1 penalize tokens that occur in the prompt or the response. Positive logits are
-    /// divided by the penalty and the others are multiplied by it (Keskar et al. 2019, CTRL).
+    /// The repetition penalty, which discourages tokens that occur in the prompt or the response if
+    /// it is above 1. Positive logits are divided by it and the others are multiplied by it (Keskar
+    /// et al. 2019, CTRL).
     public let repetitionPenalty: Float
-    /// Subtracted from a token's logit once for each occurrence in the response.
+    /// The frequency penalty, subtracted from a token's logit once for each time the token occurs
+    /// in the response.
     public let frequencyPenalty: Float
-    /// Subtracted once from the logit of every token that occurs in the response.
+    /// The presence penalty, subtracted once from the logit of every token that occurs in the
+    /// response.
     public let presencePenalty: Float
     /// The logit biases, sorted by token ID, without duplicates.
     public let biases: [Bias]
@@ -126,8 +130,8 @@ public struct SamplingSettings: Hashable, Sendable {
         self.seed = seed
     }
 
-    /// Throws if a value is NaN or out of range. Biases may be in any order, but each token may
-    /// appear only once.
+    /// Creates sampling settings. Throws if a value is NaN or out of range. Logit biases may be in
+    /// any order, but each token may appear only once.
     public init(
         temperature: Float, topK: Int = 0, topP: Float = 1, minP: Float = 0,
         repetitionPenalty: Float = 1, frequencyPenalty: Float = 0, presencePenalty: Float = 0,

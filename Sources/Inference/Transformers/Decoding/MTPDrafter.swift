@@ -10,11 +10,14 @@ public final class MTPDrafter<Members: ParallelFor>: Drafter {
     private let lookup = PromptLookup()
     private var sampler: Sampler
     private var run: MTPRun
-    /// The sequence position that corresponds to the run's position 0.
+    /// The position in the full sequence at which the multi-token prediction layer's KV cache
+    /// starts.
     private var firstPosition = 0
-    /// The model's hidden states for the positions that the run has not consumed yet.
+    /// The main model's hidden states that the multi-token prediction layer has not consumed yet.
     private var rows: [Float] = []
 
+    /// Creates a drafter for speculative decoding that runs a model's multi-token prediction layer.
+    ///
     /// - Parameter sampling: the response's settings, so that drafts use the same random numbers.
     public init(
         _ layer: MTPLayer, sampling: SamplingSettings, promptCount: Int, kernels: Kernels,
@@ -27,7 +30,8 @@ public final class MTPDrafter<Members: ParallelFor>: Drafter {
     }
 
     private var width: Int { run.layer.shape.hiddenSize }
-    /// The sequence position just past the end of the run.
+    /// The first position in the full sequence that the multi-token prediction layer has not
+    /// consumed.
     private var runEnd: Int { firstPosition + run.positionCount }
 
     public func read(_ newRows: [Float], start: Int) {

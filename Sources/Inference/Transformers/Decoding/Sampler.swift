@@ -8,7 +8,8 @@ public import Grammars
 public struct Sampler: Sendable {
     public let settings: SamplingSettings
     var logits: [Float] = []
-    /// Per-token occurrence counts for the penalties. Every element is -1 between draws.
+    /// Scratch space that counts each token's occurrences for the repetition, frequency and
+    /// presence penalties. Every element is -1 except while a token is being sampled.
     var counts: [Int32] = []
     private var weights: [Double] = []
     private var ranking = TokenRanking()
@@ -87,8 +88,8 @@ public struct Sampler: Sendable {
         }
     }
 
-    /// Computes each selected token's weight, e^((logit - highest) / temperature), and returns the
-    /// sum of the weights, accumulated in ID order.
+    /// Computes the sampling weight of each top-k token, e^((logit - highest) / temperature), and
+    /// returns the sum of the weights, accumulated in token ID order.
     private mutating func weigh(best: Int, selectedCount: Int) -> Double {
         let highest = Double(logits[best])
         let temperature = Double(settings.temperature)
@@ -106,8 +107,9 @@ public struct Sampler: Sendable {
         return total
     }
 
-    /// Walks the selected tokens in rank order, first to find the top-p and min-p cutoff, if any,
-    /// and then to find the token at fraction `uniform` of the remaining weight.
+    /// Samples from the top-k tokens by walking them in order of probability: first to find any
+    /// top-p and min-p cutoff, then to find the token at fraction `uniform` of the remaining
+    /// weight.
     private mutating func walk(total: Double, selectedCount: Int, uniform: Double) -> Int {
         guard settings.topP < 1 || settings.minP > 0 else {
             return firstBeyond(uniform * total, of: selectedCount)
@@ -198,14 +200,15 @@ extension Sampler {
 public enum PositionRandom {
     private static let increment: UInt64 = 0x9E37_79B9_7F4A_7C15
 
-    /// Returns the 64 random bits for a seed and position.
+    /// Returns the 64 random bits that sample the token at a sequence position, for a given seed.
     public static func word(seed: UInt64, position: Int) -> UInt64 {
         // Mix the seed first, so that adjacent seeds do not yield shifted copies of one sequence.
         let key = mix(seed &+ increment)
         return mix(key &+ (UInt64(position) &+ 1) &* increment)
     }
 
-    /// A number in [0, 1): the upper 53 bits of the word, times 2^-53.
+    /// Returns the random number in [0, 1) that samples the token at a position: the upper 53 of
+    /// that position's 64 random bits, times 2^-53.
     public static func uniform(seed: UInt64, position: Int) -> Double {
         Double(word(seed: seed, position: position) >> 11) * 0x1p-53
     }
@@ -224,12 +227,12 @@ public struct LogProbabilities: Hashable, Sendable {
     /// A token and its logprob.
     public struct Entry: Hashable, Sendable {
         public var id: Int
-        /// The natural logarithm of the probability, at most 0. Negative infinity if the logit is.
+        /// A token's logprob, which is at most 0. It is negative infinity if the token's logit is.
         public var value: Double
     }
 
     public var chosen: Entry
-    /// The top tokens, most likely first.
+    /// The most likely tokens at a position and their logprobs, in descending order.
     public var best: [Entry]
 
     /// Computes the logprobs of `id` and of the `count` most likely tokens. O(vocabulary x count).
@@ -284,18 +287,19 @@ struct TokenRanking: Sendable {
     private static let digitBitCount = 11
     private static let digitCount = 1 << digitBitCount
     private static let leadingShift = 32 - digitBitCount
-    /// Buckets up to this size use insertion sort.
+    /// The largest bucket that uses insertion sort when tokens are radix-sorted by logit.
     private static let smallBucketCount = 32
 
     private var ids: [Int32] = []
     private var spare: [Int32] = []
-    /// Where each bucket ends in `ids`.
+    /// The end of each bucket in the array of token IDs, which is bucketed by the logits' leading
+    /// bits.
     private var bucketEnds = Array(repeating: 0, count: digitCount)
     private var sortedBucketCount = 0
     private var sortedCount = 0
 
-    /// Starts a new ranking that covers at least the top `wantedCount` tokens. No logit may be NaN.
-    /// O(vocabulary).
+    /// Starts ranking tokens by descending logit, covering at least the top `wantedCount`. No logit
+    /// may be NaN. O(vocabulary).
     mutating func rank(_ logits: [Float], wantedCount: Int = .max) {
         if ids.count != logits.count {
             ids = Array(repeating: 0, count: logits.count)
@@ -324,7 +328,8 @@ struct TokenRanking: Sendable {
         Self.distribute(spare[..<count], into: &ids, ends: &bucketEnds, by: digit)
     }
 
-    /// Returns the token at a zero-based rank. `logits` must be the ones passed to `rank`.
+    /// Returns the token at a zero-based rank by descending logit, sorting only as far as needed.
+    /// `logits` must be the ones that the ranking was started with.
     mutating func id(at rank: Int, _ logits: [Float]) -> Int {
         while rank >= sortedCount {
             let end = bucketEnds[sortedBucketCount]
@@ -335,7 +340,8 @@ struct TokenRanking: Sendable {
         return Int(ids[rank])
     }
 
-    /// Sorts a bucket by the remaining bits of the logits. Its IDs start out in ascending order.
+    /// Sorts a bucket of tokens whose logits share their leading bits by the remaining bits. The
+    /// token IDs start out in ascending order.
     private mutating func sort(_ range: Range<Int>, _ logits: [Float]) {
         if range.count <= Self.smallBucketCount {
             for place in range.dropFirst() {
@@ -358,7 +364,8 @@ struct TokenRanking: Sendable {
         }
     }
 
-    /// Performs a stable counting sort of `source` into `sorted` by one digit.
+    /// Runs one pass of a radix sort of token IDs: a stable counting sort by one digit of their
+    /// keys.
     @inline(__always)
     private static func distribute(
         _ source: some Collection<Int32>, into sorted: inout [Int32], ends: inout [Int],

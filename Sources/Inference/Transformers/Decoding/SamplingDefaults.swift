@@ -12,8 +12,8 @@ public struct SamplingDefaults: Hashable, Sendable {
     public let minP: Float?
     public let repetitionPenalty: Float?
 
-    /// Drops out-of-range values, so that a mistake in a model's files does not make every request
-    /// fail.
+    /// Creates a model's recommended sampling parameters. Drops out-of-range values, so that a
+    /// mistake in the model's files does not make every request fail.
     public init(
         temperature: Float? = nil, topK: Int? = nil, topP: Float? = nil, minP: Float? = nil,
         repetitionPenalty: Float? = nil
@@ -40,7 +40,8 @@ public struct SamplingDefaults: Hashable, Sendable {
         }
     }
 
-    /// Reads the `general.sampling.…` metadata, ignoring values that are not numbers.
+    /// Reads a model's recommended sampling parameters from its `general.sampling.…` metadata,
+    /// ignoring values that are not numbers.
     public init(_ checkpoint: Checkpoint) {
         func number(_ key: String) -> Float? {
             let value = try? checkpoint.metadata.double("general.sampling." + key)
@@ -55,7 +56,8 @@ public struct SamplingDefaults: Hashable, Sendable {
 
     public var isEmpty: Bool { values.isEmpty }
 
-    /// The recommended values, under the names that requests and `generation_config.json` use.
+    /// A model's recommended sampling parameters, under the names that requests and
+    /// `generation_config.json` use.
     public var values: [(name: String, value: Double)] {
         // Convert through the decimal representation, so that 0.95 stays 0.95.
         func digits(_ value: Float?) -> Double? { value.flatMap { Double($0.description) } }

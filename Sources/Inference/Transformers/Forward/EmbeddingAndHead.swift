@@ -6,21 +6,23 @@ public import Tokenizers
 /// into logits. The client runs both itself; other nodes run only layers.
 public struct EmbeddingAndHead: Sendable {
     public let shape: ModelShape
-    /// The encoded tokenizer (`TokenizerModel`).
+    /// The model's tokenizer, serialized as a `TokenizerModel`.
     public let tokenizerBytes: [UInt8]
-    /// hiddenSize
+    /// The weights of the norm before the output head, with hiddenSize elements.
     let finalNorm: NormWeights
-    /// vocabularySize
+    /// The output head's bias, if any, with vocabularySize elements.
     private let headBias: FloatVector?
     /// A weightless norm applied before the first layer, in models that have one.
     private let embeddingNorm: NormWeights?
     private let layerInputs: LayerInputTable?
-    /// (vocabularySize, hiddenSize)
+    /// The token embedding matrix, (vocabularySize, hiddenSize).
     private let embedding: PanelMatrix
-    /// (vocabularySize, hiddenSize). The same matrix as `embedding` if the weights are tied.
+    /// The output head's matrix, (vocabularySize, hiddenSize). It is the token embedding matrix if
+    /// the weights are tied.
     private let head: PanelMatrix
 
-    /// Creates views into piece 0. Throws unless the piece's size and header match `shape`.
+    /// Loads the token embedding and output head as views into a model's first piece. Throws unless
+    /// the piece's size and header match `shape`.
     public init(_ bytes: WeightBytes, shape: ModelShape) throws(ModelError) {
         guard !shape.isEncoder else {
             throw .unsupported("it is an encoder and cannot generate text; use bored embed")
@@ -46,7 +48,7 @@ public struct EmbeddingAndHead: Sendable {
             outputCount: head.outputCount, inputCount: head.inputCount, format: head.format)
     }
 
-    /// Writes the first layer's input for `ids`. Every ID must be in the vocabulary.
+    /// Embeds the tokens `ids` as the first layer's input. Every ID must be in the vocabulary.
     public func embed(_ ids: ArraySlice<Int>, into hidden: inout FloatBuffer, kernels: Kernels) {
         let stride = shape.rowSize
         for (row, id) in ids.enumerated() {
@@ -80,8 +82,8 @@ public struct EmbeddingAndHead: Sendable {
         computeLogits(of: rows, behind: finalNorm, scratch: &scratch, kernels: kernels, pool: pool)
     }
 
-    /// Computes logits with `norm` in place of the final norm. Leaves the normalized hidden states
-    /// in `scratch`.
+    /// Computes logits with `norm` in place of the model's final norm, as multi-token prediction
+    /// does. Leaves the normalized hidden states in `scratch`.
     func computeLogits(
         of rows: Span<Float>, behind norm: NormWeights, scratch: inout HeadScratch,
         kernels: Kernels, pool: some ParallelFor
@@ -122,11 +124,10 @@ public struct HeadScratch: ~Copyable {
     var rows: FloatBuffer
     var normed: FloatBuffer
     var product: ProductScratch
-    /// (rows, vocabularySize), written by `EmbeddingAndHead.computeLogits`.
+    /// The logits that the output head last computed, (tokens, vocabularySize).
     public internal(set) var logits: FloatBuffer
 
-    /// - Parameter rowCountMaximum: the maximum number of positions whose logits are computed at
-    ///   once.
+    /// Allocates the buffers for computing the logits of up to `rowCountMaximum` positions at once.
     public init(shape: ModelShape, rowCountMaximum: Int = 1) {
         self.rowCountMaximum = rowCountMaximum
         rows = FloatBuffer(count: rowCountMaximum * shape.hiddenSize)
@@ -161,8 +162,8 @@ extension Generation {
 // MARK: tokenizer
 
 extension TokenizerModel {
-    /// Reads the tokenizer from piece 0 of a generative model or an encoder. Throws if the piece
-    /// does not match the shape or the tokenizer is malformed.
+    /// Reads the tokenizer from the first piece of a generative model or an encoder. Throws if the
+    /// piece does not match the model's shape or the tokenizer is malformed.
     public init(endsPiece bytes: WeightBytes, shape: ModelShape) throws(ModelError) {
         let section = try PieceView(bytes, index: 0, shape: shape).section(.tokenizer)
         let range = section.offset..<section.offset + section.byteCount

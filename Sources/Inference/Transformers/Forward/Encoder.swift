@@ -9,14 +9,14 @@ public struct Encoder: Sendable {
     private let layers: [LayerWeights]
     private let ends: TextEnds
 
-    /// The weights outside the layers, for either kind of model.
+    /// An embedding model's weights outside its layers, which differ between encoders and decoders.
     private enum TextEnds {
         case encoder(EncoderTables)
         case decoder(EmbeddingAndHead)
     }
 
-    /// Loads the model from piece 0 and one piece per layer. Throws if the model does not produce
-    /// embeddings or a piece does not match the shape.
+    /// Loads an embedding model from its first piece and one piece per layer. Throws if the model
+    /// does not produce embeddings or a piece does not match its shape.
     public init(shape: ModelShape, pieces: [WeightBytes], kernels: Kernels) throws(ModelError) {
         guard shape.pooling != nil else {
             throw .unsupported(
@@ -41,7 +41,8 @@ public struct Encoder: Sendable {
             shape: shape, kernels: kernels, positionCountMaximum: Limits.encodedTokenCount)
     }
 
-    /// Loads the model from a checkpoint by building the same pieces as an import.
+    /// Loads an embedding model straight from a checkpoint, by building the same pieces in memory
+    /// that importing it would store.
     public init(_ builder: PieceBuilder, kernels: Kernels) throws(ModelError) {
         var pieces: [WeightBytes] = []
         for index in 0..<builder.pieceCount {
@@ -50,7 +51,7 @@ public struct Encoder: Sendable {
         try self.init(shape: builder.shape, pieces: pieces, kernels: kernels)
     }
 
-    /// The maximum input length in tokens.
+    /// The maximum length of an embedding model's input, in tokens.
     public var tokenCountMaximum: Int { forward.positionCountMaximum }
 
     /// Returns the embedding of `ids`, with hiddenSize elements. Traps if `ids` is empty, is longer
@@ -67,7 +68,7 @@ public struct Encoder: Sendable {
         return length > 0 ? vector.map { $0 / length } : vector
     }
 
-    /// Applies mean or CLS pooling, followed by any dense layers.
+    /// Runs an encoder on the tokens, then applies mean or CLS pooling and any dense layers.
     private func pooledRow(
         _ ids: [Int], _ tables: EncoderTables, _ pool: some ParallelFor
     ) -> [Float] {
@@ -105,7 +106,8 @@ public struct Encoder: Sendable {
         return output.array(0..<matrix.outputCount)
     }
 
-    /// Returns the normalized hidden state of the last token, which has attended to all the others.
+    /// Runs a decoder on the tokens and returns the last token's normalized hidden state, which has
+    /// attended to all the others (last-token pooling).
     private func lastRow(_ ids: [Int], _ ends: EmbeddingAndHead, _ pool: some ParallelFor)
         -> [Float]
     {
@@ -130,15 +132,16 @@ public struct Encoder: Sendable {
 
 /// An encoder's weights outside its layers. Those that a model lacks are nil or empty.
 private struct EncoderTables: Sendable {
-    /// hiddenSize
+    /// The norm applied to an encoder's input embeddings, with hiddenSize elements.
     private let norm: NormWeights?
     private let segment: FloatVector?
-    /// (vocabularySize, hiddenSize) and (contextLength, hiddenSize)
+    /// An encoder's token embeddings, (vocabularySize, hiddenSize), and its learned position
+    /// embeddings, (contextLength, hiddenSize).
     private let embedding: PanelMatrix
     private let position: PanelMatrix?
-    /// hiddenSize. Applied to the last layer's output.
+    /// The norm applied to the output of an encoder's last layer, with hiddenSize elements.
     let finalNorm: NormWeights?
-    /// The dense layers applied after pooling, in order.
+    /// The dense layers that an embedding model applies after pooling, in order.
     let dense: [PanelMatrix]
 
     init(_ piece: WeightBytes, shape: ModelShape) throws(ModelError) {

@@ -6,20 +6,22 @@ struct ExpertRouting {
     private let experts: ModelShape.Experts
     private var expertCount: Int { experts.count }
     private var usedCount: Int { experts.usedCount }
-    /// (token, choice): the selected experts in ascending order, and their routing weights.
+    /// The experts selected for each token, in ascending order, and their routing weights. Both
+    /// have the shape (tokens, active experts).
     private var chosen: [Int]
     private var chosenShares: [Float]
-    /// The current token's selection score for each expert.
+    /// Each expert's score for the token being routed. The top-scoring experts are selected.
     private var scores: [Float]
-    /// The current token's score for each expert group, and whether the group is selected.
+    /// Each expert group's score for the token being routed, and whether the group is selected.
     private var groupScores: [Float]
     private var isOpen: [Bool]
     private var rowCount = 0
-    /// The same choices grouped by expert: its tokens in ascending order, and their routing
-    /// weights.
+    /// The tokens routed to each expert and their routing weights, ordered by expert and then by
+    /// token.
     private(set) var rows: [Int]
     private(set) var shares: [Float]
-    /// Each expert's start index in `rows` and `shares`, followed by the total count.
+    /// Where each expert's tokens start in the list of routed tokens, which is sorted by expert.
+    /// The last element is the list's length.
     private var starts: [Int]
 
     init(_ experts: ModelShape.Experts, rowCountMaximum: Int) {
@@ -154,7 +156,8 @@ struct ExpertRouting {
 
     // MARK: by expert
 
-    /// Groups all tokens' choices by expert.
+    /// Sorts a step's token-expert pairs by expert, so that each expert can process its tokens as
+    /// one batch.
     private mutating func arrange() {
         for expert in starts.indices { starts[expert] = 0 }
         let choiceCount = rowCount * usedCount
@@ -170,22 +173,23 @@ struct ExpertRouting {
         starts[0] = 0
     }
 
-    /// A run of consecutive experts that are computed together, and the range of their tokens in
-    /// `rows` and `shares`.
+    /// A range of consecutive experts that are computed together, and the range that their tokens
+    /// occupy in the list of routed tokens.
     struct Part {
         let experts: Range<Int>
         let places: Range<Int>
     }
 
-    /// Returns the run of experts from `first` that has at most `count` tokens in total. The run
-    /// always includes `first`, even if that expert alone has more.
+    /// Returns the longest range of experts, starting at `first`, to which at most `count` tokens
+    /// are routed in total. It always includes `first`, even if that expert alone has more.
     func part(from first: Int, rowCount count: Int) -> Part {
         var end = first + 1
         while end < expertCount, starts[end + 1] - starts[first] <= count { end += 1 }
         return Part(experts: first..<end, places: starts[first]..<starts[end])
     }
 
-    /// Returns the range of an expert's tokens, relative to the start of its part.
+    /// Returns the range of one expert's tokens among those of the experts that are computed
+    /// together with it.
     func rows(of expert: Int, in part: Part) -> Range<Int> {
         let first = part.places.lowerBound
         return starts[expert] - first..<starts[expert + 1] - first

@@ -3,8 +3,8 @@ import Tensors
 
 /// Standard attention with a per-head KV cache.
 extension Forward {
-    /// The layout of one token's row in the `wide` buffer: queries, keys, values and the output
-    /// gate.
+    /// The layout of one token's attention projections in the scratch buffer: queries, keys, values
+    /// and the output gate.
     struct WideRow {
         let heads: ModelShape.Heads
         let isGated: Bool
@@ -20,7 +20,8 @@ extension Forward {
         }
     }
 
-    /// inner = attention(RoPE(q), RoPE(k), v), computed from the normalized input.
+    /// Computes a layer's attention, attention(RoPE(q), RoPE(k), v), from its normalized input.
+    /// Leaves the result in `scratch.inner` for the output projection.
     func attend(
         _ weights: AttentionWeights, _ layer: Int, _ batch: Batch,
         _ scratch: inout ForwardScratch, _ pool: some ParallelFor
@@ -42,7 +43,8 @@ extension Forward {
         }
     }
 
-    /// wide = the query, key, value and gate projections of the normalized input.
+    /// Projects a layer's normalized input to attention's queries, keys, values and output gate, in
+    /// `scratch.wide`.
     private func project(
         _ weights: AttentionWeights, _ row: WideRow, _ rowCount: Int, isBorrowing: Bool,
         _ scratch: inout ForwardScratch, _ pool: some ParallelFor
@@ -151,8 +153,9 @@ extension Forward {
         }
     }
 
-    /// Returns the layout of the heads that start at `offset` in rows of `stride` elements. In
-    /// two-term mode they are twice as wide and are stored after `rowCount` plain rows.
+    /// Returns the scratch buffer layout of attention heads that start at `offset` in rows of
+    /// `stride` elements. In two-term mode, which stores each value with its rounding error, the
+    /// heads are twice as wide and follow `rowCount` ordinary rows.
     func place(
         _ offset: Int, in stride: Int, _ firstRow: Int, behind rowCount: Int
     ) -> RowLayout {
@@ -163,7 +166,7 @@ extension Forward {
             .advanced(by: firstRow)
     }
 
-    /// Scales the queries by a position-dependent factor, in models that use one.
+    /// Scales attention queries by a position-dependent factor, in models that use one.
     func grow(
         _ rows: inout FloatBuffer, _ layout: RowLayout, _ part: Batch.Part, width: Int
     ) {
@@ -176,8 +179,8 @@ extension Forward {
         }
     }
 
-    /// Whether a request may exceed the original context length, in which case all of its positions
-    /// use the long RoPE factors.
+    /// Whether a request may exceed the model's context length before RoPE scaling, in which case
+    /// all of its positions use LongRoPE's long factors.
     public func isLong(_ cache: RequestKVCache) -> Bool {
         let original = shape.rotation.originalContextLength
         return original > 0 && cache.capacity > original

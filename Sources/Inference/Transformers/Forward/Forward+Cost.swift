@@ -2,13 +2,14 @@ import Tensors
 
 /// The compute and memory traffic of a layer's weights, for benchmarks.
 public struct LayerCost: Sendable {
-    /// The multiply-adds per token needed to produce its keys and values, or to update the
-    /// recurrent state.
+    /// The multiply-adds that a layer needs per token to produce its keys and values, or to update
+    /// its recurrent state.
     public let mixingWork: Int
-    /// The multiply-adds per token in the rest of the layer.
+    /// A layer's multiply-adds per token after attention or recurrence, mainly in the output
+    /// projection and the feed-forward network.
     public let outputWork: Int
-    /// The number of experts, the number active per token, and the size of one. All are 0 in a
-    /// dense layer.
+    /// A layer's number of experts, the number active per token, and the size of one in bytes. All
+    /// are 0 in a dense layer.
     public let expertCount: Int
     public let usedExpertCount: Int
     public let expertByteCount: Int

@@ -8,8 +8,8 @@ extension Forward {
     private var hiddenRows: DeviceRows { DeviceRows(.hidden, width: shape.hiddenSize) }
     private var normedRows: DeviceRows { DeviceRows(.normed, width: shape.hiddenSize) }
 
-    /// Runs as many blocks as possible on the device, starting at `first`. Returns the index of the
-    /// first block that has not run.
+    /// Runs as many attention and feed-forward blocks as possible on the GPU, starting at block
+    /// `first`. Returns the index of the first block that has not run.
     func runOnDevice(
         _ layers: [LayerWeights], from first: Int, _ hidden: inout FloatBuffer, _ batch: [Segment],
         _ rowCount: Int, _ pool: some ParallelFor
@@ -104,7 +104,8 @@ extension Forward {
         return operations
     }
 
-    /// wide = matrices * norm(hidden) + biases.
+    /// Returns the GPU operations that begin an attention or feed-forward block: the norm, the
+    /// input projections and their biases.
     private func begin(
         _ weights: NormWeights?, _ matrices: [PanelMatrix], _ biases: [FloatVector],
         to wide: DeviceRows
@@ -119,8 +120,8 @@ extension Forward {
         return operations
     }
 
-    /// hidden += matrix * inner + bias, with the model's residual scale and post-norm applied
-    /// before the addition.
+    /// Returns the GPU operations that end an attention or feed-forward block: the output
+    /// projection and its bias, any residual scale and post-norm, and the residual addition.
     private func end(
         _ inner: DeviceRows, _ matrix: PanelMatrix, bias: FloatVector?, _ postNorm: NormWeights?
     ) -> [DeviceOperation] {

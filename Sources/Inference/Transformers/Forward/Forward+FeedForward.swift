@@ -2,7 +2,8 @@ import Tensors
 
 /// The feed-forward block of a layer: either a dense network or a mixture of experts.
 extension Forward {
-    /// branch = the dense or mixture-of-experts feed-forward output for the normalized input.
+    /// Runs a layer's dense or mixture-of-experts feed-forward block on its normalized input.
+    /// Leaves the result in `scratch.branch` for the residual addition.
     func feedForward(
         _ weights: LayerWeights, _ hidden: borrowing FloatBuffer, _ rowCount: Int,
         _ scratch: inout ForwardScratch, _ pool: some ParallelFor
@@ -76,7 +77,8 @@ extension Forward {
         }
     }
 
-    /// branch = down(activation(gate) * up), computed from the normalized input.
+    /// Runs one feed-forward network on the normalized input, and writes down(activation(gate) *
+    /// up) to `scratch.branch`.
     private func feedForward(
         _ weights: FeedForwardWeights, _ rowCount: Int, _ scratch: inout ForwardScratch,
         _ pool: some ParallelFor
@@ -89,7 +91,8 @@ extension Forward {
         projectOut(weights.down, bias: weights.downBias, rowCount, &scratch, pool)
     }
 
-    /// inner = activation(gate) * up, or activation(up) without a gate.
+    /// Applies a feed-forward network's activation function. Writes activation(gate) * up to
+    /// `scratch.inner`, or activation(up) if the network has no gate.
     private func activate(
         _ rowCount: Int, width: Int, isGated: Bool, _ scratch: inout ForwardScratch,
         _ pool: some ParallelFor
@@ -105,8 +108,8 @@ extension Forward {
             into: &scratch.inner, pool: pool)
     }
 
-    /// branch = the weighted sum of each token's expert outputs, accumulated in expert order. The
-    /// input is in `kept`.
+    /// Runs each token's routed experts on the input in `scratch.kept`, and writes their weighted
+    /// sum, accumulated in expert order, to `scratch.branch`.
     private func mix(
         _ experts: [FeedForwardWeights], _ rowCount: Int, _ scratch: inout ForwardScratch,
         _ pool: some ParallelFor
@@ -122,8 +125,8 @@ extension Forward {
         swap(&scratch.branch, &scratch.mixed)
     }
 
-    /// mixed += weight * expert(token) for the experts in `part` and the tokens routed to them. The
-    /// intermediate buffers hold the tokens contiguously, grouped by expert.
+    /// Runs a range of experts on the tokens routed to them, and adds the weighted outputs to
+    /// `scratch.mixed`. The intermediate buffers hold the tokens contiguously, grouped by expert.
     private func add(
         _ experts: [FeedForwardWeights], _ part: ExpertRouting.Part, isOneRow: Bool,
         _ scratch: inout ForwardScratch, _ pool: some ParallelFor
@@ -162,7 +165,8 @@ extension Forward {
             to: scratch.routing.rows, of: &scratch.mixed, pool: pool)
     }
 
-    /// branch = down(inner) for the experts in `part`.
+    /// Applies the down projections of a range of experts to their tokens, from `scratch.inner` to
+    /// `scratch.branch`.
     private func bringDown(
         _ experts: [FeedForwardWeights], _ part: ExpertRouting.Part,
         _ scratch: inout ForwardScratch, _ pool: some ParallelFor
@@ -190,8 +194,8 @@ extension Forward {
 
     // MARK: matmuls
 
-    /// Multiplies the normalized input by each matrix and concatenates the results in `wide`, in
-    /// rows of `stride` elements.
+    /// Multiplies a block's normalized input by each projection matrix, and concatenates each
+    /// token's results in `scratch.wide`, in rows of `stride` elements.
     func multiply(
         _ matrices: [PanelMatrix], _ rowCount: Int, stride: Int, _ scratch: inout ForwardScratch,
         _ pool: some ParallelFor
@@ -206,7 +210,7 @@ extension Forward {
         }
     }
 
-    /// Adds each bias to its slice of the concatenated outputs in `wide`.
+    /// Adds each projection's bias to its slice of a buffer of concatenated projection outputs.
     func addBiases(
         _ biases: [FloatVector], _ rowCount: Int, stride: Int, firstRow: Int = 0,
         to wide: inout FloatBuffer, _ pool: some ParallelFor

@@ -47,16 +47,18 @@ extension Forward {
             plain = shape.attention.headSize - shape.rotatedSize
         }
 
-        /// The size of a cached key, and of a query head in the latent space.
+        /// The size of a cached key in latent attention, and of a query head in the latent space.
         var keySize: Int { rank + rotated }
         var queryWidth: Int { headCount * (plain + rotated) }
         var narrowWidth: Int { queryRank + keySize }
-        /// The width of all latent query heads followed by the key.
+        /// The number of values per token in latent attention's projections: all query heads in the
+        /// latent space, followed by the shared key.
         var wideWidth: Int { (headCount + 1) * keySize }
         var resultWidth: Int { headCount * rank }
     }
 
-    /// wide = each head's query in the latent space, followed by the key, all before RoPE.
+    /// Projects a layer's input for latent attention. Writes each head's query in the latent space,
+    /// followed by the shared key, to `scratch.wide`, all before RoPE.
     private func project(
         _ weights: LatentWeights, _ sizes: LatentSizes, _ rowCount: Int,
         _ scratch: inout ForwardScratch, _ pool: some ParallelFor

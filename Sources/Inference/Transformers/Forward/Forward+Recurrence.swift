@@ -4,7 +4,8 @@ import Tensors
 
 /// Recurrent layers, which keep a fixed-size state instead of a KV cache.
 extension Forward {
-    /// inner = the Gated DeltaNet output, normalized and gated.
+    /// Runs a layer's Gated DeltaNet on its normalized input. Leaves the normalized and gated
+    /// result in `scratch.inner` for the output projection.
     func readStates(
         _ weights: DeltaNetWeights, _ layer: Int, _ batch: Batch,
         _ scratch: inout ForwardScratch, _ pool: some ParallelFor
@@ -42,7 +43,8 @@ extension Forward {
         keepOutputs(batch, width: net.valueSize, &scratch)
     }
 
-    /// inner = the rows of `heads` that need an output.
+    /// Copies a recurrent layer's results to the input of its output projection, skipping tokens
+    /// whose outputs are not needed.
     private func keepOutputs(_ batch: Batch, width: Int, _ scratch: inout ForwardScratch) {
         for part in batch.parts {
             scratch.inner.copyRows(
@@ -53,7 +55,8 @@ extension Forward {
         }
     }
 
-    /// rates = each head's state decay (alpha) and update strength (beta).
+    /// Computes each Gated DeltaNet head's state decay (alpha) and update strength (beta), in
+    /// `scratch.rates`.
     private func makeRates(
         _ weights: DeltaNetWeights, _ net: ModelShape.Recurrence.DeltaNet, _ rowCount: Int,
         _ scratch: inout ForwardScratch, _ pool: some ParallelFor
@@ -77,8 +80,8 @@ extension Forward {
         }
     }
 
-    /// Runs one request's tokens through the causal convolution and then through every head's
-    /// recurrence.
+    /// Runs one request's tokens through a Gated DeltaNet layer's causal convolution, and then
+    /// through every head's recurrence.
     private func read(
         _ weights: DeltaNetWeights, _ net: ModelShape.Recurrence.DeltaNet, _ layer: Int,
         _ rows: RowLayout, _ firstRow: Int, _ rowCount: Int, from before: borrowing FloatBuffer,
@@ -111,7 +114,8 @@ extension Forward {
             outputLayout: RowLayout(stride: net.valueSize).advanced(by: firstRow), pool: pool)
     }
 
-    /// inner = gate * convolution(gate * x), computed from the normalized input (LFM 2).
+    /// Runs LFM 2's gated short convolution on a layer's normalized input, and writes output gate *
+    /// convolution(input gate * x) to `scratch.inner`.
     func convolve(
         _ weights: ConvolutionWeights, _ layer: Int, _ batch: Batch,
         _ scratch: inout ForwardScratch, _ pool: some ParallelFor
@@ -148,7 +152,8 @@ extension Forward {
 
     // MARK: rollback
 
-    /// Records a short step's inputs to a layer in the replay log.
+    /// Logs a recurrent layer's inputs if the step has few tokens, so that the layer's state can be
+    /// rebuilt after draft tokens are rejected.
     private func note(
         _ layer: Int, _ part: Batch.Part, _ rows: RowLayout, _ scratch: borrowing ForwardScratch
     ) {
@@ -169,7 +174,8 @@ extension Forward {
         }
     }
 
-    /// Rebuilds a request's recurrent state from the replay log after draft tokens were rejected.
+    /// Rebuilds a request's recurrent state after draft tokens were rejected, by replaying the
+    /// logged inputs of the accepted ones.
     func restore(
         _ cache: RequestKVCache, _ layers: [LayerWeights], _ scratch: inout ForwardScratch,
         _ pool: some ParallelFor

@@ -17,7 +17,8 @@ public struct Forward: Sendable {
     /// Constant weights for norms that have no learned ones.
     let constants: NormConstants
 
-    /// `positionCountMaximum` is capped at the model's context length.
+    /// Prepares a model's forward pass for sequences of up to `positionCountMaximum` tokens, capped
+    /// at the model's context length.
     public init(shape: ModelShape, kernels: Kernels, positionCountMaximum: Int = .max) {
         self.shape = shape
         self.kernels = kernels
@@ -83,8 +84,8 @@ public struct Forward: Sendable {
         return true
     }
 
-    /// Saves rows that carry extra per-token data to scratch memory, leaving only the residual
-    /// stream in `hidden`.
+    /// Moves the per-token data that accompanies some models' activations (per-layer embeddings,
+    /// shared keys and values) to scratch memory, leaving only the residual stream in `hidden`.
     private func takeApart(
         _ hidden: inout FloatBuffer, _ rowCount: Int, _ scratch: inout ForwardScratch
     ) {
@@ -94,7 +95,8 @@ public struct Forward: Sendable {
             to: RowLayout(stride: shape.hiddenSize), rowCount: rowCount, width: shape.hiddenSize)
     }
 
-    /// Recombines the requested outputs with their extra per-token data.
+    /// Recombines a stage's output activations with the per-token data that later layers need:
+    /// per-layer embeddings, and shared keys and values.
     private func putTogether(
         _ hidden: inout FloatBuffer, _ batch: [Segment], _ rowCount: Int,
         _ scratch: inout ForwardScratch
@@ -192,8 +194,9 @@ public struct Forward: Sendable {
         if weights.scale != 1 { kernels.scale(&hidden, by: weights.scale, count: count) }
     }
 
-    /// inner = the token mixer's output. If `isNarrow`, it holds only the tokens that need an
-    /// output, packed together.
+    /// Runs a layer's attention or its recurrent alternative, and writes the result to
+    /// `scratch.inner`. If `isNarrow`, the result holds only the tokens that need an output, packed
+    /// together.
     private func mix(
         _ weights: LayerWeights, _ layer: Int, _ batch: [Segment], _ rowCount: Int,
         isNarrow: Bool, _ scratch: inout ForwardScratch, _ pool: some ParallelFor
@@ -207,7 +210,8 @@ public struct Forward: Sendable {
         }
     }
 
-    /// branch = weights * inner + bias.
+    /// Applies the output projection of an attention or feed-forward block, and its bias, from
+    /// `scratch.inner` to `scratch.branch`.
     func projectOut(
         _ weights: PanelMatrix, bias: FloatVector? = nil, _ rowCount: Int,
         _ scratch: inout ForwardScratch, _ pool: some ParallelFor
@@ -222,7 +226,8 @@ public struct Forward: Sendable {
         }
     }
 
-    /// Moves the tokens that need an output to the front and returns their count.
+    /// Compacts a batch's hidden states to the tokens whose outputs are needed, and returns their
+    /// count.
     private func keepOutputRows(
         of batch: [Segment], _ hidden: inout FloatBuffer, _ scratch: inout ForwardScratch
     ) -> Int {
@@ -239,7 +244,8 @@ public struct Forward: Sendable {
         return to
     }
 
-    /// hidden += branch, after applying the model's residual scale and post-norm to `branch`.
+    /// Adds a block's output to the residual stream, after applying the model's residual scale and
+    /// post-norm to it.
     private func add(
         _ scratch: inout ForwardScratch, _ postNorm: NormWeights?, _ rowCount: Int,
         to hidden: inout FloatBuffer, _ pool: some ParallelFor
@@ -291,10 +297,12 @@ extension Kernels {
 public struct Segment {
     public var cache: RequestKVCache
     public var rowCount: Int
-    /// The number of trailing tokens that need an output. Earlier tokens only fill the KV cache.
+    /// The number of tokens at the end of a request's step whose output activations are needed.
+    /// Earlier tokens only fill the KV cache.
     public var outputRowCount: Int
 
-    /// If `outputRowCount` is nil, every token gets an output.
+    /// Describes one request's part of a batch. If `outputRowCount` is nil, output activations are
+    /// computed for every token.
     public init(cache: RequestKVCache, rowCount: Int, outputRowCount: Int? = nil) {
         self.cache = cache
         self.rowCount = rowCount
@@ -302,23 +310,25 @@ public struct Segment {
         precondition((0...rowCount).contains(self.outputRowCount))
     }
 
-    /// The number of tokens that need no output.
+    /// The number of leading tokens in a request's step that only fill the KV cache and need no
+    /// output.
     var skippedCount: Int { rowCount - outputRowCount }
 }
 
-/// A batch of segments as one layer processes it.
+/// The tokens of several requests, batched as one layer processes them.
 struct Batch {
     let segments: [Segment]
     let rowCount: Int
-    /// Whether the layer computes outputs only for the tokens that need one.
+    /// Whether this layer skips the outputs of tokens that only fill the KV cache, as a stage's
+    /// last layer can.
     let isNarrow: Bool
 
-    /// One request's slice of the batch, with its offsets into the input and the output.
+    /// One request's slice of a batch, with its token offsets into a layer's input and output.
     struct Part {
         let cache: RequestKVCache
         let rowCount: Int
         let firstRow: Int
-        /// The number of leading tokens that get no output.
+        /// The number of a request's leading tokens for which this layer computes no output.
         let skippedCount: Int
         let firstOutput: Int
 
@@ -327,7 +337,8 @@ struct Batch {
 
     var parts: Parts { Parts(batch: self) }
 
-    /// An iterator over the parts of a batch, which avoids allocating an array in every layer.
+    /// An iterator over each request's slice of a batch, which avoids allocating an array in every
+    /// layer.
     struct Parts: Sequence, IteratorProtocol {
         let batch: Batch
         private var (index, firstRow, firstOutput) = (0, 0, 0)

@@ -5,28 +5,30 @@ import Tensors
 /// requests.
 public struct ForwardScratch: ~Copyable {
     public let rowCountMaximum: Int
-    /// (rows, hiddenSize)
+    /// The normalized input of an attention or feed-forward block, (tokens, hiddenSize).
     var normed: FloatBuffer
     /// The output of a block's input projections: queries, keys and values, or gate and up. In
-    /// two-term mode, a double-width copy follows the queries, keys and values.
+    /// two-term mode, which keeps each value's rounding error, a double-width copy follows the
+    /// queries, keys and values.
     var wide: FloatBuffer
-    /// The input of a block's output projection.
+    /// The input of an attention or feed-forward block's output projection.
     var inner: FloatBuffer
     /// The per-head results of latent attention and recurrent layers. Empty in other models.
     var heads: FloatBuffer
-    /// (rows, rowSize) in models whose rows carry more than the residual stream. Empty in other
-    /// models.
+    /// Each token's activations together with its per-layer embeddings and shared keys and values,
+    /// (tokens, rowSize). Empty in models that pass only the residual stream between layers.
     var rows: FloatBuffer
     /// Gated DeltaNet's decay and update strength, for each token and head.
     var rates: FloatBuffer
     var attention = FloatBuffer(count: 0)
     var product: ProductScratch
-    /// The batched matmuls for experts or attention heads.
+    /// A reusable list of small matmuls, one per expert or attention head, that run as one batch.
     var products: ProductList
-    /// (rows, hiddenSize): what attention or feed-forward adds to the residual stream.
+    /// What an attention or feed-forward block adds to the residual stream, (tokens, hiddenSize).
     var branch: FloatBuffer
-    /// Mixture-of-experts buffers, empty in dense models. `routed` is (rows, expertCount). `kept`
-    /// and `mixed` are (rows, hiddenSize) and are swapped with `normed` and `branch`.
+    /// Mixture-of-experts buffers, empty in dense models: the router logits, (tokens, expertCount),
+    /// then the experts' input and their weighted sum, both (tokens, hiddenSize). The last two are
+    /// swapped with `normed` and `branch`.
     var routed: FloatBuffer
     var kept: FloatBuffer
     var mixed: FloatBuffer
@@ -78,16 +80,17 @@ public struct ForwardScratch: ~Copyable {
     }
 }
 
-/// The per-token width of each scratch buffer, sized for the widest layer.
+/// The per-token width of each scratch buffer in the forward pass, sized for the widest layer.
 private struct Widths {
     var wide = 0
     var inner = 0
     var heads = 0
     var rates = 0
-    /// The largest input size of any matmul that reads `inner` or `heads`.
+    /// The largest input size of any matmul that reads intermediate activations rather than the
+    /// residual stream.
     var inputs = 0
-    /// Padding after the last row of `wide`, because latent attention addresses heads from an
-    /// offset inside them.
+    /// The padding at the end of the query and key scratch buffer. Latent attention needs it
+    /// because it addresses each head from an offset inside that head.
     var slack = 0
 
     init(_ shape: ModelShape) {

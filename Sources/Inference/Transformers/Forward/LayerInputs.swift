@@ -5,11 +5,12 @@ import Tensors
 /// with a projection of the token embedding. They travel between stages with the token's
 /// activations.
 struct LayerInputTable: Sendable {
-    /// (vocabularySize, layerCount * layerInputSize)
+    /// The lookup table of per-layer embeddings, (vocabularySize, layerCount * layerInputSize).
     private let table: PanelMatrix
-    /// (layerCount * layerInputSize, hiddenSize)
+    /// The projection from a token's embedding to its per-layer embeddings, (layerCount *
+    /// layerInputSize, hiddenSize).
     private let projection: PanelMatrix
-    /// layerInputSize
+    /// The norm weights for the projected per-layer embeddings, with layerInputSize elements.
     private let norm: FloatVector
 
     init(_ view: PieceView) {
@@ -18,7 +19,8 @@ struct LayerInputTable: Sendable {
         norm = view.vector(.layerInputNorm)
     }
 
-    /// Writes the per-layer inputs into rows that already hold the token embeddings.
+    /// Computes each token's per-layer embeddings (Gemma 4 E), and writes them after its token
+    /// embedding in `rows`.
     func write(
         _ ids: ArraySlice<Int>, into rows: inout FloatBuffer, shape: ModelShape, kernels: Kernels
     ) {
@@ -53,7 +55,8 @@ struct LayerInputTable: Sendable {
 }
 
 extension Forward {
-    /// hidden += norm(output(gelu(gate(hidden)) * per-layer input)).
+    /// Adds a layer's per-layer embedding to the residual stream (Gemma 4 E): hidden +=
+    /// norm(output(gelu(gate(hidden)) * embedding)).
     func addLayerInput(
         _ weights: LayerInputWeights, _ layer: Int, _ rowCount: Int, to hidden: inout FloatBuffer,
         _ scratch: inout ForwardScratch,
@@ -78,7 +81,8 @@ extension Forward {
 
     // MARK: KV sharing between layers
 
-    /// Copies a layer's shared keys and values into the rows, for use by later stages.
+    /// Copies the keys and values that a layer shares with later layers into each token's
+    /// activations, so that they reach later stages.
     func lend(
         _ row: WideRow, _ modelLayer: Int, _ part: Batch.Part, _ scratch: inout ForwardScratch
     ) {
@@ -92,7 +96,8 @@ extension Forward {
             width: 2 * row.heads.cachedSize)
     }
 
-    /// Reads shared keys and values that an earlier stage stored in the rows.
+    /// Reads the keys and values that a layer reuses from a layer on an earlier stage, which sent
+    /// them along with each token's activations.
     func borrow(
         _ row: WideRow, from lender: Int, _ part: Batch.Part, _ scratch: inout ForwardScratch
     ) {

@@ -10,8 +10,8 @@ public struct LocalModel: Sendable {
     /// The bytes of weights read per decoded token: all layers plus the output head.
     public let readByteCount: Int
 
-    /// Loads the model from piece 0 and one piece per layer. Throws if a piece does not match the
-    /// shape.
+    /// Loads a whole model from its first piece and one piece per layer. Throws if a piece does not
+    /// match the model's shape.
     public init(shape: ModelShape, pieces: [WeightBytes]) throws(ModelError) {
         guard pieces.count == shape.layerCount + 1 else {
             throw .invalidShape("\(shape.layerCount) layers in \(pieces.count) pieces")
@@ -20,7 +20,8 @@ public struct LocalModel: Sendable {
             try EmbeddingAndHead(pieces[0], shape: shape), layerPieces: Array(pieces.dropFirst()))
     }
 
-    /// Loads the layers from their pieces, reusing an existing embedding and output head.
+    /// Loads a model's layers from their pieces, reusing an already loaded embedding and output
+    /// head.
     public init(_ ends: EmbeddingAndHead, layerPieces: [WeightBytes]) throws(ModelError) {
         shape = ends.shape
         self.ends = ends
@@ -35,10 +36,11 @@ public struct LocalModel: Sendable {
         readByteCount = layerPieces.reduce(0) { $0 + $1.byteCount } + ends.headByteCount
     }
 
-    /// Whether most matmuls use weights of 8 bits or fewer.
+    /// Whether the model is quantized, meaning that most matmuls use weights of 8 bits or fewer.
     public var isQuantized: Bool { layers.first.map { $0.output.format != .float16 } ?? false }
 
-    /// Loads the model from a checkpoint by building the same pieces as an import.
+    /// Loads a model straight from a checkpoint, by building the same pieces in memory that
+    /// importing it would store.
     public init(_ builder: PieceBuilder) throws(ModelError) {
         var pieces: [WeightBytes] = []
         for index in 0...builder.shape.layerCount {
@@ -58,7 +60,8 @@ public struct LocalRun: ~Copyable {
     private var scratch: ForwardScratch
     private var endsScratch: HeadScratch
 
-    /// Creates a run for up to `positionCount` positions and `rowCountMaximum` tokens per step.
+    /// Sets up a request on a local model, with a KV cache for `positionCount` positions and
+    /// buffers for `rowCountMaximum` tokens per step.
     public init(
         _ model: LocalModel, kernels: Kernels, positionCount: Int, rowCountMaximum: Int,
         activations: ActivationFormat = .f32
@@ -93,12 +96,13 @@ public struct LocalRun: ~Copyable {
             pool: pool)
     }
 
-    /// Returns the hidden states from the last `append`, (rowCount, rowSize).
+    /// Returns the last layer's hidden states from the most recent forward pass, (rowCount,
+    /// rowSize).
     public func hiddenRows(_ rowCount: Int) -> [Float] {
         hidden.array(0..<rowCount * model.shape.rowSize)
     }
 
-    /// Returns the logits for output `row` of the last `append`.
+    /// Returns the logits for the output token at index `row` of the most recent forward pass.
     public mutating func logits(row: Int, pool: some ParallelFor = SerialFor()) -> [Float] {
         let numbers = span(ofRow: row)
         hidden.withSpan { rows in
@@ -109,8 +113,8 @@ public struct LocalRun: ~Copyable {
         return endsScratch.logits.array(0..<model.shape.vocabularySize)
     }
 
-    /// Drops every position from `newCount` on, or all positions if the recurrent state cannot roll
-    /// back that far. Returns the number of positions left.
+    /// Drops the KV cache's positions from `newCount` on, or all positions if the recurrent state
+    /// cannot roll back that far. Returns the number of positions left.
     @discardableResult public mutating func truncate(to newCount: Int) -> Int {
         if newCount < cache.positionCount {
             cache.truncate(to: cache.canTruncate(to: newCount) ? newCount : 0)

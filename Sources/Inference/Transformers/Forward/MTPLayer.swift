@@ -9,19 +9,22 @@ public import Tensors
 /// The layer only drafts tokens. The model's output is the same without it.
 public struct MTPLayer: Sendable {
     let ends: EmbeddingAndHead
-    /// The shape of a model that consists of this layer alone.
+    /// The hyperparameters of the multi-token prediction layer, described as a one-layer model.
     let shape: ModelShape
     let layer: LayerWeights
-    /// The norms for the next token's embedding and for the hidden state.
+    /// The norms for the multi-token prediction layer's two inputs: the next token's embedding and
+    /// the hidden state.
     let embeddingNorm: NormWeights
     let rowNorm: NormWeights
-    /// (hiddenSize, 2 * hiddenSize). Projects the concatenated embedding and hidden state to the
-    /// layer's input.
+    /// The projection from a concatenated token embedding and hidden state to the multi-token
+    /// prediction layer's input, (hiddenSize, 2 * hiddenSize).
     let input: PanelMatrix
-    /// Replaces the model's final norm before the output head.
+    /// The norm that multi-token prediction applies before the output head, in place of the model's
+    /// final norm.
     let finalNorm: NormWeights
 
-    /// Creates views into the MTP piece. Throws unless the piece's size and header match the shape.
+    /// Loads a multi-token prediction layer as views into its piece. Throws unless the piece's size
+    /// and header match the model's shape.
     public init(_ bytes: WeightBytes, ends: EmbeddingAndHead) throws(ModelError) {
         shape = try ends.shape.mtpShape()
         let view = try PieceView(bytes, index: 2, shape: shape)
@@ -36,7 +39,7 @@ public struct MTPLayer: Sendable {
 
 /// One sequence running on an MTP layer, with its KV cache and scratch buffers.
 struct MTPRun: ~Copyable {
-    /// The maximum number of tokens per step.
+    /// The maximum number of tokens that the multi-token prediction layer processes per step.
     static var rowCountMaximum: Int { 2 * Limits.shortStepRowCount }
 
     let layer: MTPLayer
@@ -44,7 +47,8 @@ struct MTPRun: ~Copyable {
     private let cache: RequestKVCache
     private var rows: FloatBuffer
     private var normed: FloatBuffer
-    /// The concatenated embeddings and hidden states.
+    /// The multi-token prediction layer's input before projection: each token's embedding
+    /// concatenated with a hidden state.
     private var pairs: FloatBuffer
     private var hidden: FloatBuffer
     private var product: ProductScratch
@@ -74,8 +78,9 @@ struct MTPRun: ~Copyable {
 
     func truncate(to count: Int) { if count < positionCount { cache.truncate(to: count) } }
 
-    /// Consumes the model's hidden states for consecutive positions, each with the token that
-    /// followed it. Afterward, `withLogits` provides the logits for the next token.
+    /// Runs the multi-token prediction layer on the main model's hidden states for consecutive
+    /// positions, each with the token that followed it. Afterward, `withLogits` provides the logits
+    /// for the next token.
     mutating func append(_ newRows: [Float], with ids: ArraySlice<Int>, pool: some ParallelFor) {
         hidden.write(newRows)
         forward.kernels.norm(
@@ -84,7 +89,8 @@ struct MTPRun: ~Copyable {
         run(ids, pool)
     }
 
-    /// Consumes one token together with the hidden state that the layer last predicted.
+    /// Runs the multi-token prediction layer on one more draft token, together with the hidden
+    /// state that the layer last predicted.
     mutating func append(id: Int, pool: some ParallelFor) {
         rows.copy(ends.normed, count: layer.shape.hiddenSize)
         run([id], pool)

@@ -3,8 +3,7 @@ import Primitives
 import Tensors
 
 /// A model's RoPE tables. Most models need only one. Additional tables cover sliding-window layers
-/// with their own base, and requests beyond the original context length, which use the long
-/// factors.
+/// with their own base, and long requests, which use LongRoPE's long factors.
 struct Rotations: Sendable {
     private let plain: RotaryTable
     private let local: RotaryTable?
@@ -34,7 +33,8 @@ struct Rotations: Sendable {
         unrotatedLayers = shape.attention.unrotatedLayers
     }
 
-    /// Radians per position of each pair: base^(-2i / rotatedSize), divided by the pair's divisor.
+    /// Returns the RoPE frequency of each dimension pair i, in radians per position: base^(-2i /
+    /// rotatedSize), divided by the pair's scaling divisor.
     private static func frequencies(_ shape: ModelShape, _ divisors: [Float]) -> [Double] {
         let plain = RotaryTable.frequencies(
             headSize: shape.rotatedSize, base: Double(shape.rotation.base))
@@ -42,8 +42,8 @@ struct Rotations: Sendable {
         return plain.indices.map { plain[$0] / Double(divisors[$0]) }
     }
 
-    /// Returns a layer's table, or nil if the layer has no RoPE. `isLong` means that the request
-    /// may exceed the original context length.
+    /// Returns a layer's RoPE table, or nil if the layer has no RoPE. `isLong` means that the
+    /// request may exceed the context length before RoPE scaling.
     func table(layer: Int, isLong: Bool) -> RotaryTable? {
         if !unrotatedLayers.isEmpty, unrotatedLayers[layer] { return nil }
         if let local, windowedLayers[layer] { return local }
@@ -76,7 +76,8 @@ struct AttentionRules: Sendable {
 }
 
 extension ModelShape.Attention.Growth {
-    /// Returns the factor applied to the query at `position`.
+    /// Returns the factor that scales the attention query at `position`. It grows logarithmically
+    /// with the position.
     func factor(at position: Int) -> Float {
         let step = position / period
         guard step > 0 else { return 1 }

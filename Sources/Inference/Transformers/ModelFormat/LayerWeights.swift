@@ -2,28 +2,30 @@ public import Tensors
 
 /// The weights of one layer, as views into its piece. Matrices have one row per output.
 public struct LayerWeights: Sendable {
-    /// hiddenSize. BERT applies it after the residual addition. Nil in models that have only
-    /// post-norms, and in the first layer of some encoders.
+    /// The norm before attention, with hiddenSize elements. BERT applies it after the residual
+    /// addition instead. Nil in models that have only post-norms, and in the first layer of some
+    /// encoders.
     let attentionNorm: NormWeights?
-    /// hiddenSize. Nil in models that have only post-norms, or that run attention and feed-forward
-    /// in parallel.
+    /// The norm before the feed-forward network, with hiddenSize elements. Nil in models that have
+    /// only post-norms, or that run attention and feed-forward in parallel.
     let feedForwardNorm: NormWeights?
-    /// hiddenSize. Applied to each block's output before the residual addition.
+    /// The norms applied to the attention and feed-forward outputs before the residual addition,
+    /// with hiddenSize elements each.
     let postAttentionNorm: NormWeights?
     let postFeedForwardNorm: NormWeights?
     let mixer: MixerWeights
-    /// (hiddenSize, the mixer's output size)
+    /// The output projection of attention or its recurrent alternative, with hiddenSize outputs.
     let output: PanelMatrix
     let outputBias: FloatVector?
-    /// One network per expert, or a single network in a dense layer.
+    /// A layer's feed-forward networks: one per expert, or a single one in a dense layer.
     let feedForwards: [FeedForwardWeights]
     let experts: ExpertWeights?
     /// The factor applied to the layer's entire output.
     let scale: Float
     let layerInput: LayerInputWeights?
 
-    /// Creates views into the piece for `layer`. Throws unless the piece's size and header match
-    /// `shape`.
+    /// Loads a layer's weights as views into its piece. Throws unless the piece's size and header
+    /// match `shape`.
     public init(_ bytes: WeightBytes, layer: Int, shape: ModelShape) throws(ModelError) {
         guard (0..<shape.layerCount).contains(layer) else {
             throw .invalidShape("no layer \(layer) in a model of \(shape.layerCount) layers")
@@ -31,7 +33,8 @@ public struct LayerWeights: Sendable {
         self.init(try PieceView(bytes, index: 1 + layer, shape: shape), layer: layer, shape: shape)
     }
 
-    /// Creates views into any piece that contains a layer's sections.
+    /// Loads a layer's weights as views into a validated piece, which holds either an ordinary
+    /// layer or the multi-token prediction layer.
     init(_ view: PieceView, layer: Int, shape: ModelShape) {
         attentionNorm = view.norm(.attentionNorm, .attentionNormBias)
         feedForwardNorm = view.norm(.feedForwardNorm, .feedForwardNormBias)
@@ -52,11 +55,14 @@ public struct LayerWeights: Sendable {
 
 /// The weights that add a token's per-layer embedding to the residual stream.
 struct LayerInputWeights: Sendable {
-    /// (layerInputSize, hiddenSize)
+    /// The projection from the residual stream to the gate of a per-layer embedding,
+    /// (layerInputSize, hiddenSize).
     let gate: PanelMatrix
-    /// (hiddenSize, layerInputSize)
+    /// The projection from a gated per-layer embedding to the residual stream, (hiddenSize,
+    /// layerInputSize).
     let output: PanelMatrix
-    /// hiddenSize
+    /// The norm applied to a projected per-layer embedding before the residual addition, with
+    /// hiddenSize elements.
     let norm: NormWeights
 
     init(_ view: PieceView) {
@@ -103,7 +109,7 @@ struct AttentionWeights: Sendable {
     /// The query, key, value and gate projections that the layer has, each with hiddenSize inputs.
     /// They may be fused into one matrix, which does not change the bits.
     let input: [PanelMatrix]
-    /// The query, key and value biases, or empty if there are none.
+    /// The biases of the query, key and value projections, or empty if there are none.
     let biases: [FloatVector]
     /// One attention sink logit per query head.
     let sinks: FloatVector?
@@ -120,16 +126,17 @@ struct AttentionWeights: Sendable {
 
 /// The weights of multi-head latent attention, except for the output projection.
 struct LatentWeights: Sendable {
-    /// The norm of the compressed query, or nil if queries are not compressed.
+    /// The norm of latent attention's compressed query, or nil if queries are not compressed.
     let queryNorm: NormWeights?
     /// The norm of the compressed KV latent.
     let keyNorm: NormWeights
-    /// The down-projections: to the compressed query, if any, and to the KV latent with its RoPE
-    /// dimensions.
+    /// Latent attention's down-projections: to the compressed query, if any, and to the KV latent
+    /// with its RoPE dimensions.
     let input: [PanelMatrix]
-    /// (headCount * headSize, queryRank or hiddenSize)
+    /// Latent attention's query projection, (headCount * headSize, queryRank or hiddenSize).
     let query: PanelMatrix
-    /// Per-head projections: (rank, non-RoPE dimensions) for keys and (valueSize, rank) for values.
+    /// Latent attention's per-head projections: queries into the latent space, (rank, non-RoPE
+    /// dimensions), and results out of it, (valueSize, rank).
     let keyUp: [PanelMatrix]
     let valueUp: [PanelMatrix]
 
@@ -146,9 +153,9 @@ struct LatentWeights: Sendable {
 
 /// The weights of a Gated DeltaNet mixer, except for the output projection.
 struct DeltaNetWeights: Sendable {
-    /// The query, key, value and output gate projections.
+    /// Gated DeltaNet's query, key, value and output gate projections.
     let input: [PanelMatrix]
-    /// The projections for each head's state decay and update strength.
+    /// Gated DeltaNet's projections for each head's state decay (alpha) and update strength (beta).
     let rates: [PanelMatrix]
     /// The depthwise convolution kernel, (taps, channels), with the oldest tap first.
     let convolution: FloatVector
@@ -168,7 +175,8 @@ struct DeltaNetWeights: Sendable {
 
 /// The weights of a gated short convolution (LFM 2), except for the output projection.
 struct ConvolutionWeights: Sendable {
-    /// (3 * hiddenSize, hiddenSize): the input gate, the output gate and the convolution's input.
+    /// The input projection of a gated short convolution, (3 * hiddenSize, hiddenSize). It yields
+    /// the input gate, the output gate and the values to convolve.
     let input: PanelMatrix
     let convolution: FloatVector
 }
@@ -181,11 +189,11 @@ struct FeedForwardWeights: Sendable {
     /// has only the up projection.
     let input: [PanelMatrix]
     let inputBiases: [FloatVector]
-    /// (hiddenSize, width)
+    /// A feed-forward network's down projection, (hiddenSize, intermediate size).
     let down: PanelMatrix
     let downBias: FloatVector?
 
-    /// The intermediate size.
+    /// The feed-forward network's intermediate size.
     var width: Int { down.inputCount }
 
     init(_ view: PieceView, expert: Int, isGated: Bool) {
@@ -195,7 +203,8 @@ struct FeedForwardWeights: Sendable {
         downBias = view.optionalVector(.downBias, expert: expert)
     }
 
-    /// Creates the shared expert, which every token uses in addition to its routed experts.
+    /// Loads the weights of the shared expert, which every token uses in addition to its routed
+    /// experts.
     init(shared view: PieceView) {
         input = view.products([.sharedGate, .sharedUp])
         inputBiases = []
@@ -206,12 +215,12 @@ struct FeedForwardWeights: Sendable {
 
 /// The router and the shared expert of a mixture-of-experts layer.
 struct ExpertWeights: Sendable {
-    /// (expertCount, hiddenSize)
+    /// The mixture-of-experts router's matrix, (expertCount, hiddenSize).
     let router: PanelMatrix
     let routerBias: FloatVector?
     let selectionBias: FloatVector?
     let shared: FeedForwardWeights?
-    /// (1, hiddenSize). The sigmoid of its output gates the shared expert.
+    /// The projection whose sigmoid gates the shared expert's output, (1, hiddenSize).
     let sharedRouter: PanelMatrix?
     let ownNorms: OwnNorms?
 
@@ -247,13 +256,13 @@ struct ExpertWeights: Sendable {
 
 // MARK: reading a piece
 
-/// A piece whose size and header have been validated against its shape, so that its sections can be
-/// read without further checks.
+/// A model piece whose size and header have been validated against the model's shape, so that its
+/// tensors can be read without further checks.
 struct PieceView {
     let bytes: WeightBytes
     let layout: PieceLayout
 
-    /// Validates piece `index` of a model.
+    /// Checks the size and header of a model's piece `index` against the model's shape.
     init(_ bytes: WeightBytes, index: Int, shape: ModelShape) throws(ModelError) {
         guard bytes.byteCount >= PieceLayout.headerByteCount else {
             throw .wrongPieceSize(
@@ -274,14 +283,15 @@ struct PieceView {
         return vector
     }
 
-    /// Returns an optional norm, along with its bias if it has one.
+    /// Returns a norm's weights and any bias from a model piece, or nil if the piece lacks that
+    /// norm.
     func norm(_ role: PieceLayout.Role, _ bias: PieceLayout.Role? = nil) -> NormWeights? {
         optionalVector(role).map {
             NormWeights(weight: $0, bias: bias.flatMap { optionalVector($0) })
         }
     }
 
-    /// Returns a vector, or nil if this piece does not have it.
+    /// Returns a weight vector from a model piece, or nil if the piece lacks it.
     func optionalVector(_ role: PieceLayout.Role, expert: Int = 0) -> FloatVector? {
         layout.section(role, expert: expert).map {
             FloatVector(bytes: bytes, byteOffset: $0.offset, count: $0.columnCount)
@@ -292,8 +302,8 @@ struct PieceView {
         matrix([role], expert: expert)
     }
 
-    /// Returns matrices that share an input, fused into one if their layout allows it. Fusing
-    /// requires a common format, and that all but the last matrix end on a panel boundary.
+    /// Returns a piece's projection matrices that share an input, fused into one if possible.
+    /// Fusing requires a common format, and that all but the last matrix fill whole 32-row panels.
     func products(_ roles: [PieceLayout.Role], expert: Int = 0) -> [PanelMatrix] {
         let sections = roles.map { section($0, expert) }
         let isOne = sections.dropLast().allSatisfy {

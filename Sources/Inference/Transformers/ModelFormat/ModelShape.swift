@@ -18,7 +18,7 @@ public struct ModelShape: Hashable, Sendable {
     let parts: UncheckedShape
     let rows: Rows
 
-    /// Throws if the shape is invalid.
+    /// Validates a model's hyperparameters. Throws if they are out of range or incompatible.
     public init(_ parts: UncheckedShape) throws(ModelError) {
         self.parts = parts
         rows = Self.rows(
@@ -53,7 +53,8 @@ public struct ModelShape: Hashable, Sendable {
     var normsSums: Bool { isEncoder && !encoder.normsFirst }
     /// Whether the model applies RoPE to queries and keys.
     var isRotated: Bool { !isEncoder || encoder.isRotated }
-    /// The number of terms used to represent a rounded value (see `UncheckedShape.usesTwoTerms`).
+    /// The number of terms that represent each quantized matmul input and each cached key and
+    /// value: 1, or 2 if the rounding error is stored too (`UncheckedShape.usesTwoTerms`).
     public var termCount: Int { usesTwoTerms ? 2 : 1 }
     /// The number of RoPE dimensions per head. They come first, except in latent attention, where
     /// they come last.
@@ -77,19 +78,19 @@ public struct ModelShape: Hashable, Sendable {
 
 /// An error that makes a model unusable. The caller adds the model's name when reporting it.
 public enum ModelError: Error, Hashable, Sendable {
-    /// A hyperparameter, or a combination of them, is invalid.
+    /// A model hyperparameter, or a combination of them, is invalid.
     case invalidShape(String)
-    /// An encoded shape is truncated, too long or not canonical.
+    /// A model's serialized hyperparameters are truncated, too long or not canonical.
     case malformedShape(WireError)
     /// The model or the requested operation is not supported, with a human-readable reason.
     case unsupported(String)
-    /// The checkpoint cannot be read or converted: the error says where and why.
+    /// The model's checkpoint cannot be read or converted. The nested error says where and why.
     case checkpoint(CheckpointError)
-    /// A piece's size does not match the shape.
+    /// A model piece does not have the size that the model's hyperparameters imply.
     case wrongPieceSize(expected: Int, actual: Int)
-    /// A piece's header does not match the shape.
+    /// A model piece's header does not match the model's hyperparameters.
     case wrongPieceHeader
-    /// The tokenizer in piece 0 cannot be read.
+    /// The tokenizer in the model's first piece cannot be read.
     case tokenizer(TokenizerError)
 }
 
@@ -98,7 +99,8 @@ public enum ModelError: Error, Hashable, Sendable {
 /// The layout of a row, which is the data sent between stages for one token: its residual stream,
 /// plus any extra data that later layers need (see Protocol.md on the forward pass).
 extension ModelShape {
-    /// The values of `rowSize` and `lendingLayers`, computed once per shape.
+    /// The size of one token's activations and the layers that share their keys and values,
+    /// computed once per model.
     struct Rows: Hashable, Sendable {
         let size: Int
         let lendingLayers: [Int]
@@ -128,7 +130,7 @@ extension ModelShape {
     /// The number of values passed between layers for each token.
     public var rowSize: Int { rows.size }
 
-    /// The offset of a layer's per-layer embedding within a row.
+    /// The offset of a layer's per-layer embedding (Gemma 4 E) within one token's activations.
     func layerInputOffset(ofLayer layer: Int) -> Int { hiddenSize + layer * layerInputSize }
 
     /// The layers that share their keys and values with later layers. Among the layers that compute
@@ -136,7 +138,8 @@ extension ModelShape {
     /// layer.
     var lendingLayers: [Int] { rows.lendingLayers }
 
-    /// The offset of a layer's shared keys within a row. Its values follow the keys.
+    /// The offset, within one token's activations, of the keys that a layer shares with later
+    /// layers. The shared values follow the keys.
     func lentOffset(ofLayer layer: Int) -> Int {
         var offset = hiddenSize + layerCount * layerInputSize
         for lender in lendingLayers {
@@ -166,7 +169,8 @@ extension ModelShape {
 
 // MARK: validation
 
-/// Checks that counts are positive and within `Limits`, and that the options are compatible.
+/// Validation of a model's hyperparameters: counts must be positive and within `Limits`, and
+/// options must be compatible.
 extension ModelShape {
     func validate() throws(ModelError) {
         try require(layerCount, in: 1...Limits.layerCount, "layer count")
@@ -373,8 +377,8 @@ extension ModelShape {
             "shared expert")
     }
 
-    /// Cannot overflow: the largest piece has 2^10 experts of 3 x 2^18 x 2^16 x 2 bytes, which is
-    /// below 2^47.
+    /// Checks that none of a model's pieces exceeds the size limit. The sizes cannot overflow: the
+    /// largest piece has 2^10 experts of 3 x 2^18 x 2^16 x 2 bytes, which is below 2^47.
     private func validatePieces() throws(ModelError) {
         for piece in [0] + distinctLayers.map({ 1 + $0 }) {
             let byteCount = PieceLayout.piece(piece, of: self).byteCount
@@ -382,7 +386,8 @@ extension ModelShape {
         }
     }
 
-    /// The first layer of each kind, where layers of one kind have pieces of the same size.
+    /// The first layer of each distinct structure in a model. Layers with the same structure have
+    /// pieces of the same size, so only these need a size check.
     private var distinctLayers: [Int] {
         /// The properties that determine the size of a layer's piece.
         struct Kind: Hashable {

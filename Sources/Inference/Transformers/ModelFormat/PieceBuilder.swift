@@ -3,7 +3,7 @@ import Primitives
 import Tensors
 import Tokenizers
 
-/// Converts a checkpoint into pieces, streaming each piece one panel at a time.
+/// Converts a checkpoint into model pieces, streaming each matrix in panels of 32 rows.
 ///
 /// A quantized matrix keeps its format if there is a matmul kernel for it, or is converted to a
 /// format that represents its values exactly. All other matrices become Float16, rounded to nearest
@@ -12,14 +12,15 @@ public struct PieceBuilder: Sendable {
     public let shape: ModelShape
     private let checkpoint: Checkpoint
     private let sources: TensorSources
-    /// The sources of the MTP layer, if the checkpoint has a complete one.
+    /// Locates the multi-token prediction layer's tensors in the checkpoint, or nil if it has no
+    /// complete one.
     private let mtpSources: TensorSources?
     private let tokenizerBytes: [UInt8]
     private let layouts: [PieceLayout]
 
-    /// Stores `tokenizerBytes` verbatim in piece 0. Throws if the architecture or its variant is
-    /// unsupported, or if a tensor is missing, has the wrong dimensions, has an unsupported type or
-    /// is not recognized.
+    /// Prepares to convert a checkpoint into pieces, with `tokenizerBytes` stored verbatim in the
+    /// first. Throws if the architecture or its variant is unsupported, or if a tensor is missing,
+    /// has the wrong dimensions, has an unsupported type or is not recognized.
     public init(_ checkpoint: Checkpoint, tokenizerBytes: [UInt8]) throws(ModelError) {
         guard tokenizerBytes.count <= Limits.tokenizerByteCount else {
             throw .unsupported(
@@ -40,7 +41,8 @@ public struct PieceBuilder: Sendable {
         self.tokenizerBytes = tokenizerBytes
     }
 
-    /// Creates a builder that stores the checkpoint's own tokenizer in piece 0.
+    /// Prepares to convert a checkpoint into pieces, with the checkpoint's own tokenizer in the
+    /// first.
     public init(_ checkpoint: Checkpoint) throws(ModelError) {
         let tokenizer: TokenizerModel
         do throws(CheckpointError) {
@@ -57,7 +59,8 @@ public struct PieceBuilder: Sendable {
 
     public func layout(of index: Int) -> PieceLayout { layouts[index] }
 
-    /// Builds piece `index` in memory. Throws like the streaming overload below.
+    /// Builds a model's piece `index` from the checkpoint, in memory. Throws if a weight does not
+    /// fit in Float16.
     public func build(_ index: Int) throws(ModelError) -> [UInt8] {
         var piece: [UInt8] = []
         piece.reserveCapacity(layout(of: index).byteCount)
@@ -65,8 +68,8 @@ public struct PieceBuilder: Sendable {
         return piece
     }
 
-    /// Streams the bytes of piece `index` to `take`. Throws an error that names the tensor if a
-    /// value does not fit in Float16.
+    /// Builds a model's piece `index` from the checkpoint and streams its bytes to `take`. Throws
+    /// an error that names the tensor if a weight does not fit in Float16.
     public func build(_ index: Int, _ take: ([UInt8]) -> Void) throws(ModelError) {
         let (sources, piece) =
             index > shape.layerCount ? (mtpSources ?? sources, 1) : (sources, index)
@@ -115,8 +118,8 @@ public struct PieceBuilder: Sendable {
 }
 
 extension PieceLayout {
-    /// Streams a piece's bytes to `take`. The callbacks supply each section's contents in order,
-    /// and matrices in groups of up to 32 rows, encoded in the section's format.
+    /// Serializes a model piece and streams its bytes to `take`. The callbacks supply each tensor's
+    /// contents in order, and matrices in groups of up to 32 rows, already in their stored format.
     func write<Failure: Error>(
         bytes: () -> [UInt8], vector: (Section) throws(Failure) -> [Float],
         rows: (Section, Range<Int>) throws(Failure) -> [UInt8], to take: ([UInt8]) -> Void
@@ -169,8 +172,8 @@ extension TensorSources {
         return layouts
     }
 
-    /// Returns the storage formats of a piece's matrices, and adds the names of all its tensors to
-    /// `used`.
+    /// Validates the checkpoint tensors that make up a piece, adds their names to `used`, and
+    /// returns the storage formats of the piece's matrices.
     func formats(
         of plain: PieceLayout, piece: Int, _ used: inout Set<String>
     ) throws(CheckpointError) -> WeightFormats {
@@ -195,8 +198,8 @@ extension TensorSources {
         return formats
     }
 
-    /// Whether a section is filled with zeros because its tensor is absent. DistilBERT has no token
-    /// type embeddings, and ModernBERT's norms have no bias.
+    /// Whether a piece stores zeros in place of a tensor that the checkpoint may omit. DistilBERT
+    /// has no token type embeddings, and ModernBERT's norms have no bias.
     func isZero(_ source: TensorSource, _ section: PieceLayout.Section) -> Bool {
         let biases: [PieceLayout.Role] = [
             .attentionNormBias, .feedForwardNormBias, .embeddingNormBias, .finalNormBias,
@@ -206,7 +209,8 @@ extension TensorSources {
         return mayBeAbsent && !has(source.name)
     }
 
-    /// Returns the shape to require of a tensor, allowing for the accepted variants.
+    /// Returns the dimensions that a checkpoint tensor must have, allowing for variants such as a
+    /// single-row matrix stored as a vector.
     private func allowed(_ source: TensorSource, _ section: PieceLayout.Section) -> [Int] {
         guard let tensor = checkpoint.tensor(source.name) else { return source.shape }
         switch section.role {
@@ -219,8 +223,8 @@ extension TensorSources {
         }
     }
 
-    /// Requires that every tensor of a layer is used, since dropping one would change the output.
-    /// Tensors past the last layer are exempt, because they only draft tokens.
+    /// Throws if an import would leave out one of a layer's tensors, since that would change the
+    /// output. Tensors past the last layer are exempt, because they only draft tokens.
     private func requireUse(of used: Set<String>) throws(CheckpointError) {
         for tensor in checkpoint.tensors where !used.contains(tensor.name) {
             let name = tensor.name
@@ -245,7 +249,8 @@ extension TensorSources {
 }
 
 extension WeightFormat {
-    /// Creates the weight format that corresponds to a storage type (`ElementType.storage`).
+    /// Maps the element type that an imported tensor is stored in to the matmul kernels' weight
+    /// format.
     init(_ storage: ElementType) {
         switch storage {
         case .q8_0: self = .q8

@@ -19,7 +19,7 @@ public struct PieceLayout: Hashable, Sendable {
     /// matmul's inner dimension.
     public struct Section: Hashable, Sendable {
         public var role: Role
-        /// The expert index, or 0 if the section does not belong to an expert.
+        /// The index of the expert that a tensor in a piece belongs to, or 0 if it belongs to none.
         public var expert: Int
         public var format: Format
         public var rowCount: Int
@@ -28,35 +28,37 @@ public struct PieceLayout: Hashable, Sendable {
         public var byteCount: Int
     }
 
-    /// The encoding of a section's contents.
+    /// The encoding of a section of a model piece: a vector, a matrix or raw bytes.
     public enum Format: Hashable, Sendable {
-        /// A vector of `columnCount` Float32 values.
+        /// A weight vector, stored as `columnCount` Float32 values.
         case vector
-        /// A matrix in panels of 32 rows, with the last panel padded with zeros.
+        /// A weight matrix, stored in panels of 32 rows, with the last panel padded with zeros.
         case panels(WeightFormat)
-        /// Raw bytes.
+        /// Raw bytes in a model piece, used for the serialized tokenizer.
         case bytes
 
-        /// The matrix's weight format, or nil if the section is not a matrix.
+        /// The weight format of a matrix in a model piece, or nil for a vector or raw bytes.
         public var weightFormat: WeightFormat? {
             if case .panels(let format) = self { format } else { nil }
         }
     }
 
     public let kind: Kind
-    /// How each matrix is stored.
+    /// The storage format, Float16 or quantized, of each matrix in the piece.
     public let formats: WeightFormats
     public private(set) var sections: [Section] = []
     public private(set) var byteCount = PieceLayout.headerByteCount
 
     public static let headerByteCount = 64
-    /// The alignment of every section, in bytes.
+    /// The alignment of every tensor in a model piece, in bytes.
     public static let alignment = 64
-    /// The number of matrix rows (outputs) per panel.
+    /// The number of matrix rows (outputs) per panel, the unit in which weights are packed for the
+    /// matmul kernels.
     public static let panelRowCount = 32
 
-    /// Returns the layout of piece `index`. Piece 0 includes a tokenizer of `tokenizerByteCount`
-    /// bytes. The MTP layer is piece 2 of its own shape.
+    /// Returns the byte layout of a model's piece `index`. Piece 0 includes a tokenizer of
+    /// `tokenizerByteCount` bytes. The MTP layer is described as a one-layer model, of which it is
+    /// piece 2.
     public static func piece(
         _ index: Int, of shape: ModelShape, tokenizerByteCount: Int = 0,
         formats: WeightFormats = .float16
@@ -68,8 +70,8 @@ public struct PieceLayout: Hashable, Sendable {
         }
     }
 
-    /// Returns a layer's layout: vectors first, then matrices. Traps if a format cannot represent a
-    /// matrix's row length.
+    /// Returns the byte layout of a layer's piece: vectors first, then matrices. Traps if a
+    /// matrix's row length does not suit its quantization format.
     public static func layer(
         _ index: Int, of shape: ModelShape, formats: WeightFormats = .float16
     ) -> PieceLayout {
@@ -78,8 +80,8 @@ public struct PieceLayout: Hashable, Sendable {
         return layout
     }
 
-    /// Returns the MTP layer's layout: its extra norms and input projection, followed by an
-    /// ordinary layer.
+    /// Returns the byte layout of the multi-token prediction layer's piece: its extra norms and
+    /// input projection, followed by an ordinary layer.
     ///
     /// - Parameter shape: the model's `mtpShape`.
     public static func mtp(
@@ -175,7 +177,8 @@ public struct PieceLayout: Hashable, Sendable {
 // MARK: section roles
 
 extension PieceLayout {
-    /// Identifies the tensor that a section holds. The raw value appears only in messages.
+    /// Identifies a tensor in a model piece by its function, such as the query projection. The raw
+    /// value appears only in messages.
     public enum Role: String, Hashable, Sendable {
         case attentionNorm, attentionNormBias, feedForwardNorm, feedForwardNormBias
         case postAttentionNorm, postFeedForwardNorm
@@ -200,7 +203,7 @@ extension PieceLayout {
 
 /// The storage format of each matrix in a piece. All experts use the same formats.
 public struct WeightFormats: Hashable, Sendable {
-    /// The matrix roles, in the order of their format bytes in the header.
+    /// Every kind of weight matrix, in the order of their format bytes in a piece's header.
     static let roles: [PieceLayout.Role] = [
         .query, .key, .value, .output, .router, .gate, .up, .down, .embedding, .head, .position,
         .attentionGate, .queryDown, .keyUp, .valueUp, .decayInput, .rate, .sharedRouter,
@@ -218,14 +221,15 @@ public struct WeightFormats: Hashable, Sendable {
 
     public init() {}
 
-    /// Uses `format` for every matrix except small ones such as the router, which stay in Float16.
+    /// Assigns `format` to every weight matrix except small ones such as the expert router, which
+    /// stay in Float16.
     public init(all format: WeightFormat) {
         for role in WeightFormats.roles where !WeightFormats.precise.contains(role) {
             self[role] = format
         }
     }
 
-    /// The format of a matrix. Traps if `role` is not a matrix.
+    /// The storage format of one of a piece's weight matrices. Traps if `role` is not a matrix.
     public subscript(role: PieceLayout.Role) -> WeightFormat {
         get { formats[WeightFormats.index(of: role)] }
         set { formats[WeightFormats.index(of: role)] = newValue }
@@ -246,7 +250,8 @@ public struct WeightFormats: Hashable, Sendable {
 extension PieceLayout {
     static let magic = Array("bored-pc".utf8)
     static let formatVersion: UInt16 = 1
-    /// The offset of the matrix formats. Each is one byte, or 0 if the piece lacks that matrix.
+    /// The offset of the matrix formats in a piece's header. Each is one byte, or 0 if the piece
+    /// lacks that matrix.
     static let formatsOffset = 32
 
     public var header: [UInt8] {
@@ -265,8 +270,8 @@ extension PieceLayout {
         return writer.bytes
     }
 
-    /// Reconstructs the layout of piece `index` from its header. Throws if the header does not
-    /// match the shape.
+    /// Reconstructs the byte layout of a model's piece `index` from its header. Throws if the
+    /// header does not match the model's shape.
     public static func piece(_ index: Int, of shape: ModelShape, header: [UInt8])
         throws(ModelError) -> PieceLayout
     {
@@ -292,8 +297,8 @@ extension PieceLayout {
 
 // MARK: layers
 
-/// The order of a layer's sections (see Protocol.md on pieces). Optional sections have fixed
-/// positions and never change the order of the others.
+/// The order of the tensors in a layer's piece (see Protocol.md on pieces). Optional tensors have
+/// fixed positions and never change the order of the others.
 extension PieceLayout {
     mutating func addLayer(_ index: Int, _ shape: ModelShape) {
         addNorms(index, shape)
@@ -380,7 +385,8 @@ extension PieceLayout {
         }
     }
 
-    /// Matrices that share an input are adjacent, so that they can be fused into one matmul.
+    /// Adds a layer's attention or recurrence matrices to its piece's layout. Matrices that share
+    /// an input are adjacent, so that they can be fused into one matmul.
     private mutating func addMixerMatrices(_ layer: Int, _ shape: ModelShape) {
         let (attention, hidden) = (shape.attention, shape.hiddenSize)
         switch shape.mixer(ofLayer: layer) {
@@ -454,7 +460,8 @@ extension PieceLayout {
         addPanels(.sharedDown, rows: hidden, columns: experts.sharedSize)
     }
 
-    /// Adds the sections for per-layer embeddings.
+    /// Adds the tensors that apply a per-layer embedding (Gemma 4 E) to the layout of a layer's
+    /// piece.
     private mutating func addLayerInput(_ shape: ModelShape) {
         guard shape.layerInputSize > 0 else { return }
         addVector(.layerInputNorm, shape.hiddenSize)

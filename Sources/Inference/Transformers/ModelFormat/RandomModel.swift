@@ -3,8 +3,9 @@ import Tensors
 
 /// Generates models of any shape with seeded random weights, for benchmarks and tests.
 public enum RandomModel {
-    /// Generates piece `index`. Matrix weights are uniform in ±sqrt(3 / columns), which keeps
-    /// activations near unit scale. Norm weights are uniform in 0.5 ... 1.5.
+    /// Generates piece `index` of a model with random weights. Matrix weights are uniform in
+    /// ±sqrt(3 / columns), which keeps activations near unit scale. Norm weights are uniform in 0.5
+    /// ... 1.5.
     ///
     /// Quantization is naive, so the matrices match a real model's in size and speed but not in
     /// quality.
@@ -44,13 +45,13 @@ public enum RandomModel {
         return model
     }
 
-    /// A number in -1 ..< 1.
+    /// Draws a uniform random number in -1 ..< 1.
     private static func signed(_ random: inout SeededRandom) -> Float {
         Float(Int64(bitPattern: random.next()) >> 40) * 0x1p-23
     }
 }
 
-/// Encodes quantized blocks that roughly match given values, for `RandomModel`.
+/// Encodes quantized blocks that roughly match given values, for test models with random weights.
 enum RandomBlocks {
     static func bytes(of numbers: [Float], _ format: WeightFormat, _ kernels: Kernels) -> [UInt8] {
         guard format != .float16 else {
@@ -77,7 +78,8 @@ enum RandomBlocks {
         }
     }
 
-    /// Any bit pattern is a valid K-quant block, so only the scale has to be chosen.
+    /// Returns a K-quant or MXFP4 block of arbitrary bits, for a model with random weights. Any bit
+    /// pattern is valid, so only the scale has to be chosen.
     private static func noise(_ numbers: ArraySlice<Float>, _ top: Float, _ format: WeightFormat)
         -> [UInt8]
     {

@@ -1,13 +1,14 @@
 import Primitives
 import Tensors
 
-/// The canonical encoding of a shape, as carried in manifests (see Protocol.md on shapes). Equal
-/// shapes have equal bytes, and non-canonical input is rejected. Absent values are encoded as 0.
+/// The canonical encoding of a model's hyperparameters (its shape), as carried in manifests (see
+/// Protocol.md on shapes). Equal shapes have equal bytes, and non-canonical input is rejected.
+/// Absent values are encoded as 0.
 extension ModelShape {
-    /// Version 2 extends version 1 with the features of models from 2025 on. A shape without those
-    /// features uses version 1, so that older nodes can read it; they ignore version 2 models.
-    /// Newer architectures always use version 2, since no node that is limited to version 1
-    /// supports them.
+    /// The supported versions of the encoding of a model's hyperparameters. Version 2 adds the
+    /// features of models from 2025 on. A model without them uses version 1, so that older nodes
+    /// can read it; they ignore version 2 models. Newer architectures always use version 2, since
+    /// no node that is limited to version 1 supports them.
     fileprivate static let codingVersions: ClosedRange<UInt8> = 1...2
 
     public var codingVersion: UInt8 {
@@ -52,7 +53,7 @@ extension ModelShape {
         return writer.bytes
     }
 
-    /// Decodes a shape, which must occupy all of `bytes`.
+    /// Decodes and validates a model's hyperparameters, which must occupy all of `bytes`.
     public init(decoding bytes: [UInt8]) throws(ModelError) {
         guard bytes.count <= Limits.shapeByteCount else { throw .malformedShape(.overLimit) }
         let fields: ShapeFields
@@ -66,7 +67,7 @@ extension ModelShape {
     }
 }
 
-/// The feature flags in an encoded shape.
+/// The feature flags in a model's encoded hyperparameters, such as tied embeddings or QK norm.
 struct ShapeOptions: OptionSet {
     let rawValue: UInt32
 
@@ -90,10 +91,11 @@ struct ShapeOptions: OptionSet {
     static let denseLayers = ShapeOptions(rawValue: 1 << 17)
     static let lastRow = ShapeOptions(rawValue: 1 << 18)
 
-    /// Every option that this version knows.
+    /// The mask of all model feature flags that this version of the program knows.
     static let known = ShapeOptions(rawValue: (1 << 19) - 1)
 
-    /// Whether the flags are known and mutually compatible. `ModelShape` validates the rest.
+    /// Whether a model's feature flags are all known and mutually compatible. `ModelShape`
+    /// validates the other hyperparameters.
     var areConsistent: Bool {
         isSubset(of: .known) && !isSuperset(of: [.geluTanh, .geluErf])
             && (contains(.encoder) ? !contains(.lastRow) : !contains(.firstRow))
@@ -131,7 +133,7 @@ extension ShapeOptions {
     }
 }
 
-/// Parses the fields of an encoded shape in wire order, with a bound on each. The shape as a whole
+/// Parses a model's encoded hyperparameters in wire order, with a bound on each. Their combination
 /// is validated afterward.
 struct ShapeFields {
     var shape: UncheckedShape
@@ -214,7 +216,8 @@ extension ByteWriter {
         for number in numbers { write(number.bitPattern) }
     }
 
-    /// Writes one bit per layer, starting at the least significant bit of the first byte.
+    /// Writes a Boolean for each model layer as a bitmap, starting at the least significant bit of
+    /// the first byte.
     mutating func write(layers: [Bool]) {
         for first in stride(from: 0, to: layers.count, by: 8) {
             let bits = layers.indices.dropFirst(first).prefix(8).filter { layers[$0] }
@@ -228,7 +231,8 @@ extension ByteReader {
         Float(bitPattern: try readUInt32())
     }
 
-    /// Returns nil for positive zero. Negative zero is not valid in any field.
+    /// Reads an optional Float32 hyperparameter, for which positive zero means nil. Negative zero
+    /// is not valid in any field.
     mutating func readOptionalFloat() throws(WireError) -> Float? {
         let bits = try readUInt32()
         return bits == 0 ? nil : Float(bitPattern: bits)
@@ -261,8 +265,8 @@ extension Int {
 
 // MARK: version 2
 
-/// The feature flags that version 2 adds to an encoded shape (see Protocol.md on shapes). The
-/// features' parameters follow the flags, in flag order.
+/// The feature flags that version 2 adds to a model's encoded hyperparameters (see Protocol.md on
+/// shapes). The features' parameters follow the flags, in flag order.
 struct SecondVersionParts: OptionSet {
     let rawValue: UInt32
 
@@ -294,11 +298,13 @@ struct SecondVersionParts: OptionSet {
     static let residualScale = SecondVersionParts(rawValue: 1 << 25)
     static let layerScale = SecondVersionParts(rawValue: 1 << 26)
     static let logitScale = SecondVersionParts(rawValue: 1 << 27)
-    /// A RoPE divisor is large enough to disable rotation for its pair. This flag has no parameter.
+    /// The model feature flag for a RoPE frequency divisor so large that its dimension pair does
+    /// not rotate. It has no parameter.
     static let stillPairs = SecondVersionParts(rawValue: 1 << 28)
     static let borrowingLayers = SecondVersionParts(rawValue: 1 << 29)
     static let layerInputs = SecondVersionParts(rawValue: 1 << 30)
-    /// The encoder differs from BERT. The parameters are a byte of flags and a size.
+    /// The model feature flag for an encoder whose structure differs from BERT's. Its parameters
+    /// are a byte of flags and the size of the dense layers after pooling.
     static let encoderParts = SecondVersionParts(rawValue: 1 << 31)
 }
 
@@ -358,7 +364,8 @@ extension SecondVersionParts {
 }
 
 extension ByteWriter {
-    /// Writes the flags, followed by each feature's parameters.
+    /// Writes the version 2 part of a model's encoded hyperparameters: the feature flags, followed
+    /// by each feature's parameters.
     mutating func write(_ parts: SecondVersionParts, of shape: ModelShape) {
         write(parts.rawValue)
         if let epsilon = shape.norms.postEpsilon { write(epsilon.bitPattern) }
@@ -409,8 +416,9 @@ extension ByteWriter {
 }
 
 extension ShapeFields {
-    /// Reads the output of `ByteWriter.write(_:of:)`. Redundant values, such as a scale of 1 or
-    /// empty flags for a version 1 architecture, are rejected later as non-canonical.
+    /// Reads the version 2 feature flags of a model's encoded hyperparameters, and each feature's
+    /// parameters. Redundant values, such as a scale of 1 or empty flags for a version 1
+    /// architecture, are rejected later as non-canonical.
     mutating func readParts(_ reader: inout ByteReader) throws(WireError) {
         parts = SecondVersionParts(rawValue: try reader.readUInt32())
         shape.norms.hasOnlyPostNorms = parts.contains(.onlyPostNorms)

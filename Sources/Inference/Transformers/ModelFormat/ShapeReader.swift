@@ -3,9 +3,9 @@ import Primitives
 import Tensors
 
 extension ModelShape {
-    /// Derives the shape from a checkpoint: sizes from its metadata, and biases, norms and experts
-    /// from the tensors present. Throws if the architecture or its variant is unsupported, or if a
-    /// value is missing or invalid.
+    /// Derives a model's hyperparameters from a checkpoint: sizes from its metadata, and biases,
+    /// norms and experts from the tensors present. Throws if the architecture or its variant is
+    /// unsupported, or if a value is missing or invalid.
     public init(_ checkpoint: Checkpoint) throws(ModelError) {
         let reader: ShapeReader
         do throws(CheckpointError) {
@@ -17,11 +17,12 @@ extension ModelShape {
     }
 }
 
-/// Reads a shape from a checkpoint, checking the bounds of each value. The architecture's traits
-/// supply whatever the metadata omits.
+/// Reads a model's hyperparameters from a checkpoint, checking the bounds of each value. Built-in
+/// defaults for the architecture supply whatever the metadata omits.
 struct ShapeReader {
-    /// Models up to this hidden size are imported in two-term mode, because their steps take less
-    /// time than their network messages (docs/decisions/0015).
+    /// The largest hidden size for which a model is imported in two-term mode, which adds precision
+    /// by keeping rounding errors. The extra work is affordable because such models' steps take
+    /// less time than their network messages (docs/decisions/0015).
     static let twoTermHiddenSize = 512
 
     let metadata: MetadataReader
@@ -105,10 +106,10 @@ struct ShapeReader {
 
     func has(_ tensor: String) -> Bool { checkpoint.tensor(tensor) != nil }
 
-    /// Whether layer 0 has a tensor. Optional biases and norms are applied if they are present.
+    /// Whether the checkpoint's first layer has a tensor. This detects optional biases and norms.
     func firstLayerHas(_ tensor: String) -> Bool { has("blk.0." + tensor) }
 
-    /// Throws if the weights need a transform that is not implemented.
+    /// Throws if a checkpoint's weights need a Hadamard transform, which is not implemented.
     private func requirePlainWeights() throws(CheckpointError) {
         if checkpoint.metadata.keys.contains(where: { $0.hasPrefix("prism.hadamard.") }) {
             throw metadata.unsupported("weight transform", "prism.hadamard", ["none"])
@@ -133,7 +134,8 @@ struct ShapeReader {
         }
     }
 
-    /// Returns the row count of the embedding matrix, which must have `hiddenSize` columns.
+    /// Returns the vocabulary size: the row count of the checkpoint's embedding matrix, which must
+    /// have `hiddenSize` columns.
     private func readVocabularySize() throws(CheckpointError) -> Int {
         guard let embedding = checkpoint.tensor("token_embd.weight") else {
             throw .tensor(
@@ -184,7 +186,8 @@ struct ShapeReader {
         shape.norms.postEpsilon = traits.postEpsilon
     }
 
-    /// Reads the ways in which an encoder differs from BERT.
+    /// Detects from a checkpoint how an encoder's structure differs from BERT's: RoPE, the
+    /// placement of its norms, and dense layers after pooling.
     private mutating func readEncoder() throws(CheckpointError) {
         guard shape.isEncoder else { return }
         shape.encoder.isRotated = !traits.learnsPositions
@@ -206,7 +209,8 @@ struct ShapeReader {
         shape.head.scale = Float(traits.dividesLogits ? 1 / scale : scale)
     }
 
-    /// Reads a soft cap for attention scores or logits.
+    /// Reads the soft cap for attention scores or logits from a checkpoint's metadata. Returns nil
+    /// if there is no cap.
     func readSoftCap(_ key: String, absent: Double) throws(CheckpointError) -> Float? {
         let cap = Float(try metadata.number(key, in: 0...1e6, absent: absent))
         return cap > 0 ? cap : nil
@@ -260,8 +264,8 @@ extension ShapeReader {
         try readGrowth()
     }
 
-    /// For latent attention, GGUF's plain key length is the size of a cache entry, so the head size
-    /// comes from the `_mla` keys.
+    /// Reads the multi-head latent attention parameters from GGUF metadata. The head size comes
+    /// from the `_mla` keys, because the ordinary key length is the size of a KV cache entry.
     private mutating func readLatentAttention(_ headCount: Int) throws(CheckpointError) {
         guard metadata.has("attention.key_length_mla") else {
             throw metadata.unsupported(
@@ -320,8 +324,8 @@ extension ShapeReader {
             full.map { has("blk.\($0).attn_k.weight") && !has("blk.\($0).attn_v.weight") } ?? false
     }
 
-    /// Finds the layers without RoPE, from a list in the metadata or else from the architecture's
-    /// traits.
+    /// Finds the layers without RoPE, from a list in the checkpoint's metadata or else from the
+    /// architecture's defaults.
     private mutating func readUnrotatedLayers() throws(CheckpointError) {
         let key = "attention.rope_pattern"
         var rotated: [Bool]?
@@ -341,8 +345,8 @@ extension ShapeReader {
         }
     }
 
-    /// Ministral 3 scales queries up in steps as the position grows. Scaling is omitted if the
-    /// context ends before the first step.
+    /// Reads Ministral 3's query scaling, which increases in steps with the position, from a
+    /// checkpoint. The scaling is omitted if the context ends before the first increase.
     private mutating func readGrowth() throws(CheckpointError) {
         let weight = try metadata.number("attention.temperature_scale", in: -1e3...1e3, absent: 0)
         let usual = try readOriginalContext()
@@ -352,10 +356,11 @@ extension ShapeReader {
         shape.attention.growth = .init(weight: Float(weight), period: period)
     }
 
-    /// The index of the first layer with any kind of attention.
+    /// The index of the model's first layer that uses attention rather than recurrence.
     private var firstAttentionLayer: Int { shape.recurrence?.layers.firstIndex(of: false) ?? 0 }
 
-    /// Finds the recurrent layers, which are either listed or are all but every n-th layer.
+    /// Reads the parameters of a checkpoint's recurrent layers. Its metadata either lists those
+    /// layers or makes all but every n-th layer recurrent.
     mutating func readRecurrence() throws(CheckpointError) {
         if traits.hasShortConvolutions {
             let counts = try metadata.integers("attention.head_count_kv") ?? []
@@ -389,7 +394,8 @@ extension ShapeReader {
         }
     }
 
-    /// Returns nil for the default scale, so that equivalent models have equal shapes.
+    /// Reads the factor for attention scores from a checkpoint. Returns nil for the default, 1 /
+    /// sqrt(headSize), so that equivalent models have equal hyperparameters.
     private func readAttentionScale() throws(CheckpointError) -> Float? {
         if let scale = traits.attentionScale { return Float(scale) }
         let width =
@@ -417,8 +423,9 @@ extension ShapeReader {
         shape.attention.windowedLayers = layers
     }
 
-    /// Finds the sliding-window layers from a list, or from a period with one full-attention layer
-    /// in it. The period comes from the metadata or else from the architecture's traits.
+    /// Finds a checkpoint's sliding-window layers, from a list or from a repeating pattern with one
+    /// full-attention layer per period. The period comes from the metadata or else from the
+    /// architecture's defaults.
     private func readWindowedLayers() throws(CheckpointError) -> [Bool] {
         let key = "attention.sliding_window_pattern"
         var period = traits.windowPeriod
@@ -495,13 +502,15 @@ extension ShapeReader {
             ? own : zip(own, shape.rotation.divisors).map { $0 * $1 }
     }
 
-    /// Reads the context length before RoPE scaling.
+    /// Reads the model's original context length, before RoPE scaling, from a checkpoint's
+    /// metadata.
     func readOriginalContext() throws(CheckpointError) -> Int {
         try metadata.size(
             "rope.scaling.original_context_length", absent: contextLength, most: 1 << 31)
     }
 
-    /// Sets the YaRN divisors and returns the attention factor for queries and keys.
+    /// Reads a checkpoint's YaRN parameters, sets the RoPE frequency divisors, and returns the
+    /// attention factor for queries and keys.
     private mutating func readYarn(base: Double, size: Int) throws(CheckpointError) -> Double {
         let given = try metadata.number("rope.scaling.factor", in: 0...1e6, absent: 1)
         let factor = given == 0 ? 1 : given
@@ -549,7 +558,8 @@ private func yarnDivisors(
     base: Double, dimension: Int, factor: Double, originalContextLength: Double,
     fastRotations: Double, slowRotations: Double, truncates: Bool
 ) -> [Float] {
-    /// Returns the index of the pair that completes `count` rotations within the original context.
+    /// Returns the index of the RoPE dimension pair that completes `count` rotations within the
+    /// model's original context length.
     func pair(turning count: Double) -> Double {
         Double(dimension) * ExactMath.logarithm(originalContextLength / (count * 2 * Double.pi))
             / (2 * ExactMath.logarithm(base))
@@ -590,8 +600,8 @@ extension ShapeReader {
         shape.feedForward.isGated = experts.count > 0 || firstLayerHas("ffn_gate.weight") || isFused
     }
 
-    /// Reads the activation function. `config.json` names it, while GGUF implies it by the
-    /// architecture.
+    /// Reads a checkpoint's feed-forward activation function. `config.json` names it, while GGUF
+    /// implies it by the architecture.
     private func readActivation() throws(CheckpointError) -> Activation {
         if let name = try metadata.string("activation") {
             let known: [String: Activation] = [
@@ -640,7 +650,7 @@ extension ShapeReader {
         return experts
     }
 
-    /// Reads how experts are selected and weighted.
+    /// Reads from a checkpoint how the mixture-of-experts router selects and weights experts.
     private func readRouter(_ experts: inout ModelShape.Experts) throws(CheckpointError) {
         let prefix = "blk.\(experts.denseLayers.firstIndex(of: false) ?? shape.layerCount - 1)."
         experts.hasSelectionBias = has(prefix + "exp_probs_b.bias")
@@ -661,7 +671,8 @@ extension ShapeReader {
         experts.usedGroupCount = max(1, try metadata.integer("expert_group_used_count") ?? 1)
     }
 
-    /// Reads the shared expert, which every token uses in addition to its routed experts.
+    /// Reads from a checkpoint the size and gating of the shared expert, which every token uses in
+    /// addition to its routed experts.
     private func readSharedExpert(_ experts: inout ModelShape.Experts) throws(CheckpointError) {
         let prefix = "blk.\(experts.denseLayers.firstIndex(of: false) ?? shape.layerCount - 1)."
         if traits.expertsHaveNorms {
@@ -703,7 +714,8 @@ struct MetadataReader {
     }
     func bool(_ key: String) throws(CheckpointError) -> Bool? { try metadata.bool(prefix + key) }
 
-    /// Reads a size from 1 to `most`. The limit keeps the product of three sizes far from overflow.
+    /// Reads a model dimension from a checkpoint's metadata, and requires it to be 1 to `most`. The
+    /// limit keeps the product of three dimensions far from overflow.
     func size(_ key: String, absent: Int? = nil, most: Int = 1 << 20) throws(CheckpointError) -> Int
     {
         guard let value = try integer(key) ?? absent else {

@@ -1,20 +1,21 @@
 import Checkpoints
 
-/// The location of a section's data in a checkpoint: a slice of a tensor, identified by its GGUF
-/// name.
+/// The location in a checkpoint of one of a piece's vectors or matrices: a slice of a tensor,
+/// identified by its GGUF name.
 struct TensorSource {
     var name: String
-    /// The shape that the tensor must have.
+    /// The dimensions that the checkpoint tensor must have.
     var shape: [Int]
-    /// The section's first row, with the outer dimensions flattened. For a vector, its first
-    /// element.
+    /// The row of the checkpoint tensor at which a matrix starts, with the outer dimensions
+    /// flattened. For a vector, it is the first element.
     var start = 0
-    /// For interleaved tensors, the number of rows per group and the stride between groups.
+    /// For a matrix that is interleaved with another in one checkpoint tensor, the number of
+    /// consecutive rows per group and the stride between groups.
     var group: (size: Int, stride: Int)?
-    /// The factor applied to a vector's elements.
+    /// The factor that an import multiplies a weight vector's elements by.
     var factor: Float = 1
 
-    /// Maps a range of the section's rows to contiguous ranges of the tensor's rows.
+    /// Maps a range of an imported matrix's rows to contiguous row ranges of its checkpoint tensor.
     func runs(of rows: Range<Int>) -> [Range<Int>] {
         guard let group else { return [start + rows.lowerBound..<start + rows.upperBound] }
         var runs: [Range<Int>] = []
@@ -30,15 +31,17 @@ struct TensorSource {
     }
 }
 
-/// Maps piece sections to checkpoint tensors. Handles fused matrices (QKV, or gate and up) and
-/// experts that are either stacked in one tensor or stored separately.
+/// Finds the checkpoint tensor for each vector and matrix of a model's pieces. Handles fused
+/// matrices (QKV, or gate and up) and experts that are either stacked in one tensor or stored
+/// separately.
 struct TensorSources {
     let checkpoint: Checkpoint
     let shape: ModelShape
     /// The index of the first layer in the checkpoint's tensor names.
     var firstLayer = 0
-    /// Whether MXFP4 weights keep their format. Older nodes do not support MXFP4, so it is limited
-    /// to version 2 shapes, which they ignore.
+    /// Whether an import keeps MXFP4 weights in that format. Older nodes do not support MXFP4, so
+    /// it is limited to models whose hyperparameters use version 2 encoding, which those nodes
+    /// ignore.
     var keepsMXFP4: Bool { shape.codingVersion > 1 }
 
     func source(of section: PieceLayout.Section, piece: Int) -> TensorSource {
@@ -85,7 +88,7 @@ struct TensorSources {
         .upBias: "ffn_up", .downBias: "ffn_down",
     ]
 
-    /// Locates a section within a tensor that concatenates several matrices, such as `attn_qkv`.
+    /// Locates a projection's weights or bias within a fused checkpoint tensor, such as `attn_qkv`.
     private func fusedSource(
         of section: PieceLayout.Section, layer: Int, _ prefix: String, _ isVector: Bool
     ) -> TensorSource? {
@@ -111,7 +114,8 @@ struct TensorSources {
             name: name, shape: isVector ? [count] : [count, section.columnCount], start: start)
     }
 
-    /// In a fused gate and up tensor, the up projection is the second half.
+    /// Locates a feed-forward up projection in the second half of its checkpoint tensor, if that
+    /// tensor fuses the gate and up projections.
     private func adjusted(_ source: TensorSource, of section: PieceLayout.Section) -> TensorSource {
         guard [.up, .upBias].contains(section.role), shape.feedForward.isGated,
             source.shape.count < 3, let tensor = checkpoint.tensor(source.name),
@@ -127,8 +131,8 @@ struct TensorSources {
 // MARK: models from 2025 on
 
 extension TensorSources {
-    /// Locates a section that these models name or arrange differently. Returns nil if the default
-    /// applies.
+    /// Locates a checkpoint tensor that models from 2025 on name or arrange in their own way.
+    /// Returns nil if the usual GGUF name applies.
     private func ownSource(
         of section: PieceLayout.Section, layer: Int, _ prefix: String
     ) -> TensorSource? {
@@ -159,7 +163,8 @@ extension TensorSources {
         }
     }
 
-    /// `attn_q` may interleave each head's query with its output gate.
+    /// Locates gated attention's query or gate projection in a checkpoint whose `attn_q` tensor
+    /// interleaves each head's query with its output gate.
     private func gatedSource(of section: PieceLayout.Section, _ prefix: String) -> TensorSource? {
         let isGate = section.role == .attentionGate
         guard shape.attention.isGated, isGate || section.role == .query,
@@ -224,8 +229,8 @@ extension TensorSources {
         }
     }
 
-    /// Locates the decay (alpha) and update strength (beta) projections. They are separate,
-    /// concatenated with beta first, or interleaved by key head.
+    /// Locates Gated DeltaNet's decay (alpha) and update strength (beta) projections in a
+    /// checkpoint. They are separate, concatenated with beta first, or interleaved by key head.
     private func ratesSource(
         of section: PieceLayout.Section, _ net: ModelShape.Recurrence.DeltaNet, _ prefix: String
     ) -> TensorSource {

@@ -2,7 +2,7 @@ public import Tensors
 
 /// A model's hyperparameters before validation. `ModelShape` is the validated form.
 public struct UncheckedShape: Hashable, Sendable {
-    /// Informational only; it does not affect the forward pass.
+    /// The model's family, which is informational only and does not affect the forward pass.
     public var architecture: Architecture
     public var layerCount: Int
     /// Width of the residual stream.
@@ -29,17 +29,18 @@ public struct UncheckedShape: Hashable, Sendable {
     public var head: ModelShape.OutputHead
     /// The pooling method for embeddings, or nil if the model only generates text.
     public var pooling: ModelShape.Pooling?
-    /// The ways in which an encoder differs from BERT.
+    /// The structural options in which an encoder model differs from BERT, such as RoPE or
+    /// pre-norm.
     public var encoder = ModelShape.EncoderParts()
-    /// Whether two-term mode is on. It stores the inputs of quantized matmuls, and cached keys and
-    /// values, as a rounded value plus its rounding error.
+    /// Whether the model uses two-term mode for extra precision. It stores the inputs of quantized
+    /// matmuls, and cached keys and values, as a rounded value plus its rounding error.
     public var usesTwoTerms = false
 
     /// Whether the model is an encoder, with bidirectional attention and no output head.
     var isEncoder: Bool { pooling == .mean || pooling == .firstRow }
 
-    /// The default arguments do not form a valid shape, so set the omitted values before
-    /// validating.
+    /// Creates unvalidated model hyperparameters. The default arguments are not valid, so set the
+    /// omitted values before validating.
     public init(
         architecture: Architecture, layerCount: Int = 0, hiddenSize: Int = 0,
         vocabularySize: Int = 0, contextLength: Int = 0,
@@ -62,7 +63,7 @@ public struct UncheckedShape: Hashable, Sendable {
     }
 }
 
-/// A model family. The raw value identifies it in an encoded shape.
+/// A model family. The raw value identifies it in a model's encoded hyperparameters.
 public enum Architecture: UInt8, Hashable, Sendable, CaseIterable {
     case llama = 1
     case qwen2 = 2
@@ -89,11 +90,11 @@ public enum Architecture: UInt8, Hashable, Sendable, CaseIterable {
     case modernBERT = 23
     case nomicBERT = 24
 
-    /// The last architecture that may be encoded as version 1. Nodes limited to that version
-    /// support no later ones.
+    /// The last model architecture whose hyperparameters may use version 1 of their wire encoding.
+    /// Nodes limited to that version support no later ones.
     static let lastOfFirstVersion = Architecture.lfm2
 
-    /// The name that GGUF files use (`general.architecture`).
+    /// The architecture's name in GGUF files (`general.architecture`).
     public var name: String {
         switch self {
         case .minimaxM2: "minimax-m2"
@@ -123,9 +124,11 @@ extension ModelShape {
         /// Whether the attention and feed-forward outputs are normalized before the residual
         /// addition (Gemma).
         public var hasPostNorms = false
-        /// Whether the post-norms are the only norms, with none on the block inputs (OLMo 2).
+        /// Whether the model normalizes only the outputs of attention and feed-forward blocks, and
+        /// not their inputs (OLMo 2).
         public var hasOnlyPostNorms = false
-        /// The post-norms' epsilon, or nil if it equals `epsilon` (Muse Glimmer).
+        /// The epsilon of the norms after attention and feed-forward blocks, or nil if it equals
+        /// that of the other norms (Muse Glimmer).
         public var postEpsilon: Float?
         /// Whether token embeddings pass through a weightless norm (Muse Glimmer).
         public var normsEmbedding = false
@@ -136,24 +139,25 @@ extension ModelShape {
     /// The parameters of a model's attention layers.
     public struct Attention: Hashable, Sendable {
         public var headCount: Int
-        /// The number of KV heads, which divides `headCount`.
+        /// The number of KV heads, which divides the number of query heads.
         public var keyValueHeadCount: Int
-        /// The head dimension, which is even. It may differ from `hiddenSize / headCount`.
+        /// The attention head dimension, which is even. It may differ from `hiddenSize /
+        /// headCount`.
         public var headSize: Int
         /// The factor applied to attention scores, or nil for 1 / sqrt(headSize).
         public var scale: Float?
-        /// The soft cap c, which maps a score s to c tanh(s / c) (Gemma 2).
+        /// The soft cap c, which maps an attention score s to c tanh(s / c) (Gemma 2).
         public var softCap: Float?
-        /// The sliding window size, including the current position.
+        /// The size of the sliding attention window in tokens, including the current position.
         public var window: Int?
-        /// Whether each layer uses the sliding window. Empty if there is no window.
+        /// Whether each layer uses sliding-window attention. Empty if the model has no window.
         public var windowedLayers: [Bool] = []
         /// Whether the query, key and value projections have biases.
         public var hasInputBias = false
         public var hasOutputBias = false
         /// Whether each query and key head is normalized before RoPE (QK norm).
         public var normsHeads = false
-        /// Whether queries and keys are instead normalized across all heads (MiniMax M2).
+        /// Whether the QK norm spans all of a token's heads instead of each head (MiniMax M2).
         public var normsRows = false
         /// Whether each value head passes through a weightless norm (Gemma 4).
         public var normsValues = false
@@ -168,9 +172,11 @@ extension ModelShape {
         public var isGated = false
         /// Whether each layer skips RoPE. Empty if none does (SmolLM 3).
         public var unrotatedLayers: [Bool] = []
-        /// The KV heads of sliding-window layers, or nil if they match the other layers' (Gemma 4).
+        /// The number and dimension of KV heads in sliding-window layers, or nil if they match the
+        /// other layers' (Gemma 4).
         public var windowedHeads: KeyValueHeads?
-        /// Position-dependent query scaling (Ministral 3).
+        /// The parameters for scaling attention queries up with their position, if any (Ministral
+        /// 3).
         public var growth: Growth?
         /// The multi-head latent attention parameters, or nil for standard attention (DeepSeek V2).
         public var latent: Latent?
@@ -233,22 +239,22 @@ extension ModelShape {
 
     /// The parameters of rotary position embeddings (RoPE, Su et al. 2021), including RoPE scaling.
     public struct Rotation: Hashable, Sendable {
-        /// Pair i rotates by base^(-2i / size) radians per position.
+        /// The RoPE base: dimension pair i rotates by base^(-2i / size) radians per position.
         public var base: Float
         public var style = RotaryStyle.neighbouringPairs
-        /// The number of leading dimensions rotated in each head, or nil for all.
+        /// The number of leading dimensions that RoPE rotates in each head, or nil for all.
         public var size: Int?
-        /// The divisor for each pair's frequency. Empty without RoPE scaling.
+        /// The divisor for each dimension pair's RoPE frequency. Empty without RoPE scaling.
         public var divisors: [Float] = []
-        /// The divisors for requests longer than `originalContextLength`, with the same count as
-        /// `divisors`. Empty if there is only one set.
+        /// LongRoPE's frequency divisors for requests longer than the original context length, one
+        /// per dimension pair. Empty if the model has only one set.
         public var longDivisors: [Float] = []
-        /// The length beyond which `longDivisors` apply, or 0 if there are none.
+        /// The context length beyond which LongRoPE's long factors apply, or 0 if there are none.
         public var originalContextLength = 0
-        /// The factor applied to the cosines and sines.
+        /// The factor applied to RoPE's cosines and sines, such as YaRN's attention factor.
         public var scale: Float = 1
-        /// The base for sliding-window layers, which then use no divisors. Nil if they match the
-        /// other layers.
+        /// The RoPE base of sliding-window layers, which then use no RoPE scaling. Nil if they
+        /// match the other layers.
         public var localBase: Float?
 
         public init(base: Float) { self.base = base }
@@ -259,10 +265,11 @@ extension ModelShape {
         /// The intermediate size of a dense layer, or of each expert.
         public var size: Int
         public var activation = Activation.silu
-        /// Whether the network is down(activation(gate) * up) rather than down(activation(up)).
+        /// Whether the feed-forward network is gated, down(activation(gate) * up), rather than
+        /// down(activation(up)).
         public var isGated = true
         public var hasBias = false
-        /// The intermediate size of each layer. Empty if all are equal.
+        /// The feed-forward intermediate size of each layer. Empty if all are equal.
         public var sizes: [Int] = []
         public var experts = Experts()
 
@@ -288,17 +295,17 @@ extension ModelShape {
         public var usedCount = 0
         /// Whether the selected experts' routing weights are normalized to sum to 1.
         public var areNormalised = false
-        /// Whether each layer is dense. Empty unless the model mixes dense layers with expert
-        /// layers.
+        /// Whether each layer has a dense feed-forward network instead of experts. Empty unless the
+        /// model has both kinds.
         public var denseLayers: [Bool] = []
-        /// The intermediate size of the dense layers, or 0 if there are none.
+        /// The intermediate size of a mixture-of-experts model's dense layers, or 0 if it has none.
         public var denseSize = 0
         /// Whether routing weights are independent sigmoids of the router logits instead of a
         /// softmax.
         public var areIndependent = false
         /// Whether a learned bias is added to each expert's weight for selection (DeepSeek V3).
         public var hasSelectionBias = false
-        /// The final factor applied to the routing weights.
+        /// The factor applied to the experts' routing weights after any normalization.
         public var scale: Float = 1
         /// The number of expert groups. Each token selects its experts from `usedGroupCount` of
         /// them.
@@ -322,7 +329,7 @@ extension ModelShape {
 
     /// The parameters of the output head, which maps final hidden states to logits.
     public struct OutputHead: Hashable, Sendable {
-        /// Whether the head shares its weights with the token embedding.
+        /// Whether the output head shares its weights with the token embedding.
         public var isTied = false
         public var hasBias = false
         /// The factor applied to the logits.
@@ -336,11 +343,11 @@ extension ModelShape {
     /// The parameters of recurrent layers, which carry context in a fixed-size state (Gated
     /// DeltaNet, Yang et al. 2024) or only in a short convolution (LFM 2).
     public struct Recurrence: Hashable, Sendable {
-        /// The convolution's kernel size, including the current token.
+        /// The kernel size of a recurrent layer's causal convolution, including the current token.
         public var rowCount: Int
-        /// Whether each layer is recurrent.
+        /// Whether each of the model's layers is recurrent rather than an attention layer.
         public var layers: [Bool]
-        /// The Gated DeltaNet parameters, or nil if the layers have only a convolution.
+        /// The Gated DeltaNet parameters, or nil if the recurrent layers have only a convolution.
         public var deltaNet: DeltaNet?
 
         public init(rowCount: Int, layers: [Bool], deltaNet: DeltaNet?) {
@@ -359,9 +366,9 @@ extension ModelShape {
         /// Whether the encoder is pre-norm, with a final norm and no token type embeddings
         /// (ModernBERT).
         public var normsFirst = false
-        /// Whether the embedding norm is omitted (EmbeddingGemma).
+        /// Whether the encoder omits the norm on its input embeddings (EmbeddingGemma).
         public var hasPlainEmbedding = false
-        /// Whether the first layer has no attention norm (ModernBERT).
+        /// Whether the encoder's first layer has no norm before attention (ModernBERT).
         public var skipsFirstNorm = false
         /// The intermediate size of the two dense layers after pooling, or 0 if there are none
         /// (EmbeddingGemma).
@@ -372,11 +379,12 @@ extension ModelShape {
 
     /// The method that reduces a sequence's hidden states to one embedding.
     public enum Pooling: Hashable, Sendable {
-        /// The mean of an encoder's hidden states over all positions.
+        /// Mean pooling: the mean of an encoder's hidden states over all positions.
         case mean
         /// An encoder's hidden state at the first position (CLS pooling).
         case firstRow
-        /// A causal model's hidden state at the last position, after the final norm.
+        /// Last-token pooling: a causal model's hidden state at the last position, after the final
+        /// norm.
         case lastRow
     }
 }
@@ -386,11 +394,11 @@ extension ModelShape.Attention {
     /// cache holds a latent vector of size `rank`, from which every head's keys and values derive,
     /// plus the RoPE dimensions that all heads share.
     public struct Latent: Hashable, Sendable {
-        /// The size of the compressed query, or 0 if queries are projected directly from the hidden
-        /// state.
+        /// The size of latent attention's compressed query, or 0 if queries are projected directly
+        /// from the hidden state.
         public var queryRank: Int
         public var rank: Int
-        /// The value head dimension.
+        /// The dimension of each value head in latent attention.
         public var valueSize: Int
 
         public init(queryRank: Int, rank: Int, valueSize: Int) {
@@ -418,12 +426,12 @@ extension ModelShape.Recurrence {
     /// `headSize` state matrix, which each token updates at its key and reads with its query.
     public struct DeltaNet: Hashable, Sendable {
         public var keyHeadCount: Int
-        /// A multiple of `keyHeadCount`.
+        /// The number of Gated DeltaNet value heads, a multiple of the number of key heads.
         public var valueHeadCount: Int
-        /// A multiple of 16.
+        /// The dimension of a Gated DeltaNet head, a multiple of 16.
         public var headSize: Int
-        /// Whether value head i uses key head i modulo `keyHeadCount`. Otherwise, consecutive value
-        /// heads share a key head.
+        /// Whether Gated DeltaNet's value head i uses key head i modulo `keyHeadCount`. Otherwise,
+        /// consecutive value heads share a key head.
         public var takesKeysInTurn: Bool
 
         public init(
@@ -438,7 +446,7 @@ extension ModelShape.Recurrence {
         /// The total size of one token's key heads, which equals that of its query heads.
         public var keySize: Int { keyHeadCount * headSize }
         public var valueSize: Int { valueHeadCount * headSize }
-        /// The number of convolution channels: queries, keys and values.
+        /// The number of channels in Gated DeltaNet's convolution: all queries, keys and values.
         public var mixedSize: Int { 2 * keySize + valueSize }
 
         public func keyHead(ofValueHead head: Int) -> Int {
