@@ -2,11 +2,12 @@
 struct AckRanges {
     private(set) var ranges: [ClosedRange<UInt64>] = []
     private var reportCount = 0
-    /// The highest packet number at the time ranges were last dropped.
+    /// The highest received packet number when old ranges were last dropped from ack frames. Ranges
+    /// below it are dropped next.
     private var mark: UInt64 = 0
 
-    /// Records that an ack frame was written. Ranges that many frames have repeated are dropped,
-    /// because on a lossy path they would double the size of every ack.
+    /// Records that an ack frame was written, and drops the packet number ranges that many ack
+    /// frames have repeated, because on a lossy path they would double the size of every ack.
     mutating func reported() {
         reportCount += 1
         guard reportCount >= ProtocolConstants.ackRepeatCount, let first = ranges.first else {
@@ -16,8 +17,9 @@ struct AckRanges {
         (reportCount, mark) = (0, first.upperBound)
     }
 
-    /// Adds a packet number that passed the replay window. Returns false if it opened or filled a
-    /// gap, which calls for an immediate ack (RFC 9000 section 13.2.1).
+    /// Adds a received packet number to the ranges to acknowledge. It must have passed the replay
+    /// check. Returns false if it opened or filled a gap, which calls for an immediate ack (RFC
+    /// 9000 section 13.2.1).
     mutating func add(_ number: UInt64) -> Bool {
         guard let first = ranges.first else {
             ranges.append(number...number)

@@ -6,42 +6,46 @@ internal import Primitives
 protocol CongestionController {
     init()
 
-    /// Bytes that may be in flight. Below one packet, only the pacer limits the rate.
+    /// The congestion window: the bytes that may be in flight. Below one packet, only the pacer
+    /// limits the rate.
     var window: Int { get }
-    /// In bytes per second.
+    /// The rate at which the congestion controller lets packets be sent, in bytes per second.
     func pacingRate(smoothedRoundTrip: Interval) -> Int
-    /// Bytes that may be sent back to back after a pause.
+    /// The number of bytes that the packet pacer lets a sender send back to back after a pause.
     func burstByteCount(pacingRate: Int) -> Int
 
-    /// Called at the end of each round trip.
+    /// Updates the congestion window at the end of each round trip, from that round's measurements.
     mutating func roundEnded(_ round: Round, share: UplinkShare, at now: Instant)
     mutating func acknowledged(packetCount: Int)
     mutating func lost(sentAt: Instant, at now: Instant)
 }
 
-/// The measurements that one ack frame provides.
+/// The measurements that one received ack frame provides for congestion control.
 struct AckSample {
-    /// The newly acknowledged bytes and packets.
+    /// The bytes and packets that an ack frame acknowledged for the first time.
     var byteCount = 0
     var packetCount = 0
-    /// Timing of the highest acknowledged packet; nil if that packet was not ack-eliciting.
+    /// The timing of the highest packet that an ack frame acknowledged; nil if that packet was not
+    /// ack-eliciting.
     var timing: Timing?
 
     /// The send time, round-trip time and arrival time of one packet.
     struct Timing {
         var sentAt: Instant
-        /// Excludes the peer's ack delay.
+        /// The round-trip time of an acknowledged packet, excluding the peer's ack delay.
         var roundTrip: Interval
-        /// The arrival time on the peer's clock; nil if the peer sends no timestamps.
+        /// When an acknowledged packet arrived, on the peer's clock; nil if the peer sends no
+        /// timestamps.
         var receivedAt: Instant?
     }
 }
 
-/// The sending side of a path: bytes in flight, the path model, the controller and the pacer.
+/// The congestion control state of one network path: bytes in flight, path measurements, the
+/// congestion controller and the pacer.
 struct Congestion<Controller: CongestionController> {
     private static var packetByteCount: Int { Limits.datagramByteCount }
-    /// Control messages may exceed the window and the pacer by this much, so that a saturated or
-    /// starved path still answers probes.
+    /// Control messages may exceed the congestion window and the pacer by this many bytes, so that
+    /// a saturated or starved path still answers probes.
     private static var controlByteCount: Int { 8 * packetByteCount }
 
     private(set) var inFlight = 0
@@ -51,7 +55,8 @@ struct Congestion<Controller: CongestionController> {
     private var budget = 0
     private var budgetAt: Instant?
 
-    /// When the next packet may leave: `now`, later, or `never` while the window is full.
+    /// When congestion control lets the next packet leave: `now`, later because of pacing, or
+    /// `never` while the congestion window is full.
     mutating func sendTime(isControl: Bool, smoothedRoundTrip: Interval, at now: Instant) -> Instant
     {
         let allowance = isControl ? Self.controlByteCount : 0
@@ -77,7 +82,8 @@ struct Congestion<Controller: CongestionController> {
 
     mutating func ranOutOfData() { model.ranOutOfData() }
 
-    /// - Returns: The round that this acknowledgement ended, if any.
+    /// Updates congestion control with a received ack frame. If the ack ends a round trip, returns
+    /// that round's measurements.
     mutating func acknowledged(_ sample: AckSample, share: UplinkShare, at now: Instant) -> Round? {
         inFlight -= sample.byteCount
         let round = model.add(sample, at: now)
@@ -92,7 +98,8 @@ struct Congestion<Controller: CongestionController> {
         controller.lost(sentAt: sentAt, at: now)
     }
 
-    /// Resets the state after the session has moved to another path. Packets in flight still count.
+    /// Resets congestion control after a session has moved to another network path. Packets in
+    /// flight still count.
     mutating func restart() {
         let kept = inFlight
         self = Congestion()

@@ -1,11 +1,11 @@
 public import Identity
 public import Primitives
 
-/// Dialing: choosing addresses for a peer, and reacting to new records and addresses.
+/// Dialing peers: choosing the addresses to try, and reacting to new node records and addresses.
 extension SessionCore {
     // MARK: dialing by record
 
-    /// Starts a handshake with a record's owner, unless a session exists that is consistent with
+    /// Dials the peer that a node record describes, unless a session exists that is consistent with
     /// the record. Tries `address` first, then all of the record's addresses.
     public mutating func connect(
         to record: NodeRecord, address: PeerAddress?, at now: Instant, into outbox: inout Outbox
@@ -34,8 +34,8 @@ extension SessionCore {
         beginHandshake(slot, with: candidates, at: now, into: &outbox)
     }
 
-    /// Handles a peer's record received from a third party. If it is newer than the one that the
-    /// session or handshake used, the peer may have restarted.
+    /// Handles a peer's node record received from a third party. If it is newer than the one that
+    /// the session or handshake with that peer used, the peer may have restarted.
     public mutating func learn(
         _ record: NodeRecord, at now: Instant, into outbox: inout Outbox
     ) {
@@ -59,7 +59,7 @@ extension SessionCore {
     }
 
     /// Handles a change of this machine's network. Pings every peer, so that it validates the new
-    /// path and migrates the session, and restarts unanswered inquiries.
+    /// path and migrates the session, and resends unanswered requests for node records.
     public mutating func showPath(at now: Instant, into outbox: inout Outbox) {
         context.calls.forgetSilences()
         for index in inquiries.indices {
@@ -94,13 +94,15 @@ extension SessionCore {
         return sessions.entries[slot].handshake?.tryCount ?? 0
     }
 
-    /// Whether a volunteer relay has recently connected this node with a peer.
+    /// Whether a volunteer relay, which carries full traffic and not just hole punching, has
+    /// recently connected this node with a peer.
     public func hasRelayedPath(to peer: NodeID) -> Bool {
         context.paths.lastingAddress(of: peer) != nil
     }
 
-    /// Whether a newer record says nothing about the session. Behind NAT records change often, by
-    /// one each time, and need not name the session's address; a restart leaves a gap.
+    /// Whether a peer's newer node record is a routine update, rather than a sign that the peer
+    /// moved or restarted. Behind NAT, records change often and need not name the session's
+    /// address. Their sequence number rises by one each time, whereas a restart leaves a gap.
     private func isRoutineUpdate(_ record: NodeRecord, slot: Int) -> Bool {
         let known = sessions.entries[slot].record?.sequence ?? 0
         let isBehindNAT = record.isHidden || record.reach?.anchors.isEmpty == false
@@ -108,7 +110,7 @@ extension SessionCore {
             && (isBehindNAT || sessions.entries[slot].address.isRelayed)
     }
 
-    /// Whether a newer record no longer names the address of the peer's session.
+    /// Whether a peer has moved: its newer node record no longer lists the address of its session.
     private func hasMoved(_ slot: Int, by record: NodeRecord) -> Bool {
         let session = sessions.entries[slot]
         return session.phase == .established && record.sequence > session.record?.sequence ?? 0
@@ -116,7 +118,7 @@ extension SessionCore {
             && !record.places.contains(session.address) && !isRoutineUpdate(record, slot: slot)
     }
 
-    /// Restarts a pending handshake if there are new addresses or a new key to try.
+    /// Restarts a pending handshake with a peer if there are new addresses or a new key to try.
     private mutating func redirect(
         _ slot: Int, record: NodeRecord?, to told: [PeerAddress], at now: Instant,
         into outbox: inout Outbox
@@ -131,8 +133,8 @@ extension SessionCore {
         beginHandshake(slot, with: merge(fresh, before: known), at: now, into: &outbox)
     }
 
-    /// Rekeys a session whose peer has a newer record. If the peer has restarted, a new session
-    /// starts immediately; otherwise the existing one continues.
+    /// Rekeys the session with a peer that has published a newer node record. If the peer has
+    /// restarted, a new session starts immediately; otherwise the existing one continues.
     private mutating func askAgain(
         _ slot: Int, record: NodeRecord, at now: Instant, into outbox: inout Outbox
     ) {
@@ -163,8 +165,8 @@ extension SessionCore {
         beginHandshake(slot, with: candidates, at: now, into: &outbox)
     }
 
-    /// Concatenates two address lists, removes duplicates, and keeps at most one address more than
-    /// a record can hold.
+    /// Merges two lists of a peer's addresses to dial, in order and without duplicates. Keeps at
+    /// most one address more than a node record can hold.
     private func merge(_ first: [PeerAddress], before others: [PeerAddress]) -> [PeerAddress] {
         var merged: [PeerAddress] = []
         for address in first + others
@@ -176,10 +178,12 @@ extension SessionCore {
 
     // MARK: inquiries
 
-    /// Asks the node at an address for its record. A handshake needs the peer's key, but a joining
-    /// node knows only an address. The reply is self-signed, so this is trust on first use.
+    /// Asks the node at an address for its node record, which has its keys. A handshake needs the
+    /// peer's key, but a joining node knows only an address. The reply is self-signed, so this is
+    /// trust on first use.
     ///
-    /// - Parameter isHearsay: Whether the address came from a record rather than from the owner.
+    /// - Parameter isHearsay: Whether the address came from a node record rather than from this
+    ///   computer's owner.
     public mutating func inquire(
         _ address: PeerAddress, isHearsay: Bool = false, at now: Instant, into outbox: inout Outbox
     ) {
@@ -228,8 +232,8 @@ extension SessionCore {
         inquiries = kept
     }
 
-    /// Replies with this node's record. The reply is stateless, uses no secrets, and is never
-    /// longer than the inquiry.
+    /// Answers an unencrypted request for this node's record (its keys and addresses). The reply is
+    /// stateless, uses no secrets, and is never longer than the request.
     mutating func receiveInquiry(
         _ bytes: Span<UInt8>, from address: PeerAddress, at now: Instant, into outbox: inout Outbox
     ) {
@@ -289,7 +293,7 @@ extension SessionCore {
             inquiry.hasReachedSelf ? .reachedSelf(address) : .keyUsed(at: address))
     }
 
-    /// Decodes a record that takes up all of `bytes`; nil if that fails.
+    /// Decodes a node record that takes up all of `bytes`; nil if it is malformed or bytes remain.
     private func decodeRecord(_ bytes: [UInt8]) -> NodeRecord? {
         var reader = ByteReader(bytes)
         guard let record = try? reader.readRecord(), reader.isAtEnd else { return nil }
@@ -297,19 +301,20 @@ extension SessionCore {
     }
 }
 
-/// A pending request for the record of the node at an address.
+/// A pending request for the record (keys and addresses) of the node at an IP address and port.
 struct Inquiry {
     var address: PeerAddress
     var isHearsay: Bool
     var nonce: UInt64
     var tryCount: Int
     var retryAt: Instant
-    /// Whether the inquiry looped back to this node.
+    /// Whether a request for the node record at some address looped back to this node, which shows
+    /// that the address is its own.
     var hasReachedSelf = false
 }
 
 extension NodeRecord {
-    /// The record's addresses, excluding the range that this module uses internally for relayed
-    /// paths.
+    /// A node record's addresses, excluding the range that the transport uses internally for
+    /// relayed paths.
     fileprivate var places: [PeerAddress] { addresses.filter { !$0.isRelayed } }
 }

@@ -4,7 +4,7 @@ internal import Primitives
 /// Limits the handshakes that this node answers under load (WireGuard section 5.3). An initiator
 /// must first prove with a cookie that it can receive at its address.
 struct CookieGate {
-    /// The response to an initiation: answer it, demand a cookie first, or drop it.
+    /// How to treat an incoming handshake initiation: answer it, demand a cookie first, or drop it.
     enum Verdict { case welcome, askCookie, refuse }
 
     /// The handshake rate limiter of one address: 20 per second, in bursts of up to 5.
@@ -13,13 +13,14 @@ struct CookieGate {
         var bucket = TokenBucket(burst: 5, each: .milliseconds(50), at: .origin)
     }
 
-    /// The number of initiations per second that need no cookie.
+    /// The number of incoming handshakes per second that are answered without demanding a cookie.
     private let limit: Int
     private var initiations = SecondCounter()
     private var secret: [UInt8]
     private var previousSecret: [UInt8]
     private var secretUntil = Instant.origin
-    /// Indexed by a hash of the address. On a collision, the new address replaces the old one.
+    /// Handshake rate limiters, indexed by a hash of the source address. On a collision, the new
+    /// address replaces the old one.
     private var rates: [Rate] = []
 
     init(limit: Int, entropy: inout EntropyStream) {
@@ -28,7 +29,8 @@ struct CookieGate {
         previousSecret = entropy.next32().bytes
     }
 
-    /// Decides how to treat an initiation with a valid mac1.
+    /// Decides whether to answer a handshake initiation with a valid mac1 (as in WireGuard), demand
+    /// a cookie first, or drop it.
     mutating func judge(
         _ packet: [UInt8], from address: PeerAddress, at now: Instant,
         entropy: inout EntropyStream
@@ -44,7 +46,8 @@ struct CookieGate {
         return draw(address, at: now) ? .welcome : .refuse
     }
 
-    /// The cookie for an address and port. It stays the same until the secret rotates.
+    /// The handshake cookie with which an initiator proves that it receives at an address and port.
+    /// It stays the same until this node's cookie secret rotates.
     mutating func cookie(
         for address: PeerAddress, at now: Instant, entropy: inout EntropyStream
     ) -> [UInt8] {
@@ -65,8 +68,8 @@ struct CookieGate {
         secretUntil = now + ProtocolConstants.cookieLifetime
     }
 
-    /// Applies the rate limit per IPv4 address or IPv6 /64. Loopback addresses cannot be spoofed
-    /// and are shared by many nodes, so they are limited per port.
+    /// Applies the rate limit for incoming handshakes per IPv4 address or IPv6 /64. Loopback
+    /// addresses cannot be spoofed and are shared by many nodes, so they are limited per port.
     private mutating func draw(_ address: PeerAddress, at now: Instant) -> Bool {
         if rates.isEmpty { rates = Array(repeating: Rate(), count: Limits.limiterCount) }
         var owner = address
@@ -83,12 +86,12 @@ struct CookieGate {
     }
 }
 
-/// Counts events in one-second windows.
+/// Counts events, such as incoming handshakes, in one-second windows for rate limiting.
 struct SecondCounter {
     private var start = Instant.origin
     private var count = 0
 
-    /// Counts an event and returns the total for the current window.
+    /// Counts an event for rate limiting, and returns the total in the current one-second window.
     mutating func add(at now: Instant) -> Int {
         if now.since(start) >= .seconds(1) { (start, count) = (now, 0) }
         count += 1
@@ -114,7 +117,8 @@ extension SessionCore {
         }
     }
 
-    /// Writes mac2 at the end of the initiation if there is a valid cookie.
+    /// Appends WireGuard's mac2, the proof of a cookie, to an outgoing handshake initiation if the
+    /// peer has sent a cookie that is still valid.
     mutating func sealWithCookie(_ slot: Int, at now: Instant) {
         guard var handshake = sessions.entries[slot].handshake, let cookie = handshake.cookie,
             handshake.cookieExpires > now
@@ -124,9 +128,9 @@ extension SessionCore {
         sessions.entries[slot].handshake = handshake
     }
 
-    /// Handles a cookie reply from a loaded peer by resending the initiation with mac2. The
-    /// initiation is larger than the cookie reply, so it goes only to an address that was already
-    /// dialed.
+    /// Handles a cookie reply from a peer under load by resending the handshake initiation with
+    /// proof of the cookie (WireGuard's mac2). The initiation is larger than the cookie reply, so
+    /// it goes only to an address that was already dialed.
     mutating func receiveCookie(
         _ bytes: Span<UInt8>, from address: PeerAddress, at now: Instant, into outbox: inout Outbox
     ) {

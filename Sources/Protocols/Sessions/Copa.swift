@@ -14,32 +14,38 @@ struct Copa: CongestionController {
     private static let packet = Limits.datagramByteCount
 
     private var steadyWindow = CongestionSettings.initialPacketCount * packet
-    /// The window under which most packets of the current round were sent.
+    /// The congestion window under which most packets of the current round trip were sent.
     private var previousWindow = CongestionSettings.initialPacketCount * packet
     private var isInSlowStart = true
-    /// The highest delivery rate so far, which determines where slow start ends.
+    /// The highest delivery rate measured on a path so far, which determines where slow start ends.
     private var peakRate: Int?
     private var targetDelay = CongestionSettings.interactiveDelay
-    /// Consecutive rounds without a queue. Growth accelerates with this count (Copa's velocity).
+    /// Consecutive round trips without a queue at the bottleneck. The congestion window grows
+    /// faster as this count rises (Copa's velocity).
     private var emptyRoundCount = 0
 
-    /// The queue is drained once per period, so that the base delay can be measured again.
+    /// The congestion controller periodically drains the bottleneck's queue, so that it can measure
+    /// the path's base delay again. This is the phase of that drain.
     private var drain = Drain.notDue
     private var drainPeriod: UInt64?
 
-    /// Lost packets beyond the tolerated share, in units of that share.
+    /// How far packet loss exceeds the share that congestion control tolerates as random. Each loss
+    /// adds `packetsPerToleratedLoss`, and each acknowledged packet subtracts one.
     private var lossExcess = 0
     private var lossReactedAt = Instant.origin
     private var ceiling = Limits.congestionWindowByteCount
     private var ceilingRoundCount = 0
-    /// The delivery rate times the round-trip time, from the latest round with a rate sample.
+    /// A path's bandwidth-delay product in bytes: the delivery rate times the round-trip time, from
+    /// the latest round trip with a rate sample.
     private var bandwidthDelayProduct = 0
 
-    /// The phase of the periodic queue drain.
+    /// The phase of the congestion controller's periodic drain of the bottleneck's queue, which
+    /// lets it measure the path's base delay.
     private enum Drain {
         case notDue
         case draining(window: Int)
-        /// The next round shows the drained queue, which is no reason to grow.
+        /// The round trip after the bottleneck's queue was drained on purpose. Its low delay is no
+        /// reason to grow the congestion window.
         case refilling
     }
 
@@ -90,7 +96,7 @@ struct Copa: CongestionController {
         steadyWindow = min(max(min(proposed, usableWindow(round)), share.minimumWindow), ceiling)
     }
 
-    /// A window grows only as far as the sender has shown that it can use it.
+    /// The cap on the congestion window's growth: as much as the sender has shown that it can use.
     private func usableWindow(_ round: Round) -> Int {
         let paced = round.deliveryRate.map { (round.roundTrip + targetDelay).byteCount(at: $0) }
         let delivered = max(steadyWindow, (paced ?? 0) * 9 / 8)
@@ -101,8 +107,8 @@ struct Copa: CongestionController {
         return max(delivered, 2 * round.byteCount + Self.packet)
     }
 
-    /// Doubles the window until it covers the rate at which its bursts are delivered. Waiting for a
-    /// queue to form would overshoot by a whole round trip.
+    /// Slow start: doubles the congestion window until it covers the rate at which bursts are
+    /// delivered. Waiting for a queue to form would overshoot by a whole round trip.
     private mutating func slowStartWindow(_ round: Round, _ share: UplinkShare) -> Int {
         guard isBusy(round) || peakRate == nil else { return steadyWindow }
         guard round.queueDelay < targetDelay * 2 else {
@@ -117,7 +123,8 @@ struct Copa: CongestionController {
         return min(2 * steadyWindow, max(steadyWindow, full))
     }
 
-    /// A few small messages neither cause a queue nor measure it well.
+    /// Whether a round trip carried enough data to adjust the congestion window. A few small
+    /// messages neither cause a queue nor measure it well.
     private func isBusy(_ round: Round) -> Bool {
         round.deliveryRate != nil || 4 * round.byteCount >= steadyWindow
     }
@@ -142,7 +149,8 @@ struct Copa: CongestionController {
         return max(smoothed, known, steadyWindow + min(growth, steadyWindow / 4))
     }
 
-    /// Probes above the loss ceiling: by one packet at first, then exponentially.
+    /// Raises the cap that heavy packet loss put on the congestion window: by one packet at first,
+    /// then exponentially.
     private mutating func raiseCeiling() {
         guard ceiling < Limits.congestionWindowByteCount, steadyWindow >= ceiling else { return }
         ceiling += (Self.packet / 2) << min(ceilingRoundCount / 2, 12)
@@ -150,10 +158,11 @@ struct Copa: CongestionController {
         ceilingRoundCount += 1
     }
 
-    /// Advances the periodic queue drain. All sessions on a computer share a clock, so they drain a
-    /// shared queue together.
+    /// Advances the periodic drain of the bottleneck's queue, in which the congestion window
+    /// shrinks briefly to measure the path's base delay. All sessions on a computer share a clock,
+    /// so they drain a shared queue together.
     ///
-    /// - Returns: Whether the window must stay unchanged in this round.
+    /// - Returns: Whether the congestion window must stay unchanged in this round trip.
     private mutating func advanceDrain(_ round: Round, isShared: Bool, at now: Instant) -> Bool {
         let period = now.nanoseconds / CongestionSettings.drainPeriod.nanoseconds
         defer { drainPeriod = period }

@@ -1,20 +1,23 @@
 internal import Primitives
 
-/// Prevents a node from being used to flood or scan third parties. Anyone can create a record with
-/// any address, so only addresses that are plausible from here are dialed, and silent ones are rate
-/// limited.
+/// Prevents a node from being used to flood or scan third parties. Anyone can create a node record
+/// with any address, so only addresses that are plausible from this node's network are dialed, and
+/// those that do not answer are rate limited.
 struct DialGuard {
     private static let memory = Interval.hours(24)
 
-    /// Whether a peer on a public address has answered, so that addresses may come from outsiders.
+    /// Whether a peer on a public address has ever answered. From then on, private addresses in
+    /// node records may come from outsiders, and are dialed only if plausible.
     private(set) var hasMetStrangers = false
-    /// The private networks in which peers have answered. Loopback is tracked per port.
+    /// The private networks in which peers have answered, and which may therefore be dialed.
+    /// Loopback is tracked per port.
     private var shared = ExpiringSet<PeerAddress>(limit: Limits.accountCount)
     private var unanswered = RateLimits<PeerAddress>(limit: Limits.accountCount)
     private var repeated = TokenBucket(
         burst: Limits.repeatedCalls.burst, each: Limits.repeatedCalls.interval, at: .origin)
 
-    /// Whether an address is plausible for a peer, given this node's own addresses.
+    /// Whether an address that a peer advertises is plausible enough to dial, given this node's own
+    /// addresses.
     func allows(_ address: PeerAddress, from own: [PeerAddress], at now: Instant) -> Bool {
         guard address.isPrivate, hasMetStrangers else { return !address.isOfNoHost }
         if address.isLoopback { return shared.contains(address, at: now) }
@@ -22,7 +25,8 @@ struct DialGuard {
             || own.contains { $0.prefix == address.prefix }
     }
 
-    /// Charges one dial attempt to the rate limits. Returns whether it may be sent.
+    /// Charges one attempt to dial an address to the rate limits for unanswered dials. Returns
+    /// whether the attempt may be sent.
     mutating func takeCall(to address: PeerAddress, isFirstTry: Bool, at now: Instant) -> Bool {
         guard !address.isRelayed else { return true }
         let rate =
@@ -32,7 +36,8 @@ struct DialGuard {
             && (isFirstTry || repeated.take(at: now))
     }
 
-    /// Records that a node of this swarm has proven that it receives at an address.
+    /// Records that a node of this swarm has proven that it receives at an address, which resets
+    /// the rate limit on dialing that address.
     mutating func answered(at address: PeerAddress, now: Instant) {
         guard !address.isRelayed else { return }
         unanswered.forgive(Self.target(address))
@@ -41,7 +46,8 @@ struct DialGuard {
             address.isLoopback ? address : Self.network(of: address), until: now + Self.memory)
     }
 
-    /// Resets the limits after a network change, since silent addresses may answer now.
+    /// Resets the rate limits on dialing unresponsive addresses after this machine's network
+    /// changed, since they may answer now.
     mutating func forgetSilences() { unanswered = RateLimits(limit: Limits.accountCount) }
 
     private static func target(_ address: PeerAddress) -> PeerAddress {

@@ -4,10 +4,11 @@ struct GrowingRing<Element> {
     private let vacant: Element
     private(set) var count = 0
     private var head = 0
-    /// Mutate elements in place through `slots[position(of: index)]`.
+    /// The ring buffer's storage. Mutate elements in place through `slots[position(of: index)]`.
     var slots: [Element]
 
-    /// Unused slots hold copies of `vacant`, which share its storage.
+    /// Creates an empty ring buffer. Its unused slots hold copies of the filler element `vacant`,
+    /// which share their storage.
     init(vacant: Element, capacity: Int = 0) {
         self.vacant = vacant
         slots = Array(repeating: vacant, count: capacity)

@@ -1,13 +1,13 @@
 internal import Identity
 internal import Primitives
 
-/// The handshake, from the first initiation to confirmed keys: first the initiator's side, then the
-/// responder's (see Protocol.md).
+/// The Noise handshake between two nodes, from the first initiation to confirmed session keys:
+/// first the initiator's side, then the responder's (see Protocol.md).
 extension SessionCore {
     // MARK: initiator
 
-    /// Sends the first initiation of a new handshake or a rekey to `candidates`, which are ordered
-    /// most likely first.
+    /// Starts a handshake with a peer, for a new session or a rekey, by sending the first
+    /// initiation. `candidates` are the peer's possible addresses, most likely first.
     mutating func beginHandshake(
         _ slot: Int, with candidates: [PeerAddress], at now: Instant, into outbox: inout Outbox
     ) {
@@ -18,8 +18,8 @@ extension SessionCore {
         sessions.setDeadline(slot, sessions.entries[slot].nextDeadline(context.settings))
     }
 
-    /// Builds an initiation with fresh ephemeral keys. Retries never reuse an earlier initiation,
-    /// except in reply to a cookie.
+    /// Builds a handshake initiation packet with fresh ephemeral keys. Retries never reuse an
+    /// earlier initiation, except in reply to a cookie.
     private mutating func makeInitiation(
         _ slot: Int, tryCount: Int, continuing continuedIndex: UInt32, at now: Instant
     ) {
@@ -67,7 +67,8 @@ extension SessionCore {
         sealWithCookie(slot, at: now)
     }
 
-    /// Sends the first attempt to the most likely address, and later attempts to all candidates.
+    /// Sends a handshake initiation: the first attempt to the peer's most likely address, and later
+    /// attempts to all its candidate addresses.
     mutating func sendInitiation(_ slot: Int, at now: Instant, into outbox: inout Outbox) {
         guard let handshake = sessions.entries[slot].handshake else { return }
         let session = sessions.entries[slot]
@@ -91,7 +92,8 @@ extension SessionCore {
         sessions.entries[slot].handshake?.calledAddresses = called
     }
 
-    /// Retries a handshake or gives up. Returns false if the session was removed.
+    /// Retries an unanswered handshake with a peer, or gives up after the last attempt. Returns
+    /// false if the session was removed.
     mutating func retryHandshake(
         _ slot: Int, at now: Instant, into outbox: inout Outbox
     ) -> Bool {
@@ -207,7 +209,8 @@ extension SessionCore {
 
     // MARK: responder
 
-    /// The contents of a decrypted initiation whose record has been verified.
+    /// The contents of an incoming handshake initiation, after it was decrypted and its sender's
+    /// node record was verified.
     private struct Request {
         var noise: NoiseIK
         var remoteIndex: UInt32
@@ -339,8 +342,9 @@ extension SessionCore {
         sessions.setDeadline(slot, sessions.entries[slot].nextDeadline(context.settings))
     }
 
-    /// An address-restricted NAT admits every port of a host that this node is talking to, however
-    /// long ago the session was dialed.
+    /// Whether this node has a session with any port of a public host. If so, a handshake from that
+    /// host does not prove that this node is reachable: an address-restricted NAT admits every port
+    /// of such a host, however long ago the session was dialed.
     private func hasSession(onHostOf address: PeerAddress) -> Bool {
         !address.isPrivate
             && sessions.slots.contains {
@@ -349,8 +353,8 @@ extension SessionCore {
             }
     }
 
-    /// Resolves a simultaneous open, which the lower ID wins. This node's initiation is resent to
-    /// the source of the peer's, since that address is known to work.
+    /// Resolves two nodes dialing each other at once, where the lower node ID wins. This node's
+    /// handshake initiation is resent to the source address of the peer's, which is known to work.
     private mutating func insist(
         _ slot: Int, at address: PeerAddress, now: Instant, into outbox: inout Outbox
     ) {
@@ -415,8 +419,9 @@ extension SessionCore {
 
     // MARK: installing keys
 
-    /// Handles the initiator's first packet under new keys. It proves that both sides have the keys
-    /// and that the initiator received the response at its address.
+    /// Completes a handshake at the responder when the initiator's first packet under the new keys
+    /// arrives. That proves that both sides have the keys and that the initiator received the
+    /// response at its address.
     mutating func confirm(_ slot: Int, at now: Instant) {
         guard let next = sessions.entries[slot].next else { return }
         sessions.entries[slot].next = nil
@@ -426,8 +431,8 @@ extension SessionCore {
             roundTrip: now.since(next.keys.createdAt), slot: slot, at: now)
     }
 
-    /// Installs keys, either as a rekey of the existing session or in a new one. Returns true for a
-    /// new session.
+    /// Installs the keys from a completed handshake, either as a rekey of the existing session with
+    /// the peer or in a new one. Returns true for a new session.
     private mutating func adopt(
         _ newKeys: SessionKeys, continues: Bool, record: NodeRecord, address: PeerAddress,
         roundTrip: Interval, slot: Int, at now: Instant
@@ -496,10 +501,11 @@ extension SessionCore {
     }
 }
 
-/// Keys from a response that this node sent, pending the initiator's first packet under them.
+/// Session keys from a handshake that this node answered, held until the initiator confirms them
+/// with its first packet.
 struct UnconfirmedKeys {
     var keys: SessionKeys
-    /// True for a rekey of the existing session, false for a new session.
+    /// Whether a handshake's new keys rekey the existing session, rather than start a new one.
     var continues: Bool
     var record: NodeRecord
     var address: PeerAddress
@@ -510,18 +516,21 @@ struct UnconfirmedKeys {
 struct OutgoingHandshake {
     var noise: NoiseIK
     var index: UInt32
-    /// The whole initiation; its last 16 bytes are mac2.
+    /// The whole handshake initiation packet. Its last 16 bytes are the cookie MAC (WireGuard's
+    /// mac2).
     var packet: [UInt8]
-    /// The addresses to which this initiation was sent.
+    /// The peer addresses to which a handshake initiation was sent.
     var calledAddresses: [PeerAddress] = []
-    /// For a rekey, the peer's index of the existing session; otherwise 0.
+    /// In a handshake that rekeys a session, the peer's receiver index for that session; otherwise
+    /// 0.
     var continuedIndex: UInt32
-    /// The number of attempts, including this one.
+    /// The number of times that this node has tried a handshake, including the current attempt.
     var tryCount: Int
     var sentAt: Instant
     var retryAt: Instant
     var cookie: [UInt8]?
     var cookieExpires: Instant
-    /// Whether the initiation was resent with a cookie, which happens at most once.
+    /// Whether a handshake initiation was resent with the peer's cookie, which happens at most
+    /// once.
     var wasResent: Bool
 }

@@ -10,7 +10,8 @@ struct Transport {
     var ackAt = Instant.never
     var isAckDue = false
     var largestArrivedAt = Instant.origin
-    /// Timestamps in acks count from here, so that they do not reveal this computer's clock.
+    /// When a session's first packet arrived. Timestamps in acks count from then, so that they do
+    /// not reveal this computer's clock.
     var firstArrivedAt = Instant.never
     /// Whether the next ack covers activations or bulk data, whose sender wants a timestamp.
     var wantsTimestamp = false
@@ -22,26 +23,30 @@ struct Transport {
     var queues = Priority.allCases.map { OutgoingQueue($0) }
     var inboxes = [Inbox(), Inbox(), Inbox()]
 
-    /// Parity frames waiting to be sent.
+    /// The parity frames (forward error correction) that are waiting to be sent to a peer.
     var parity: [ParityFrame] = []
     var activationSentAt: Instant?
-    /// The last sharing period in which `Uplink` counted this session.
+    /// The last time period in which a session was counted among the senders that share this node's
+    /// uplink, so that it is counted once per period.
     var countedPeriod: UInt64 = 0
 
     var wantsPing = false
     var wantsRecord = false
     var wantsAddress = false
-    /// The packets that may be sent despite a full window, and the count of consecutive probe
-    /// timeouts.
+    /// The number of probe packets that may be sent despite a full congestion window, and the count
+    /// of consecutive probe timeouts (PTO, RFC 9002).
     var probeAllowance = 0
     var probeCount = 0
-    /// A probe restarts the timer even if nothing can be sent, as with expired keys.
+    /// When the probe timeout (PTO, RFC 9002) last fired. That restarts its timer even if nothing
+    /// can be sent, as with expired keys.
     private var probedAt = Instant.origin
     var lossAt = Instant.never
     var paceAt = Instant.never
-    /// When a packet was last acknowledged, or when sending resumed with nothing in flight.
+    /// When a session last made progress: a packet was acknowledged, or sending resumed with
+    /// nothing in flight.
     var progressAt = Instant.origin
-    /// The session does not time out before this time, because a request depends on it.
+    /// The session with a silent peer does not time out before this time, because an inference
+    /// request depends on it.
     var keptUntil = Instant.origin
 
     var queuedByteCount: Int { queues[0].byteCount + queues[1].byteCount + queues[2].byteCount }
@@ -49,8 +54,8 @@ struct Transport {
         inboxes[0].byteCount + inboxes[1].byteCount + inboxes[2].byteCount
     }
     var partialCount: Int { inboxes[0].count + inboxes[1].count + inboxes[2].count }
-    /// Control messages go first: they are small, and a peer that does not get them during a long
-    /// upload would consider this node dead.
+    /// The priority of the send queue to serve next. Control messages go first: they are small, and
+    /// a peer that does not get them during a long upload would consider this node dead.
     var nextPriority: Priority? {
         if queues[Int(Priority.control.rawValue)].hasFragment { return .control }
         if queues[Int(Priority.activation.rawValue)].hasFragment { return .activation }
@@ -58,8 +63,9 @@ struct Transport {
     }
     var isQuiet: Bool { sent.waitingCount == 0 && queuedByteCount == 0 }
 
-    /// The probe deadline (RFC 9002 section 6.2). The timeout doubles with each probe, but only up
-    /// to half a second, so that several probes fit into the loss timeout.
+    /// When a session's probe timeout fires (PTO, RFC 9002 section 6.2). The timeout doubles with
+    /// each probe, but only up to half a second, so that several probes are sent before the peer
+    /// counts as lost.
     var probeAt: Instant {
         guard sent.waitingCount > 0 else { return .never }
         let base = roundTrips.probeTimeout
@@ -74,8 +80,8 @@ struct Transport {
 
     // MARK: acknowledgements from the peer
 
-    /// Reads an ack frame after its kind byte. Throws if it acknowledges a packet that was never
-    /// sent.
+    /// Parses and applies a peer's ack frame, starting after its type byte. Throws if it
+    /// acknowledges a packet that was never sent.
     mutating func readAck(
         _ reader: inout FrameReader, isTimed: Bool, uplink: inout Uplink, at now: Instant
     ) throws(WireError) {
@@ -119,7 +125,8 @@ struct Transport {
         sent.trim()
     }
 
-    /// - Returns: The send time of packet `largest`, if this range newly acknowledges it.
+    /// Marks a range of sent packets as acknowledged. Returns the send time of the ack frame's
+    /// highest packet (`largest`), if this range newly acknowledges it.
     private mutating func acknowledge(
         _ range: ClosedRange<UInt64>, largest: UInt64, sample: inout AckSample
     ) -> Instant? {
@@ -173,7 +180,7 @@ struct Transport {
         }
     }
 
-    /// Packets lost since the session began.
+    /// The number of packets sent to a peer that were declared lost since the session began.
     private(set) var lossCount: UInt64 = 0
 
     /// Requeues the contents of a lost packet.
@@ -188,7 +195,8 @@ struct Transport {
         if packet.fragmentCount == 0 { wantsPing = true }
     }
 
-    /// Retransmits the two oldest packets regardless of the window (RFC 9002 section 6.2.4).
+    /// Handles a probe timeout by retransmitting the two oldest unacknowledged packets, regardless
+    /// of the congestion window (RFC 9002 section 6.2.4).
     mutating func probe(at now: Instant) {
         probedAt = now
         probeCount += 1
@@ -200,7 +208,8 @@ struct Transport {
         if nextPriority == nil { wantsPing = true }
     }
 
-    /// After a move to a new path, immediately resends what was lost on the old one.
+    /// After a session moves to a new network path, immediately resends what was lost on the old
+    /// one.
     mutating func beginAnew(at now: Instant) {
         probe(at: now)
         (probeCount, progressAt) = (0, now)
@@ -208,7 +217,7 @@ struct Transport {
 
     // MARK: acknowledgements to the peer
 
-    /// Records a packet whose frames were all accepted.
+    /// Records a received packet whose frames were all accepted, and schedules its acknowledgement.
     mutating func noteArrival(
         _ number: UInt64, asksForAck: Bool, endsActivation: Bool, at now: Instant
     ) {
@@ -224,7 +233,7 @@ struct Transport {
         ackAt = min(ackAt, now + delay)
     }
 
-    /// Writes an ack frame if any packet needs one.
+    /// Writes an ack frame into an outgoing packet if any received packet still needs one.
     ///
     /// - Parameter mayBeTimed: Whether the peer supports acks with a timestamp.
     mutating func writeAck(_ writer: inout PacketWriter, mayBeTimed: Bool, at now: Instant) {
@@ -264,7 +273,7 @@ struct RoundTrips {
     var smoothed: Interval { estimator.smoothed }
     var variation: Interval { estimator.variation }
 
-    /// Adds a sample. `ackDelay` is the delay that the peer reported in its ack.
+    /// Adds a round-trip time sample. `ackDelay` is the delay that the peer reported in its ack.
     mutating func add(_ sample: Interval, ackDelay: Interval) {
         latest = max(sample, .microseconds(1))
         minimum = isMeasured ? min(minimum, latest) : latest
@@ -272,11 +281,11 @@ struct RoundTrips {
         estimator.add(latest >= minimum + delay ? latest - delay : latest)
     }
 
-    /// The time after which a packet counts as lost if a later one was acknowledged (section
-    /// 6.1.2).
+    /// The time after which a packet counts as lost if a later one was acknowledged (RFC 9002
+    /// section 6.1.2).
     var lossDelay: Interval { max(max(smoothed, latest) * 9 / 8, ProtocolConstants.granularity) }
 
-    /// The probe timeout, or PTO (section 6.2.1).
+    /// How long to wait for an ack before sending a probe: the PTO of RFC 9002 section 6.2.1.
     var probeTimeout: Interval {
         smoothed + max(variation * 4, ProtocolConstants.granularity) + ProtocolConstants.ackDelay
     }

@@ -1,26 +1,27 @@
 internal import Primitives
 
-/// An outgoing message, kept until it is fully acknowledged.
+/// A message in a session's send queue, kept until the peer has acknowledged all of it.
 struct QueuedMessage {
-    /// The wire bytes, emptied once all of them are acknowledged.
+    /// An outgoing message's bytes as sent on the wire, emptied once all of them are acknowledged.
     var bytes: [UInt8]
-    /// The decompressed size; 0 if the message is not compressed.
+    /// An outgoing message's size before compression; 0 if it is not compressed.
     var uncompressedByteCount: Int
-    /// Whether the message is latency-critical, and so gets parity on a lossy path.
+    /// Whether an outgoing message is latency-critical, and so gets parity packets (forward error
+    /// correction) on a lossy path.
     var isUrgent = false
-    /// Bytes that were sent at least once.
+    /// How many bytes of an outgoing message have been sent at least once.
     var sentByteCount = 0
     var acknowledgedByteCount = 0
     var isDone = false
 }
 
-/// The next fragment to write into a packet.
+/// The next fragment of an outgoing message to write into a packet, with the message's sizes.
 struct FragmentPlan {
     var fragment: SentFragment
     var totalByteCount: Int
     var uncompressedByteCount: Int
 
-    /// Writes the header of the fragment frame.
+    /// Writes the frame header that precedes a message fragment's bytes in a packet.
     func writeHeader(into writer: inout PacketWriter) {
         let isCompressed = uncompressedByteCount > 0
         writer.put(FrameKind.fragment)
@@ -38,9 +39,9 @@ struct OutgoingQueue {
     let priority: Priority
     private var messages = GrowingRing(
         vacant: QueuedMessage(bytes: [], uncompressedByteCount: 0, isDone: true))
-    /// The ID of the first message in the ring.
+    /// The ID of the oldest message that is still in a session's send queue.
     private var base: UInt64 = 0
-    /// The first message with bytes that were never sent.
+    /// The ID of the first message in a session's send queue with bytes that were never sent.
     private var cursor: UInt64 = 0
     private var lost = GrowingRing(vacant: SentFragment())
     private(set) var byteCount = 0
@@ -61,7 +62,8 @@ struct OutgoingQueue {
                 bytes: bytes, uncompressedByteCount: uncompressedByteCount, isUrgent: isUrgent))
     }
 
-    /// The next fragment, of at most `room` bytes; nil if there is nothing to send.
+    /// Picks the next message fragment to send, of at most `room` bytes, with retransmissions
+    /// first; nil if there is nothing to send.
     mutating func plan(room: Int) -> FragmentPlan? {
         while !lost.isEmpty {
             let fragment = lost[0]
@@ -90,9 +92,9 @@ struct OutgoingQueue {
             uncompressedByteCount: messages.slots[position].uncompressedByteCount)
     }
 
-    /// Writes a planned fragment into the packet and marks it as sent.
+    /// Copies a message fragment from the send queue into an outgoing packet and marks it as sent.
     ///
-    /// - Returns: Whether this completes the first transmission of an urgent message.
+    /// - Returns: Whether this completes the first transmission of a latency-critical message.
     mutating func take(_ fragment: SentFragment, into writer: inout PacketWriter) -> Bool {
         let position = messages.position(of: Int(fragment.id - base))
         writer.put(
@@ -116,7 +118,8 @@ struct OutgoingQueue {
         return messages.slots[position].isUrgent
     }
 
-    /// Parity for a message that was just sent in fragments of at most `width` bytes.
+    /// Builds the parity frames (forward error correction) for a message that was just sent in
+    /// fragments of at most `width` bytes.
     func parity(of id: UInt64, width: Int) -> [ParityFrame] {
         let bytes = messages[Int(id - base)].bytes
         return ParityRange.covering(byteCount: bytes.count, width: width).map {
@@ -142,44 +145,49 @@ struct OutgoingQueue {
     mutating func lose(_ fragment: SentFragment) { lost.append(fragment) }
 }
 
-/// A parsed fragment frame. Its payload stays in the reader's buffer.
+/// A message fragment parsed from a received packet. Its payload stays in the packet buffer.
 struct IncomingFragment {
     var id: UInt64
     var priority: Priority
     var totalByteCount: Int
-    /// 0 if the message is not compressed.
+    /// The decompressed size of the message that a received fragment is part of; 0 if the message
+    /// is not compressed.
     var uncompressedByteCount: Int
     var offset: Int
     var byteCount: Int
-    /// The payload's offset in the reader's buffer.
+    /// Where a received message fragment's payload starts in the buffer of the decrypted packet.
     var start: Int
 }
 
-/// The outcome of passing a fragment to an `Inbox`.
+/// The outcome of passing a received fragment to message reassembly.
 enum FragmentVerdict {
-    /// The fragment was stored, and the message is still incomplete.
+    /// A received fragment was stored for reassembly, and its message is still incomplete.
     case kept
-    /// The message is complete. These are its wire bytes.
+    /// A received fragment completed its message. The value is the message as sent on the wire.
     case whole([UInt8])
-    /// The fragment is a duplicate.
+    /// A received message fragment is a duplicate, and was ignored.
     case known
-    /// There is no memory for the fragment, so its packet must not be acknowledged.
+    /// There is no memory to reassemble a received fragment, so its packet must not be
+    /// acknowledged.
     case refused
-    /// The fragment contradicts earlier ones or is outside the message window.
+    /// A received fragment violates the protocol: it contradicts earlier fragments of its message,
+    /// or its message ID is too far ahead.
     case forbidden
 }
 
-/// A message being reassembled.
+/// An incoming message that is being reassembled from its fragments.
 private struct PartialMessage {
     var id: UInt64
     var bytes: [UInt8]
     var uncompressedByteCount: Int
-    /// The length of the prefix that has been received contiguously.
+    /// How many bytes at the start of a message under reassembly have arrived without a gap.
     var front = 0
-    /// The received ranges beyond `front`, sorted and separated by gaps.
+    /// The byte ranges of a message under reassembly that arrived out of order, after its first
+    /// gap. They are sorted and separated by gaps.
     var islands: [Range<Int>] = []
 
-    /// The first island that does not end before `start`.
+    /// Searches the out-of-order byte ranges of a message under reassembly for the first that does
+    /// not end before offset `start`, and returns its index.
     private func island(at start: Int) -> Int {
         var (low, high) = (0, islands.count)
         while low < high {
@@ -189,7 +197,8 @@ private struct PartialMessage {
         return low
     }
 
-    /// Whether `range` can be added without exceeding the limit on islands.
+    /// Whether a message under reassembly can take a byte range without exceeding the limit on
+    /// separate out-of-order ranges.
     func hasRoom(for range: Range<Int>) -> Bool {
         if islands.count < Limits.reassemblyIslandCount || range.lowerBound <= front {
             return true
@@ -198,7 +207,8 @@ private struct PartialMessage {
         return index < islands.count && islands[index].lowerBound <= range.upperBound
     }
 
-    /// The missing part of `range`; nil unless there is exactly one gap.
+    /// The bytes within `range` that a message under reassembly lacks; nil unless there is exactly
+    /// one gap.
     func onlyGap(in range: Range<Int>) -> Range<Int>? {
         var (lower, found): (Int, Range<Int>?) = (front, nil)
         for island in islands + [bytes.count..<bytes.count] {
@@ -211,7 +221,8 @@ private struct PartialMessage {
         return found
     }
 
-    /// Marks `range` as received. Returns false if all of it already was.
+    /// Marks a byte range of a message under reassembly as received. Returns false if all of it
+    /// already was.
     mutating func cover(_ range: Range<Int>) -> Bool {
         if range.upperBound <= front { return false }
         if range.lowerBound <= front {
@@ -243,9 +254,10 @@ private struct PartialMessage {
 
 /// Reassembles and deduplicates the incoming messages of one priority from one peer.
 struct Inbox {
-    /// All messages with lower IDs have been delivered.
+    /// The lowest ID among a peer's incoming messages that has not been delivered yet.
     private var floor: UInt64 = 0
-    /// A ring bitmap of the delivered IDs from `floor` on.
+    /// A ring bitmap of the IDs of incoming messages that were delivered out of order, for
+    /// detecting duplicates. It starts at the lowest undelivered ID.
     private var finished: [UInt64] = []
     private var partial: [PartialMessage] = []
     private(set) var byteCount = 0
@@ -276,7 +288,8 @@ struct Inbox {
         }
     }
 
-    /// Adds a fragment. `room` is the number of bytes that a new message may allocate.
+    /// Adds a received fragment to the message being reassembled. `room` is the number of bytes
+    /// that a new message may allocate.
     mutating func accept(
         _ fragment: IncomingFragment, from buffer: [UInt8], room: Int
     ) -> FragmentVerdict {
@@ -310,7 +323,8 @@ struct Inbox {
         return deliverIfWhole(index)
     }
 
-    /// Rebuilds a lost fragment from parity. Returns `known` if the frame does not help.
+    /// Rebuilds a lost message fragment from a parity frame (forward error correction). Returns
+    /// `known` if the frame does not help.
     mutating func accept(_ parity: ParityFrame) -> FragmentVerdict {
         guard parity.id < floor + ProtocolConstants.messageWindow else { return .forbidden }
         if isFinished(parity.id) { return .known }

@@ -18,15 +18,18 @@ public struct NoiseIK: Sendable {
     private let staticKey: PublicKey
     private let ephemeralSecret: Bytes32
     private var remoteEphemeral: PublicKey?
-    /// The peer's static key. The initiator knows it in advance; the responder learns it.
+    /// The peer's static public key in a Noise IK handshake. The initiator knows it in advance; the
+    /// responder learns it.
     public private(set) var remoteStatic: PublicKey?
     private var chainingKey: [UInt8]
-    /// The handshake hash `h`, which identifies the completed handshake.
+    /// Noise's handshake hash `h`, which covers the transcript and identifies a completed
+    /// handshake.
     public private(set) var transcript: [UInt8]
     private var key: SealingKey?
     private var counter: UInt64 = 0
 
-    /// Creates the initiator, which knows the responder's static key and sends first.
+    /// Creates the initiator of a Noise IK handshake, which knows the responder's static key and
+    /// sends first.
     public init(
         initiating responder: PublicKey, staticSecret: Bytes32, staticKey: PublicKey,
         ephemeralSecret: Bytes32, prologue: [UInt8], suite: CryptoSuite
@@ -37,7 +40,7 @@ public struct NoiseIK: Sendable {
         remoteStatic = responder
     }
 
-    /// Creates the responder.
+    /// Creates the responder of a Noise IK handshake, which waits for the initiator's message.
     public init(
         respondingWith staticSecret: Bytes32, staticKey: PublicKey, ephemeralSecret: Bytes32,
         prologue: [UInt8], suite: CryptoSuite
@@ -62,7 +65,8 @@ public struct NoiseIK: Sendable {
         mixHash(responder.bytes)
     }
 
-    /// Writes the ephemeral key, encrypted static key and encrypted payload, adding 96 bytes.
+    /// Writes the first Noise IK handshake message: the ephemeral key, the encrypted static key and
+    /// the encrypted payload. It is 96 bytes longer than the payload.
     public mutating func writeInitiation(_ payload: [UInt8]) -> [UInt8]? {
         guard let remoteStatic else { return nil }
         var message = writeEphemeral()
@@ -72,7 +76,8 @@ public struct NoiseIK: Sendable {
         return message + encryptAndHash(payload)
     }
 
-    /// Returns the initiator's payload, or nil if the message is not valid for this responder.
+    /// Decrypts the first Noise IK handshake message and returns the initiator's payload, or nil if
+    /// the message is not valid for this responder.
     public mutating func readInitiation(_ message: [UInt8]) -> [UInt8]? {
         guard message.count >= 96 else { return nil }
         let ephemeral = readEphemeral(message)
@@ -85,7 +90,8 @@ public struct NoiseIK: Sendable {
         return decryptAndHash(Array(message[80...]))
     }
 
-    /// Writes the ephemeral key and encrypted payload, adding 48 bytes.
+    /// Writes the Noise IK handshake response: the ephemeral key and the encrypted payload. It is
+    /// 48 bytes longer than the payload.
     public mutating func writeResponse(_ payload: [UInt8]) -> [UInt8]? {
         guard let remoteStatic, let remoteEphemeral else { return nil }
         let message = writeEphemeral()
@@ -95,7 +101,8 @@ public struct NoiseIK: Sendable {
         return message + encryptAndHash(payload)
     }
 
-    /// Returns the responder's payload, or nil if the message does not match this initiation.
+    /// Decrypts the Noise IK handshake response and returns its payload, or nil if it does not
+    /// match the initiation that was sent.
     public mutating func readResponse(_ message: [UInt8]) -> [UInt8]? {
         guard message.count >= 48 else { return nil }
         let ephemeral = readEphemeral(message)
@@ -104,7 +111,8 @@ public struct NoiseIK: Sendable {
         return decryptAndHash(Array(message[32...]))
     }
 
-    /// The session's two transport keys: the initiator's sending key and the responder's.
+    /// Derives the two transport keys from a completed Noise handshake: the initiator's sending key
+    /// and the responder's.
     public func split() -> (initiator: SealingKey, responder: SealingKey) {
         let (first, second) = SHA256.expand(chainingKey: chainingKey, [])
         return (SealingKey(first), SealingKey(second))
@@ -125,7 +133,8 @@ public struct NoiseIK: Sendable {
 
     private mutating func mixHash(_ bytes: [UInt8]) { transcript = SHA256.hash(transcript + bytes) }
 
-    /// Returns false if the peer's key is a point of small order.
+    /// Mixes a Diffie-Hellman result into the Noise handshake's chaining key. Returns false if the
+    /// peer's key is a point of small order.
     private mutating func mixAgreement(_ secret: Bytes32, _ publicKey: PublicKey) -> Bool {
         guard let shared = suite.agree(secret: secret, with: publicKey) else { return false }
         let (chain, sealing) = SHA256.expand(chainingKey: chainingKey, shared)

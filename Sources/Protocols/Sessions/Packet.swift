@@ -1,7 +1,7 @@
 internal import Identity
 internal import Primitives
 
-/// The constants from Protocol.md on which both peers must agree.
+/// The transport's constants from Protocol.md, on which both peers of a session must agree.
 enum ProtocolConstants {
     static let name = "BoredMesh"
     static let version: UInt8 = 1
@@ -10,9 +10,11 @@ enum ProtocolConstants {
     static let relayHeaderByteCount = 8
     static let macByteCount = 16
     static let initiationByteCount = 512
-    /// The encrypted payload of an initiation: counter, index, record and zero padding.
+    /// The size of a handshake initiation's encrypted payload: a replay counter, the index of the
+    /// session to rekey, the node record and zero padding.
     static let initiationPayloadByteCount = 376
-    /// A 12-byte header, 48 bytes of Noise, flags, an address and a length-prefixed record.
+    /// The valid sizes of a handshake response: a 12-byte header, 48 bytes of Noise, flags, an
+    /// address and a length-prefixed node record.
     static let responseByteCounts = 12 + 48 + 20 + 1...12 + 48 + 20 + 2 + Limits.recordByteCount
     static let cookieByteCount = 64
     static let inquiryByteCount = 352
@@ -21,10 +23,12 @@ enum ProtocolConstants {
     static let cookieLifetime = Interval.seconds(120)
     static let keyLifetime = Interval.seconds(180)
     static let keyPacketCount: UInt64 = 1 << 60
-    /// A session that has carried fewer bytes counts as quiet and keeps its keys for an hour.
+    /// A session that has carried fewer bytes than this under its current keys counts as quiet, and
+    /// rekeys only after an hour.
     static let quietByteCount: UInt64 = 1 << 20
 
-    /// An answered handshake is not evicted before this age, which allows many round trips.
+    /// How long a handshake that this node answered is safe from eviction while it awaits the
+    /// initiator's confirmation. This allows many round trips.
     static let confirmationPatience = Interval.seconds(1)
 
     static let packetThreshold: UInt64 = 3
@@ -35,18 +39,20 @@ enum ProtocolConstants {
     /// How far message IDs may run ahead of the oldest unfinished message of the same priority.
     static let messageWindow: UInt64 = 1_024
     static let ackRangeCount = 32
-    /// The minimum number of ack frames that report a range before it is dropped.
+    /// The minimum number of ack frames that repeat a range of packet numbers before it is omitted.
     static let ackRepeatCount = 16
-    /// The maximum length of a parity frame's range, as a multiple of its width.
+    /// The longest range of message bytes that one XOR parity frame may protect, as a multiple of
+    /// the parity's length.
     static let parityFoldCount = 32
-    /// The maximum size of a fragment frame's kind, flags and five varints.
+    /// The maximum size of a message fragment's frame header: type, flags and five varints.
     static let fragmentHeaderByteCount = 28
 
     static func prologue(swarm: Digest, responder: NodeID) -> [UInt8] {
         Array(name.utf8) + [version] + swarm.bytes + responder.bytes
     }
 
-    /// The mac1 key for packets addressed to the owner of `key`.
+    /// The key for mac1, WireGuard's cheap first check of a handshake packet, for packets addressed
+    /// to the node with the given public key.
     static func macKey(swarm: Digest, responder key: PublicKey) -> [UInt8] {
         Digest.of(swarm.bytes + key.bytes, for: .handshakeMAC).bytes
     }
@@ -67,7 +73,7 @@ enum PacketKind: UInt8 {
     case introduction = 7
 }
 
-/// The frame types, stored in the first byte of a frame.
+/// The types of the frames inside an encrypted data packet, stored in a frame's first byte.
 enum FrameKind {
     static let padding: UInt8 = 0
     static let ping: UInt8 = 1
@@ -78,7 +84,8 @@ enum FrameKind {
     static let record: UInt8 = 6
     static let addressSeen: UInt8 = 7
     static let close: UInt8 = 8
-    /// These two go only to peers whose record has the flag `linkAware`.
+    /// The frame types for acks with a timestamp and for parity (forward error correction). They
+    /// are sent only to peers whose node record has the flag `linkAware`.
     static let timedAck: UInt8 = 9
     static let parity: UInt8 = 10
 }
@@ -93,14 +100,14 @@ extension ByteWriter {
     }
 }
 
-/// Reads a little-endian UInt32. The caller must have checked the datagram's length.
+/// Reads a little-endian UInt32 from a datagram. The caller must have checked its length.
 func readUInt32(_ bytes: Span<UInt8>, at index: Int) -> UInt32 {
     var value: UInt32 = 0
     for offset in 0..<4 { value |= UInt32(bytes[index + offset]) << UInt32(8 * offset) }
     return value
 }
 
-/// Reads a little-endian UInt64. The caller must have checked the datagram's length.
+/// Reads a little-endian UInt64 from a datagram. The caller must have checked its length.
 func readUInt64(_ bytes: Span<UInt8>, at index: Int) -> UInt64 {
     var value: UInt64 = 0
     for offset in 0..<8 { value |= UInt64(bytes[index + offset]) << UInt64(8 * offset) }
@@ -130,15 +137,18 @@ func copyBytes(
     }
 }
 
-/// Builds outgoing packets in a single buffer that is reused for the life of the core.
+/// Builds outgoing data packets in a single buffer that the transport reuses for all of them.
 struct PacketWriter {
     var bytes = [UInt8](repeating: 0, count: Limits.datagramByteCount)
     private(set) var count = 0
     private var limit = Limits.datagramByteCount
 
-    /// The bytes left for frames, after reserving space for the authentication tag.
+    /// The bytes left for frames in the packet being built, after reserving space for the
+    /// authentication tag.
     var room: Int { limit - 16 - count }
 
+    /// Starts a new data packet by writing its header: type, version, receiver index and counter.
+    ///
     /// - Parameter isRelayed: Whether to leave room for the relay header.
     mutating func begin(_ keyIndex: UInt32, counter: UInt64, isRelayed: Bool) {
         count = 0
@@ -186,8 +196,8 @@ struct PacketWriter {
     }
 }
 
-/// Reads the frames of decrypted packets from a single buffer that is reused for the life of the
-/// core.
+/// Reads the frames of decrypted packets from a single buffer that the transport reuses for all of
+/// them.
 struct FrameReader {
     var bytes = [UInt8](repeating: 0, count: Limits.datagramByteCount)
     private(set) var index = 0
@@ -198,7 +208,7 @@ struct FrameReader {
         end = count
     }
 
-    /// Returns to the first frame.
+    /// Returns to the first frame of the decrypted packet, so that it can be processed again.
     mutating func rewind() { index = 0 }
 
     var isAtEnd: Bool { index == end }
@@ -218,7 +228,7 @@ struct FrameReader {
         return value
     }
 
-    /// Reads an unsigned LEB128 value in its shortest form, like `ByteReader`.
+    /// Reads a varint from a decrypted packet: unsigned LEB128, which must be in its shortest form.
     mutating func readVarint() throws(WireError) -> UInt64 {
         var value: UInt64 = 0
         var shift: UInt64 = 0
@@ -241,7 +251,7 @@ struct FrameReader {
         return Int(value)
     }
 
-    /// Skips `count` bytes and returns their offset.
+    /// Skips `count` bytes of a decrypted packet and returns the offset at which they start.
     mutating func skip(_ count: Int) throws(WireError) -> Int {
         guard count <= remaining else { throw .truncated }
         defer { index += count }

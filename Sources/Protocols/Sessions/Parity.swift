@@ -1,6 +1,7 @@
 internal import Primitives
 
-/// The range of a message that one parity frame protects (see Protocol.md).
+/// The byte range of a message that one parity frame protects against packet loss (see
+/// Protocol.md).
 ///
 /// The frame carries the range folded to `width` bytes by XOR. One lost packet leaves a single gap
 /// of at most `width` bytes, which the receiver rebuilds at once instead of waiting a round trip
@@ -9,7 +10,8 @@ struct ParityRange {
     var range: Range<Int>
     var width: Int
 
-    /// The ranges for the tail of a message that was cut into fragments of at most `width` bytes.
+    /// The byte ranges to protect with XOR parity at the end of a message that was cut into
+    /// fragments of at most `width` bytes.
     static func covering(byteCount: Int, width: Int) -> [ParityRange] {
         let span = CongestionSettings.parityFragmentCount * width
         let start = max(0, byteCount - CongestionSettings.parityPacketCount * span)
@@ -19,7 +21,8 @@ struct ParityRange {
         }
     }
 
-    /// XORs the range of `message` into `width` bytes.
+    /// Computes the parity of a message's protected byte range by XORing its slices of `width`
+    /// bytes.
     func fold(_ message: [UInt8], into folded: inout [UInt8]) {
         let source = message.span
         var target = folded.mutableSpan
@@ -30,7 +33,8 @@ struct ParityRange {
         }
     }
 
-    /// Fills in the only gap in the range. The gap's bytes must still be zero.
+    /// Rebuilds the only missing bytes in a message's protected range from its XOR parity. The
+    /// missing bytes must still be zero.
     func repair(_ gap: Range<Int>, of message: inout [UInt8], parity: [UInt8]) {
         precondition(gap.count <= width && parity.count == width)
         var missing = parity
@@ -39,7 +43,8 @@ struct ParityRange {
     }
 }
 
-/// A parity frame, ready to be sent or just received.
+/// A frame with the XOR parity of part of a message, from which the receiver can rebuild one lost
+/// fragment.
 struct ParityFrame {
     var id: UInt64
     var totalByteCount: Int
@@ -52,7 +57,8 @@ struct ParityFrame {
         protected.fold(message, into: &bytes)
     }
 
-    /// Reads the frame after its kind byte.
+    /// Parses a parity frame (forward error correction) from a packet, starting after its type
+    /// byte.
     init(from reader: inout FrameReader) throws(WireError) {
         id = try reader.readVarint()
         totalByteCount = try reader.readCount(limit: Limits.messageByteCount)

@@ -1,11 +1,12 @@
 internal import Identity
 internal import Primitives
 
-/// The path challenges of one check or search. Each attempt has its own token, so a response
-/// measures the round trip even after retransmissions.
+/// The QUIC-style path challenges sent during one address validation or hole punching search. Each
+/// attempt has its own token, so a response measures the round trip even after retransmissions.
 struct PathChallenges {
     private let firstToken: UInt64
-    /// Indexed by attempt. The check or search limits their number.
+    /// When each path challenge was sent, indexed by attempt. The address validation or hole
+    /// punching search that sends them limits their number.
     private var sendTimes: [Instant] = []
 
     init(entropy: inout EntropyStream) { firstToken = entropy.nextUInt64() }
@@ -17,7 +18,8 @@ struct PathChallenges {
         return firstToken &+ UInt64(sendTimes.count - 1)
     }
 
-    /// The time since the challenge with this token was sent; nil if there was none.
+    /// The round-trip time of a path challenge: the time since the one with this token was sent, or
+    /// nil if none was.
     func roundTrip(of token: UInt64, at now: Instant) -> Interval? {
         let index = token &- firstToken
         return index < sendTimes.count ? now.since(sendTimes[Int(index)]) : nil
@@ -27,17 +29,19 @@ struct PathChallenges {
 /// Path validation: checks that a peer can receive at the address that its packets came from (RFC
 /// 9000 section 8.2).
 struct PathCheck {
-    /// The limit for validating the source of a handshake response. A response has at least 81
-    /// bytes, so five 41-byte challenges stay within the 3x amplification limit.
+    /// The most path challenges sent to validate the source address of a handshake response. A
+    /// response has at least 81 bytes, so five 41-byte challenges stay within the 3x amplification
+    /// limit.
     static let tryLimitAfterResponse = 5
 
     var address: PeerAddress
     var challenges: PathChallenges
     var tryCount = 0
-    /// Three challenges and a response would exceed three times the shortest packet with a
+    /// The most path challenges that may be sent to a peer's unvalidated address. Three challenges
+    /// and a response would exceed the 3x amplification limit for the shortest packet with a
     /// challenge, so the third waits for another packet from that address (RFC 9000 section 8.1).
     var tryLimit = 2
-    /// When the next attempt is sent, or the check fails.
+    /// When the next path challenge is sent to a peer's new address, or its validation fails.
     var dueAt: Instant
 }
 
@@ -47,18 +51,22 @@ struct PathCheck {
 /// its NAT for the other.
 struct PathSearch {
     static let tryLimit = 4
-    /// A new search inherits the relays of a running one that has made fewer attempts than this.
+    /// A new hole punching search inherits the relay addresses of a running one that has made fewer
+    /// attempts than this.
     static let mergeLimit = 4
     static let tryInterval = Interval.milliseconds(200)
-    /// The pause between search rounds of a relayed session. It doubles after each round.
+    /// The pause between rounds of hole punching for a relayed session. It doubles after each
+    /// round.
     static let rest = Interval.seconds(20)
     static let restMaximum = Interval.minutes(10)
 
-    /// A session that has sent fewer packets since the last round is not worth searching again.
+    /// Hole punching is retried for a relayed session only if it has sent at least this many
+    /// packets since the last round.
     static let busyPacketCount: UInt64 = 200
 
     let addresses: [PeerAddress]
-    /// The session's packet number at the last attempt.
+    /// A session's packet number at its last hole punching attempt, to tell if it has been busy
+    /// since.
     var packetNumber: UInt64 = 0
     var challenges: PathChallenges
     var tryCount = 0
@@ -67,7 +75,7 @@ struct PathSearch {
 }
 
 extension Session {
-    /// Starts probing for the peer at all of these addresses at once.
+    /// Starts hole punching: sends path challenges to all the given addresses of a peer at once.
     mutating func beginSearch(
         _ addresses: [PeerAddress], at now: Instant, context: inout SessionContext,
         into outbox: inout Outbox
@@ -85,7 +93,7 @@ extension Session {
         trySearch(at: now, context: &context, into: &outbox)
     }
 
-    /// Sends the next challenges of a search, or ends its round.
+    /// Sends the next path challenges of a hole punching search, or ends its round of attempts.
     mutating func trySearch(
         at now: Instant, context: inout SessionContext, into outbox: inout Outbox
     ) {
@@ -116,8 +124,8 @@ extension Session {
         search = next
     }
 
-    /// Updates `longestSilence` when a packet arrives. Packets relayed for other nodes count as
-    /// activity, because they use the same path.
+    /// When a packet arrives from a peer, updates the longest idle period that the direct path has
+    /// survived. Packets relayed for other nodes count as activity, because they use the same path.
     mutating func noteSilence(endedBy source: PeerAddress, at now: Instant) {
         guard source == address, !source.isRelayed else { return }
         longestSilence = max(longestSilence, now.since(max(heardAt, sealedAt, lastActivity)))
@@ -126,15 +134,16 @@ extension Session {
     /// Whether the peer has stopped acknowledging packets at its current address.
     private var isStalled: Bool { transport.probeCount >= 2 }
 
-    /// Whether the session would benefit from another path to the peer.
+    /// Whether to look for another network path to a peer, because the current one is relayed, has
+    /// stalled, or has been idle long enough for NAT mappings to expire.
     func needsPath(at now: Instant) -> Bool {
         isStalled || address.isRelayed
             || now.since(heardAt) > SessionSettings.mappingLifetime
             || (stallToldAt > heardAt && !transport.isQuiet)
     }
 
-    /// Whether an address that has just answered is better than the current one. A private address
-    /// is preferred, and a relay is the last resort.
+    /// Whether a peer address that has just answered a path challenge is better than the session's
+    /// current one. A private address is preferred, and a relay is the last resort.
     private func isBetter(_ source: PeerAddress, _ paths: RelayedPaths) -> Bool {
         guard !isStalled, stallToldAt <= heardAt else { return true }
         if source.isRelayed { return paths.isBrief(address) && !paths.isBrief(source) }
@@ -161,8 +170,8 @@ extension Session {
         tryPath(at: now, context: &context, into: &outbox)
     }
 
-    /// Validates the source of a handshake response. If `isElsewhere`, the peer has a different
-    /// proven address, which is used until this one is validated.
+    /// Starts path validation of the address that a handshake response came from. If `isElsewhere`,
+    /// the peer has a different proven address, which is used until this one is validated.
     mutating func checkResponder(
         at source: PeerAddress, isElsewhere: Bool, now: Instant, context: inout SessionContext,
         into outbox: inout Outbox
@@ -174,7 +183,7 @@ extension Session {
         tryPath(at: now, context: &context, into: &outbox)
     }
 
-    /// Sends the next challenge, or gives up on the address.
+    /// Sends the next path challenge to validate a peer's new address, or gives up on the address.
     mutating func tryPath(
         at now: Instant, context: inout SessionContext, into outbox: inout Outbox
     ) {
@@ -216,7 +225,7 @@ extension Session {
         move(to: source, roundTrip: roundTrip, at: now, context: &context)
     }
 
-    /// Migrates the session to an address at which the peer has answered.
+    /// Migrates a session to a new address at which the peer has answered a path challenge.
     private mutating func move(
         to source: PeerAddress, roundTrip: Interval, at now: Instant,
         context: inout SessionContext
@@ -237,7 +246,8 @@ extension Session {
         context.counters.pathsChanged += 1
     }
 
-    /// Sends a packet with a single path frame, bypassing loss recovery and congestion control.
+    /// Sends a packet with a single path challenge or path response, bypassing loss recovery and
+    /// congestion control.
     mutating func sendPathFrame(
         _ kind: UInt8, _ token: UInt64, to target: PeerAddress, at now: Instant,
         context: inout SessionContext, into outbox: inout Outbox

@@ -1,23 +1,26 @@
 internal import Primitives
 
-/// The measurements of a path over one round trip. A round ends when a packet that was sent after
-/// its start is acknowledged.
+/// Congestion control's measurements of a network path over one round trip. A round ends when a
+/// packet that was sent after its start is acknowledged.
 struct Round {
-    /// Bytes acknowledged during the round.
+    /// The bytes that the peer acknowledged during one round trip.
     var byteCount = 0
-    /// The lowest round-trip time and queueing delay of the round. Minima ignore jitter and ack
-    /// aggregation: what remains is the standing queue.
+    /// The lowest round-trip time and queueing delay among the packets of one round trip. Minima
+    /// ignore jitter and ack aggregation: what remains is the standing queue.
     var roundTrip = Interval.hours(1)
     var queueDelay = Interval.hours(1)
-    /// The highest queueing delay of the round, which also shows the queue of a short burst.
+    /// The highest queueing delay among the packets of one round trip, which also shows the queue
+    /// of a short burst.
     var peakQueueDelay = Interval.zero
-    /// The rate at which the round's packets arrived, in bytes per second; nil if there were too
-    /// few to tell. A burst arrives at the bottleneck's rate even if the path is mostly idle.
+    /// The rate at which the packets of one round trip reached the peer, in bytes per second; nil
+    /// if there were too few to tell. A burst arrives at the bottleneck's rate even if the path is
+    /// mostly idle.
     var deliveryRate: Int?
-    /// Whether the sender ran out of data while the round's packets were sent or in flight.
+    /// Whether the sender ran out of data while the packets of one round trip were sent or in
+    /// flight.
     var isApplicationLimited = false
 
-    /// Whether the bottleneck, and not the sender, limited the delivery rate.
+    /// Whether the bottleneck link, and not the sender, limited a round trip's delivery rate.
     var isSaturated: Bool { queueDelay >= CongestionSettings.saturationDelay }
 }
 
@@ -26,16 +29,19 @@ struct PathModel {
     private(set) var capacity = RateEstimate()
     private(set) var loss = LossEstimate()
     private var baseRoundTrip = WindowedMinimum()
-    /// Includes the offset between the two clocks, which cancels out of the queueing delay.
+    /// The lowest recent one-way delay to a peer. It includes the offset between the two clocks,
+    /// which cancels out when the queueing delay is computed.
     private var baseOneWayDelay = WindowedMinimum()
-    /// When the first packet was sent on this path. Earlier packets took a different path.
+    /// When the first packet was sent on a session's current network path. Acks and losses of
+    /// earlier packets say nothing about this path.
     private var startedAt = Instant.never
     private var round = Round()
     private var roundStartedAt = Instant.origin
     private var train = Train()
     private var applicationLimitedRoundCount = 0
 
-    /// The packets of a round that arrived after its first acknowledged one.
+    /// A packet train for measuring a path's delivery rate: the packets of one round trip that
+    /// arrived after its first acknowledged one.
     private struct Train {
         var first: Instant?
         var last = Instant.origin
@@ -59,15 +65,16 @@ struct PathModel {
         if startedAt == .never { (startedAt, roundStartedAt) = (now, now) }
     }
 
-    /// Marks this round and the next as application-limited, since the next packets are
-    /// acknowledged a round later.
+    /// Records that the sender has no more data. This round trip and the next count as
+    /// application-limited for congestion control, since packets are acknowledged a round later.
     mutating func ranOutOfData() { applicationLimitedRoundCount = 2 }
 
     mutating func lost(sentAt: Instant) {
         if sentAt >= startedAt { loss.add(lostCount: 1) }
     }
 
-    /// - Returns: The round that the sample ended, if any.
+    /// Adds an ack frame's sample to a path's delay, rate and loss estimates. If the ack ends a
+    /// round trip, returns that round's measurements.
     mutating func add(_ sample: AckSample, at now: Instant) -> Round? {
         loss.add(deliveredCount: sample.packetCount)
         round.byteCount += sample.byteCount
@@ -97,9 +104,9 @@ struct PathModel {
         return ended
     }
 
-    /// Estimates the queue that this sender fills. The round-trip time also rises with queues on
-    /// the return path, and the one-way delay with clock drift, so the smaller rise is the better
-    /// estimate.
+    /// Estimates the queueing delay on the way to a peer from one acknowledged packet. The
+    /// round-trip time also rises with queues on the return path, and the one-way delay with clock
+    /// drift, so the smaller rise is the better estimate.
     private mutating func queueDelay(of timing: AckSample.Timing, at now: Instant) -> Interval {
         var excess = baseRoundTrip.add(Int(timing.roundTrip.microseconds), at: now)
         if let receivedAt = timing.receivedAt {
@@ -111,8 +118,8 @@ struct PathModel {
     }
 }
 
-/// The minimum over the current and the previous period. Old samples expire, so that the value
-/// follows route changes.
+/// The minimum of a path's delay samples over the current and the previous time period. Old samples
+/// expire, so that the value follows route changes.
 struct WindowedMinimum {
     private var current = Int.max
     private var previous = Int.max
@@ -120,7 +127,7 @@ struct WindowedMinimum {
 
     var value: Int? { current == .max ? nil : min(current, previous) }
 
-    /// - Returns: The sample's excess over the minimum.
+    /// Adds a delay sample, and returns by how much it exceeds the path's recent minimum delay.
     mutating func add(_ sample: Int, at now: Instant) -> Int {
         let present = now.nanoseconds / CongestionSettings.baseDelayPeriod.nanoseconds
         if present != period {
@@ -135,9 +142,9 @@ struct WindowedMinimum {
 /// Estimates a bottleneck's rate from delivery rates. Samples of an unsaturated link are lower
 /// bounds.
 struct RateEstimate {
-    /// Nil before the first sample.
+    /// The estimated rate of a path's bottleneck link, in bytes per second; nil before any sample.
     private(set) var bytesPerSecond: Int?
-    /// Whether the link was ever saturated.
+    /// Whether a link was ever saturated, so that its estimated rate is more than a lower bound.
     private(set) var isConfirmed = false
 
     mutating func add(_ sample: Int, isSaturated: Bool) {
@@ -158,7 +165,7 @@ struct LossEstimate {
 
     var perMillion: Int { lostCount * 1_000_000 / max(1, totalCount) }
     var isLossy: Bool { lostCount > 0 }
-    /// Whether there are enough samples to publish the estimate.
+    /// Whether enough packets have been sent for the estimated loss rate to be published.
     var isSignificant: Bool { totalCount >= CongestionSettings.lossMemoryCount / 4 }
 
     mutating func add(deliveredCount: Int = 0, lostCount added: Int = 0) {

@@ -4,14 +4,15 @@ public import Primitives
 /// A circuit that a relay has opened between this node and a peer.
 public struct RelayedPath: Sendable {
     public var relay: NodeID
-    /// The relay's number for this end of the circuit.
+    /// The number by which a relay identifies this node's end of a relay circuit.
     public var channel: UInt32
     public var record: NodeRecord
-    /// The peer's address as seen by the relay.
+    /// The public address of the peer at the other end of a relay circuit, as the relay sees it.
     public var outerAddress: PeerAddress
-    /// Addresses at which the peer may be directly reachable.
+    /// Addresses at which a relayed peer may be directly reachable, to try for hole punching.
     public var directAddresses: [PeerAddress]
-    /// Whether the relay is not a volunteer, and carries little more than hole punching needs.
+    /// Whether a relay circuit allows little more traffic than hole punching needs, because its
+    /// relay has not volunteered to carry more.
     public var isBrief: Bool
 
     public init(
@@ -42,20 +43,22 @@ extension PeerAddress {
 
 /// This node's relay circuits to peers, each mapped to a virtual address.
 struct RelayedPaths {
-    /// A circuit together with the address of its relay.
+    /// One of this node's relay circuits to a peer, together with the address of the relay.
     private struct Path {
         var path: RelayedPath
         /// The relay's address, updated when the session with the relay migrates.
         var relayAddress: PeerAddress
     }
 
-    /// Keyed by path number.
+    /// This node's relay circuits to peers, keyed by the local number in their virtual address.
     private var paths = OrderedTable<UInt64, Path>()
-    /// Never iterate over this: dictionary order would make runs nondeterministic.
+    /// Maps a relay's number for a circuit to this node's own number for it. Never iterate over
+    /// this: dictionary order would make runs nondeterministic.
     private var numbers: [UInt32: UInt64] = [:]
     private var nextNumber: UInt64 = 1
 
-    /// Registers a path and returns its virtual address. A known circuit keeps its address.
+    /// Registers a relay circuit to a peer and returns the virtual address that stands for it. A
+    /// known circuit keeps its address.
     mutating func add(_ path: RelayedPath, relayAddress: PeerAddress) -> PeerAddress {
         let known = Path(path: path, relayAddress: relayAddress)
         if let number = numbers[path.channel], paths[number]?.path.relay == path.relay {
@@ -74,7 +77,8 @@ struct RelayedPaths {
         return PeerAddress(relayedPath: number)
     }
 
-    /// The newest path to a peer through a volunteer relay.
+    /// The virtual address of the newest circuit to a peer through a volunteer relay, which carries
+    /// full traffic and not just hole punching.
     func lastingAddress(of peer: NodeID) -> PeerAddress? {
         let index = paths.values.lastIndex { $0.path.record.id == peer && !$0.path.isBrief }
         return index.map { PeerAddress(relayedPath: paths.keys[$0]) }
@@ -86,7 +90,8 @@ struct RelayedPaths {
 
     func isBrief(_ address: PeerAddress) -> Bool { path(at: address)?.path.isBrief ?? false }
 
-    /// The virtual address for a packet that the relay at `source` forwarded over a circuit.
+    /// The virtual address that stands for the relay circuit over which the relay at `source`
+    /// forwarded a packet; nil if the circuit is unknown.
     func address(of channel: UInt32, from source: PeerAddress) -> PeerAddress? {
         guard let number = numbers[channel], paths[number]?.relayAddress == source else {
             return nil
@@ -105,20 +110,20 @@ struct RelayedPaths {
 /// The circuits that this node relays for others. It forwards encrypted packets one for one between
 /// two peers that both have a session with it.
 struct RelayedChannels {
-    /// One direction of a circuit.
+    /// One direction of a circuit over which this node relays packets between two peers.
     struct Channel {
         let sender: NodeID
         let receiver: NodeID
-        /// The receiver's number for the circuit.
+        /// The number by which the receiving peer knows a circuit that this node relays.
         let receiverNumber: UInt32
         var isBrief: Bool
-        /// The rate limit, in packets.
+        /// The packet rate limit for one direction of a circuit that this node relays.
         var allowance: TokenBucket
         var usedAt: Instant
     }
 
     private var channels = OrderedTable<UInt32, Channel>()
-    /// The rate limit for all circuits together, in packets.
+    /// The packet rate limit for all the circuits that this node relays, taken together.
     private var allowance = TokenBucket(
         burst: SessionSettings.relayPaceOfAll.burst, each: SessionSettings.relayPaceOfAll.interval,
         at: .origin)
@@ -126,7 +131,8 @@ struct RelayedChannels {
         burst: SessionSettings.yieldingRelayPace.burst,
         each: SessionSettings.yieldingRelayPace.interval, at: .origin)
 
-    /// Opens a circuit or finds the existing one. Returns each endpoint's number for it.
+    /// Opens a circuit to relay packets between two peers, or finds the existing one. Returns each
+    /// peer's number for it.
     mutating func open(
         _ one: NodeID, _ other: NodeID, isBrief: Bool, entropy: inout EntropyStream, at now: Instant
     ) -> (UInt32, UInt32)? {
@@ -160,8 +166,8 @@ struct RelayedChannels {
         return numbers
     }
 
-    /// Evicts the least recently used circuit when a limit is reached; most are only needed until
-    /// hole punching succeeds. A peer that has reached its own limit loses one of its own.
+    /// Evicts the least recently used relay circuit when a limit is reached; most are only needed
+    /// until hole punching succeeds. A peer that has reached its own limit loses one of its own.
     private mutating func makeRoom(for asker: NodeID, at now: Instant) -> Bool {
         let own = channels.values.filter { $0.sender == asker }
         let hasShare = own.count >= Limits.relayedChannelsPerPeer
@@ -176,7 +182,8 @@ struct RelayedChannels {
 
     subscript(number: UInt32) -> Channel? { channels[number] }
 
-    /// Charges one packet to the rate limits. Returns whether it may be forwarded.
+    /// Charges one packet that this node relays to the rate limits. Returns whether it may be
+    /// forwarded.
     ///
     /// - Parameter isYielding: Whether this node needs its uplink for its own activations.
     mutating func take(_ number: UInt32, isYielding: Bool, at now: Instant) -> Bool {
@@ -244,7 +251,8 @@ extension SessionCore {
         if let slot = sessions.slot(of: peer) { sessions.entries[slot].lastActivity = now }
     }
 
-    /// Whether a peer is connected directly or through a volunteer relay.
+    /// Whether a peer is connected directly or through a volunteer relay, rather than through a
+    /// relay that allows only enough traffic for hole punching.
     public func hasGoodPath(to peer: NodeID) -> Bool {
         guard let slot = sessions.slot(of: peer), sessions.entries[slot].phase == .established
         else { return false }

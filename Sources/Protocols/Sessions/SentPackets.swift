@@ -15,9 +15,10 @@ struct SentPacket {
 
     var sentAt = Instant.origin
     var byteCount = 0
-    /// Whether the packet awaits an acknowledgement. Ack-only packets never do.
+    /// Whether a sent packet still awaits an acknowledgement. Ack-only packets never do.
     var isWaiting = false
-    /// False for parity packets, and once a probe has retransmitted the contents.
+    /// Whether a sent packet's contents must be resent if it is lost. False for parity packets, and
+    /// once a probe timeout has retransmitted the contents.
     var needsRetransmission = true
     var carriesRecord = false
     var carriesAddress = false
@@ -28,19 +29,20 @@ struct SentPacket {
 /// The sent packets by packet number, from the oldest unacknowledged one to the newest.
 struct SentPackets {
     private var ring = GrowingRing(vacant: SentPacket())
-    /// The number of the first packet in the ring.
+    /// The number of the oldest sent packet that loss recovery still tracks.
     private(set) var base: UInt64 = 0
     private(set) var waitingCount = 0
     /// When the latest ack-eliciting packet was sent.
     private(set) var lastSentAt = Instant.origin
     private(set) var largestAcknowledged: UInt64?
-    /// The most recently skipped packet number.
+    /// The packet number most recently skipped on purpose. A peer that acknowledges it is lying.
     private(set) var skipped: UInt64?
     private var nextSkipped: UInt64?
-    /// The distance to the next skipped number is random and below two to this power.
+    /// Packet numbers are skipped at random to detect optimistic acks. The distance to the next
+    /// skip is below two to this power.
     private var skipExponent: UInt64 = 6
 
-    /// The next packet number.
+    /// The packet number that a session's next outgoing packet gets.
     var next: UInt64 { base + UInt64(ring.count) }
 
     /// Occasionally skips a packet number to detect optimistic acks (RFC 9000 section 21.4). Skips
@@ -66,8 +68,8 @@ struct SentPackets {
         ring.append(packet)
     }
 
-    /// Marks a packet as no longer awaiting an acknowledgement. Returns nil if it was not awaiting
-    /// one.
+    /// Marks a sent packet as acknowledged or lost, and returns its record. Returns nil if it was
+    /// not awaiting an acknowledgement.
     mutating func settle(_ number: UInt64) -> SentPacket? {
         guard number >= base, number < next else { return nil }
         let position = ring.position(of: Int(number - base))
@@ -77,7 +79,7 @@ struct SentPackets {
         return ring.slots[position]
     }
 
-    /// The send time of a packet in `base ..< next`; nil if it has been settled.
+    /// When a packet that loss recovery still tracks was sent; nil if it no longer awaits an ack.
     func waitingSince(_ number: UInt64) -> Instant? {
         let position = ring.position(of: Int(number - base))
         return ring.slots[position].isWaiting ? ring.slots[position].sentAt : nil
@@ -87,7 +89,7 @@ struct SentPackets {
         largestAcknowledged = max(largestAcknowledged ?? 0, number)
     }
 
-    /// Forgets settled packets at the front.
+    /// Forgets the oldest sent packets, up to the first that still awaits an acknowledgement.
     mutating func trim() {
         while !ring.isEmpty, !ring.slots[ring.position(of: 0)].isWaiting {
             ring.popFirst()
@@ -95,8 +97,9 @@ struct SentPackets {
         }
     }
 
-    /// Takes the contents of the oldest retransmittable packet for a probe. The packet stays in
-    /// flight: if it was only delayed, its late acknowledgement corrects the RTT.
+    /// Takes the contents of the oldest unacknowledged packet, to resend them after a probe
+    /// timeout. The packet stays in flight: if it was only delayed, its late acknowledgement
+    /// corrects the RTT.
     mutating func takeOldest() -> SentPacket? {
         for index in 0..<ring.count {
             let position = ring.position(of: index)

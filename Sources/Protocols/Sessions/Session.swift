@@ -9,20 +9,22 @@ final class Box<Value: Sendable>: Sendable {
     init(_ value: Value) { self.value = value }
 }
 
-/// The state for one peer: a handshake, an established session, or both.
+/// The encrypted transport's state for one peer: a handshake, an established session, or both.
 struct Session {
-    /// The session's handshake state.
+    /// How far the handshake that establishes a session with a peer has progressed.
     enum Phase {
-        /// The slot is unused.
+        /// An unused slot in the session table, with neither a session nor a handshake.
         case vacant
-        /// This node has sent an initiation.
+        /// This node has sent a peer a handshake initiation and awaits the response.
         case connecting
-        /// This node has answered the peer's initiation and awaits confirmation.
+        /// This node has answered a peer's handshake initiation and awaits the first packet under
+        /// the new keys.
         case answering
         case established
     }
 
-    /// Orders a peer's initiations. Each must be greater than the last, which rules out replays.
+    /// Orders a peer's handshake initiations by node record version and counter. Each must be
+    /// greater than the last, which rules out replays.
     struct InitiationMark: Comparable {
         var sequence: UInt64
         var counter: UInt64
@@ -34,13 +36,14 @@ struct Session {
 
     var phase = Phase.vacant
     let id: NodeID
-    /// The peer's record, from the peer itself or from the caller of `connect`.
+    /// The node record (keys and addresses) of a session's peer, from the peer itself or from the
+    /// caller that dialed it.
     var record: NodeRecord?
     var address: PeerAddress
-    /// Whether the peer has proven that it receives at `address`. Until then, only path challenges
-    /// are sent there.
+    /// Whether a peer has proven that it receives packets at its session's address. Until then,
+    /// only path challenges are sent there.
     var isAddressProven = true
-    /// The addresses to which initiations are sent.
+    /// A peer's possible addresses, to which handshake initiations are sent.
     var candidates: [PeerAddress] = []
     var handshake: OutgoingHandshake? {
         get { boxedHandshake?.value }
@@ -55,7 +58,8 @@ struct Session {
     }
     private var boxedNext: Box<UnconfirmedKeys>?
     var lastInitiation: InitiationMark?
-    /// Whether this node wants the session, and so must be notified if the handshake fails.
+    /// Whether this node dialed a peer or queued messages for it, and so must be notified if the
+    /// handshake fails.
     var isWanted = false
     var lastActivity: Instant
     /// In a fleet, the certificate with which the peer was admitted.
@@ -68,15 +72,17 @@ struct Session {
     }
     private var boxedSearch: Box<PathSearch>?
     var pathBlockedUntil = Instant.origin
-    /// When the last authentic packet came from `address`.
+    /// When the last authenticated packet arrived from a peer's current address.
     var heardAt: Instant
-    /// When the last packet of any kind was sent.
+    /// When this node last sent a peer an encrypted packet of any kind.
     var sealedAt = Instant.origin
-    /// The longest idle period in both directions after which a packet from the peer still arrived.
+    /// The longest time without traffic in either direction after which a packet from a peer still
+    /// arrived. NAT mappings on the path last at least this long.
     var longestSilence = Interval.zero
-    /// When the core last reported that the peer may have moved.
+    /// When the transport last told its node that a peer has gone silent and may have a new
+    /// address.
     var stallToldAt = Instant.origin
-    /// A path challenge to answer, and its source.
+    /// The token and source address of a peer's path challenge that this node has yet to answer.
     var pathReply: (token: UInt64, address: PeerAddress)?
     var transport = Transport()
 
@@ -99,7 +105,7 @@ struct Session {
             at: now, counter: transport.sent.next, settings: settings)
     }
 
-    /// When the previous keys are erased.
+    /// When a session erases the keys from before its last rekey, which it keeps for late packets.
     var oldKeysEnd: Instant {
         guard previous != nil, let createdAt = current?.createdAt else { return .never }
         return createdAt + SessionSettings.oldKeyLifetime
@@ -117,15 +123,17 @@ struct Session {
         return deadline
     }
 
-    /// The follow-up work for a session that has sent what it could.
+    /// What a session needs after it has sent all the packets that it could: room in the outbox, a
+    /// rekey, and its next timer.
     struct Service {
-        /// Whether sending stopped because the outbox was full.
+        /// Whether a session stopped sending because the queue of outgoing datagrams was full.
         var isBlocked: Bool
         var wantsRenewal: Bool
         var deadline: Instant
     }
 
-    /// Sends what can be sent now, and returns the follow-up work.
+    /// Sends the packets that a session can send now. Returns whether it is blocked, whether it
+    /// needs a rekey, and its next deadline.
     mutating func service(
         at now: Instant, context: inout SessionContext, into outbox: inout Outbox
     ) -> Service {
@@ -136,8 +144,8 @@ struct Session {
             deadline: isBlocked ? now : nextDeadline(context.settings))
     }
 
-    /// Installs new keys and keeps the current ones for packets in flight. Returns the index of the
-    /// keys that this retires, if any.
+    /// Installs a session's new keys after a rekey, and keeps the current ones for packets in
+    /// flight. Returns the receiver index of the older keys that this discards, if any.
     mutating func rotate(to keys: SessionKeys) -> UInt32? {
         let retired = previous?.localIndex
         previous = current
@@ -145,7 +153,8 @@ struct Session {
         return retired
     }
 
-    /// Queues a message. Returns false if the queue is full.
+    /// Adds a message to a session's send queue for its priority. Returns false if the queue is
+    /// full.
     mutating func queue(
         _ bytes: [UInt8], uncompressedByteCount: Int, priority: Priority, isUrgent: Bool
     )
@@ -162,7 +171,8 @@ struct Session {
 
     // MARK: sending
 
-    /// Sends what can be sent now. Returns true if it stopped because the outbox was full.
+    /// Sends a peer the data, acks and pings that are due and that congestion control allows.
+    /// Returns true if it stopped because the queue of outgoing datagrams was full.
     mutating func pump(
         at now: Instant, context: inout SessionContext, into outbox: inout Outbox
     ) -> Bool {
@@ -201,7 +211,7 @@ struct Session {
         }
     }
 
-    /// Whether the peer reads timed acks and parity frames.
+    /// Whether a peer supports acks with timestamps and parity frames (forward error correction).
     private var isLinkAware: Bool { record?.isLinkAware ?? false }
 
     private mutating func maySendData(uplink: Uplink, at now: Instant) -> Bool {
@@ -222,7 +232,8 @@ struct Session {
         return sendTime <= now
     }
 
-    /// Sends parity right after its message, ignoring the window, because late parity is useless.
+    /// Sends a parity packet (forward error correction) right after the message that it protects.
+    /// It ignores the congestion window, because late parity is useless.
     private mutating func sendParity(
         at now: Instant, context: inout SessionContext, into outbox: inout Outbox
     ) {
@@ -282,7 +293,7 @@ struct Session {
         writer.put(field.bytes)
     }
 
-    /// Fills the packet with fragments in priority order.
+    /// Fills an outgoing packet with fragments of queued messages, in priority order.
     ///
     /// - Parameter width: The longest fragment that fits in a packet on this path.
     private mutating func writeFragments(
@@ -321,7 +332,7 @@ struct Session {
         return nil
     }
 
-    /// Encrypts the frames in the writer and sends the packet.
+    /// Encrypts the packet that was just built, sends it, and records it for loss recovery.
     mutating func seal(
         _ packet: SentPacket, to target: PeerAddress, context: inout SessionContext,
         into outbox: inout Outbox
@@ -352,7 +363,7 @@ struct Session {
         transport.sent.append(packet)
     }
 
-    /// Sends a close frame once, without waiting for an acknowledgement.
+    /// Tells a peer that its session is closing, in one packet that is never retransmitted.
     mutating func sendClose(
         _ reason: CloseReason, at now: Instant, context: inout SessionContext,
         into outbox: inout Outbox
@@ -369,7 +380,7 @@ struct Session {
 
     // MARK: receiving
 
-    /// Decrypts a data packet into the reader.
+    /// Checks a received data packet against replays and decrypts it into the shared packet buffer.
     mutating func open(
         _ bytes: Span<UInt8>, index: UInt32, counter: UInt64, at now: Instant,
         context: inout SessionContext
@@ -413,8 +424,8 @@ struct Session {
         return isConfirmation ? .confirmation : .opened
     }
 
-    /// Processes the decrypted packet. `isNewest` is true if it has the highest packet number so
-    /// far.
+    /// Marks a decrypted packet as seen and processes its frames. `isNewest` is true if it has the
+    /// highest packet number so far.
     mutating func take(
         index: UInt32, counter: UInt64, byteCount: Int, from source: PeerAddress,
         at now: Instant, context: inout SessionContext
@@ -426,15 +437,17 @@ struct Session {
         return (outcome, isNewest)
     }
 
-    /// The properties of a packet's frames that decide how it is acknowledged.
+    /// The properties of a received packet's frames that decide whether and when it is
+    /// acknowledged.
     private struct Arrival {
         var asksForAck = false
         var endsActivation = false
-        /// Whether a fragment did not fit. The packet is then treated as lost.
+        /// Whether there was no memory to reassemble a message fragment in a received packet. The
+        /// packet is then not acknowledged, so that the peer resends it.
         var wasRefused = false
     }
 
-    /// Processes the frames in `context.reader`.
+    /// Processes the frames of the packet that was just decrypted, and schedules its ack.
     mutating func receiveFrames(
         counter: UInt64, from source: PeerAddress, at now: Instant, context: inout SessionContext
     ) -> FrameOutcome {
@@ -585,12 +598,13 @@ struct Session {
     }
 }
 
-/// The effect of a packet's frames on the session.
+/// Whether a received packet's frames let its session continue, close it, or violate the protocol.
 enum FrameOutcome {
     case fine
-    /// The peer closed the session.
+    /// A received packet had a close frame: the peer ended the session for the given reason.
     case closed(CloseReason)
-    /// The peer violated the protocol.
+    /// A received packet had a malformed or forbidden frame, which ends the session with its
+    /// sender.
     case violation
 }
 
@@ -598,6 +612,6 @@ enum FrameOutcome {
 enum Opening {
     case refused
     case opened
-    /// The first packet under new keys, which confirms them.
+    /// A decrypted packet is the initiator's first under new keys, which completes the handshake.
     case confirmation
 }

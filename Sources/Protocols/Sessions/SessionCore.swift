@@ -13,23 +13,25 @@ internal import Wire
 public struct SessionCore: ~Copyable, Core {
     private let place = InMemory()
     let keys: NodeKeys
-    /// The mac1 key for initiations addressed to this node.
+    /// The key for mac1, WireGuard's cheap first check, on handshake initiations sent to this node.
     let macKey: [UInt8]
     var context: SessionContext
     var sessions: SessionTable
     var cookieGate: CookieGate
     var relayedChannels = RelayedChannels()
-    /// Incremented for each initiation, so that peers can detect replays.
+    /// Counts the handshake initiations that this node sends. Each carries the count, so that peers
+    /// can detect replays.
     var initiationCounter: UInt64 = 0
     var inquiries: [Inquiry] = []
     var introductions = SecondCounter()
-    /// Set when the node shuts down. After that it neither dials nor answers.
+    /// Whether the node has shut down, after which its transport neither dials nor answers peers.
     var hasLeft = false
-    /// Where the next scan of due sessions starts, so that a full outbox starves no session.
+    /// Where the next scan for sessions with due timers starts. It rotates, so that a full queue of
+    /// outgoing datagrams starves no session.
     private var nextDueSlot = 0
 
-    /// `entropy` is 32 secret bytes, from the system in a real shell or from a seed in the
-    /// simulator.
+    /// Creates a node's encrypted transport, with no sessions yet. `entropy` is 32 secret random
+    /// bytes, from the operating system on a real node or from a seed in the simulator.
     public init(
         keys: NodeKeys, record: NodeRecord, settings: SessionSettings, entropy: Bytes32,
         at now: Instant
@@ -46,7 +48,8 @@ public struct SessionCore: ~Copyable, Core {
 
     public var counters: SessionCounters { context.counters }
 
-    /// The oldest pending event, or nil. Drain the events after every call into the core.
+    /// Removes and returns the transport's oldest pending event, such as a received message or a
+    /// closed session. Drain the events after every call into the transport.
     public mutating func nextEvent() -> SessionEvent? { context.events.popFirst() }
 
     // MARK: peer queries
@@ -58,7 +61,7 @@ public struct SessionCore: ~Copyable, Core {
     /// Whether a peer has a session or a pending handshake.
     public func isKnown(_ peer: NodeID) -> Bool { sessions.slot(of: peer) != nil }
 
-    /// The smoothed round-trip time (RFC 9002); nil before the first sample.
+    /// The smoothed round-trip time to a peer (RFC 9002); nil before the first sample.
     public func roundTrip(to peer: NodeID) -> Interval? {
         measuredRoundTrips(to: peer)?.smoothed
     }
@@ -74,7 +77,8 @@ public struct SessionCore: ~Copyable, Core {
         return sessions.entries[slot].transport.roundTrips
     }
 
-    /// Measurements of the path to a peer; nil without an established session.
+    /// The measured round-trip time, rate and packet loss of the network path to a peer; nil
+    /// without an established session.
     public func path(to peer: NodeID) -> PathStatus? {
         guard let slot = sessions.slot(of: peer), sessions.entries[slot].phase == .established
         else { return nil }
@@ -93,15 +97,16 @@ public struct SessionCore: ~Copyable, Core {
     /// enough to measure it.
     public var uplinkRate: Int? { context.uplink.capacity.bytesPerSecond }
 
-    /// The share of lost packets over all wide-area sessions; nil until enough were sent.
+    /// The packet loss of this node's uplink in parts per million, over all wide-area sessions; nil
+    /// until enough packets were sent.
     public var uplinkLossPerMillion: Int? {
         context.uplink.loss.isSignificant ? context.uplink.loss.perMillion : nil
     }
 
-    /// Discards the uplink measurements after a network change.
+    /// Discards the measured rate and packet loss of this node's uplink after its network changed.
     public mutating func forgetUplink() { context.uplink.forgetMeasurements() }
 
-    /// When the last authentic packet of any peer arrived.
+    /// When this node last received an authenticated packet from any peer.
     public private(set) var lastHeardAt = Instant.origin
 
     /// A peer's address. For a relayed peer, this is the address that its relay sees.
@@ -109,8 +114,8 @@ public struct SessionCore: ~Copyable, Core {
         sessions.slot(of: peer).map { context.outerAddress(sessions.entries[$0].address) }
     }
 
-    /// The party charged for a peer's resource use. A relay can lie about a peer's address, so
-    /// relayed peers count toward the relay's network.
+    /// The peer and network against whose quotas a peer's resource use is counted. A relay can lie
+    /// about a peer's address, so relayed peers count toward the relay's network.
     public func party(of peer: NodeID) -> Party {
         context.party(peer, at: sessions.slot(of: peer).map { sessions.entries[$0].address })
     }
@@ -120,13 +125,13 @@ public struct SessionCore: ~Copyable, Core {
         sessions.slot(of: peer).map { sessions.entries[$0].address.isRelayed } ?? false
     }
 
-    /// When a peer was last heard from.
+    /// When the last authenticated packet arrived from a peer; nil if there is no session with it.
     public func heardAt(from peer: NodeID) -> Instant? {
         sessions.slot(of: peer).map { sessions.entries[$0].heardAt }
     }
 
-    /// The longest idle period in both directions after which a direct packet from the peer
-    /// arrived.
+    /// The longest time without traffic in either direction after which a direct packet from a peer
+    /// still arrived. NAT mappings on the path last at least this long.
     public func longestSilence(before peer: NodeID) -> Interval {
         sessions.slot(of: peer).map { sessions.entries[$0].longestSilence } ?? .zero
     }
@@ -146,7 +151,8 @@ public struct SessionCore: ~Copyable, Core {
 
     // MARK: messages
 
-    /// Updates this node's record. Each peer receives it with the next packet sent to it.
+    /// Replaces this node's record (its keys, addresses and flags) in the transport. Each connected
+    /// peer receives it with the next packet sent to it.
     public mutating func update(record: NodeRecord) {
         precondition(record.id == keys.id)
         context.ownRecord = record
@@ -155,10 +161,11 @@ public struct SessionCore: ~Copyable, Core {
         }
     }
 
-    /// Queues a message and sends as much as possible right away. During a handshake the message
-    /// waits.
+    /// Queues a message for reliable delivery to a peer, and sends as much as possible right away.
+    /// During a handshake the message waits.
     ///
-    /// - Parameter isUrgent: Whether to protect an activation message with parity on a lossy path.
+    /// - Parameter isUrgent: Whether to protect an activation message with parity packets on a
+    ///   lossy path.
     public mutating func send(
         _ bytes: [UInt8], to peer: NodeID, priority: Priority, isUrgent: Bool = false,
         at now: Instant, into outbox: inout Outbox
@@ -219,7 +226,8 @@ public struct SessionCore: ~Copyable, Core {
         return true
     }
 
-    /// Tests the first 4 KiB of a long message first: weights never compress, and trying is costly.
+    /// Compresses an outgoing message, or returns nil if that does not help. Tests the first 4 KiB
+    /// of a long message first: model weights never compress, and trying is costly.
     private func compress(_ bytes: [UInt8]) -> [UInt8]? {
         if bytes.count > 8_192, Compression.compress(Array(bytes[0..<4_096])) == nil {
             return nil
@@ -229,7 +237,7 @@ public struct SessionCore: ~Copyable, Core {
 
     // MARK: closing
 
-    /// Ends a session or handshake without emitting an event.
+    /// Closes the session or handshake with a peer at this node's request, so no event is emitted.
     public mutating func close(
         _ peer: NodeID, reason: CloseReason, at now: Instant, into outbox: inout Outbox
     ) {
@@ -238,15 +246,15 @@ public struct SessionCore: ~Copyable, Core {
         vacate(slot)
     }
 
-    /// Closes all sessions, notifying as many peers as the outbox allows. No new sessions are
-    /// accepted afterward.
+    /// Closes all peer sessions at shutdown, notifying as many peers as the queue of outgoing
+    /// datagrams allows. No new sessions are accepted afterward.
     public mutating func closeAll(at now: Instant, into outbox: inout Outbox) {
         hasLeft = true
         for peer in sessions.peers { close(peer, reason: .left, at: now, into: &outbox) }
         inquiries = []
     }
 
-    /// Ends a session, and emits `closed` if it was established.
+    /// Ends the session with a peer, and emits a `closed` event if its handshake had completed.
     mutating func end(
         _ slot: Int, _ reason: CloseReason, tellsPeer: Bool, at now: Instant,
         into outbox: inout Outbox
@@ -263,8 +271,8 @@ public struct SessionCore: ~Copyable, Core {
 
     // MARK: slots
 
-    /// Allocates a slot for a new peer. Returns nil if the table is full and nothing can be
-    /// evicted.
+    /// Allocates a slot in the session table for a new peer. Returns nil if the table is full and
+    /// no session can be evicted.
     mutating func allocate(
         _ peer: NodeID, address: PeerAddress, at now: Instant, into outbox: inout Outbox
     ) -> Int? {
@@ -295,7 +303,8 @@ public struct SessionCore: ~Copyable, Core {
         }
     }
 
-    /// The slot of the session to evict in favor of `party`.
+    /// Picks a session to evict because its peer or network uses more of a shared resource, such as
+    /// buffer memory, than the requesting `party` would. Returns its slot in the session table.
     private func greedier(than party: Party, wanting: Int, _ amount: (Session) -> Int) -> Int? {
         party.greedier(among: claims(amount), wanting: wanting).flatMap {
             sessions.slot(of: $0.peer)
@@ -311,7 +320,8 @@ public struct SessionCore: ~Copyable, Core {
         sessions.remove(slot)
     }
 
-    /// Emits `stalled` at most once per period of silence from a peer.
+    /// Tells the node that a connected peer has stopped responding (a `stalled` event), at most
+    /// once per period of silence.
     private mutating func tellStall(_ slot: Int) {
         guard sessions.entries[slot].phase == .established,
             sessions.entries[slot].stallToldAt <= sessions.entries[slot].heardAt
@@ -402,9 +412,9 @@ public struct SessionCore: ~Copyable, Core {
         service(slot, at: now, into: &outbox)
     }
 
-    /// If the shared reassembly limit refused a message, evicts the session with the most
-    /// incomplete data, provided that this session would still have less. Otherwise a few peers
-    /// that never finish their messages could block everyone else.
+    /// If an incoming message did not fit in the reassembly memory that all sessions share, evicts
+    /// the session with the most incomplete data, provided that the receiving session would still
+    /// have less. Otherwise a few peers that never finish their messages could block everyone else.
     private mutating func makeRoom(
         for slot: Int, at now: Instant, into outbox: inout Outbox
     ) -> Bool {
@@ -419,7 +429,8 @@ public struct SessionCore: ~Copyable, Core {
 
     // MARK: timers
 
-    /// Lets a session send what it can, starts a rekey if one is due, and updates its deadline.
+    /// Lets a peer session send the packets that it can, starts a rekey if one is due, and updates
+    /// its next timer.
     mutating func service(_ slot: Int, at now: Instant, into outbox: inout Outbox) {
         let service = sessions.entries[slot].service(at: now, context: &context, into: &outbox)
         guard service.wantsRenewal else { return sessions.setDeadline(slot, service.deadline) }
@@ -435,6 +446,8 @@ public struct SessionCore: ~Copyable, Core {
         fire(at: now, into: &outbox) { _ in false }
     }
 
+    /// Runs the transport's due timers: handshake retries, acks, retransmissions and timeouts.
+    ///
     /// - Parameter isNeeded: Whether a request depends on the session with a silent peer. Such a
     ///   session and its queues survive an outage.
     public mutating func fire(
@@ -521,7 +534,7 @@ public struct SessionCore: ~Copyable, Core {
     }
 }
 
-/// The state shared by all sessions of a core: reusable buffers, counters, events and entropy.
+/// The state shared by all peer sessions of a node: reusable buffers, counters, events and entropy.
 struct SessionContext {
     let settings: SessionSettings
     let suite: CryptoSuite
@@ -537,10 +550,10 @@ struct SessionContext {
     var uplink = Uplink()
     var door: FleetAdmission?
     var calledHosts = DialedHosts()
-    /// Bytes of incomplete messages across all sessions.
+    /// The bytes held for incoming messages that are still being reassembled, across all sessions.
     var reassemblyByteCount = 0
-    /// The size of a message in the current packet that fit its sender's reassembly limit but not
-    /// the shared one; otherwise 0.
+    /// The size of a message in the packet being processed that fit its sender's reassembly memory
+    /// limit, but not the limit shared by all sessions; otherwise 0.
     var refusedByteCount = 0
 
     init(keys: NodeKeys, record: NodeRecord, settings: SessionSettings, entropy: Bytes32) {
@@ -565,8 +578,8 @@ struct SessionContext {
         return true
     }
 
-    /// Adds a datagram to the outbox, wrapping it if the address is a relayed path. Returns false
-    /// if that path no longer exists.
+    /// Queues a datagram for sending, with a relay header if the address stands for a relay
+    /// circuit. Returns false if that circuit no longer exists.
     @discardableResult
     func hand(_ bytes: Span<UInt8>, to address: PeerAddress, into outbox: inout Outbox) -> Bool {
         guard address.isRelayed else {
@@ -581,7 +594,7 @@ struct SessionContext {
         return true
     }
 
-    /// Records a dialed host, which the NAT will now let in.
+    /// Records that this node sent to a host, so that its NAT will now let in that host's packets.
     mutating func noteCall(_ address: PeerAddress, at now: Instant) {
         guard !address.isRelayed, !address.isLoopback else { return }
         calledHosts.insert(address, at: now)

@@ -1,45 +1,49 @@
 public import Identity
 public import Primitives
 
-/// The reason why a session ended. The raw value is sent in the close frame.
+/// The reason why a transport session with a peer ended. The raw value is sent in the close frame.
 public enum CloseReason: UInt8, Sendable, CaseIterable {
-    /// The peer shut down or closed the session.
+    /// A session ended because the peer shut down or closed it deliberately.
     case left = 0
-    /// Packets stayed unacknowledged.
+    /// A session ended because the peer left packets unacknowledged for too long.
     case timeout = 1
-    /// The session was idle for too long.
+    /// A session with a peer ended because it carried no messages for too long.
     case idle = 2
-    /// One side needed the slot or the memory.
+    /// A session ended because one of its two nodes needed the table slot or memory for other
+    /// peers.
     case evicted = 3
-    /// One side violated the protocol.
+    /// A session ended because one of its two nodes violated the transport protocol.
     case protocolViolation = 4
-    /// The peer started a new session, after a restart or after losing this one.
+    /// A session ended because the peer started a new one, after a restart or after losing this
+    /// one.
     case replaced = 5
 }
 
-/// A notification from `SessionCore` to its node.
+/// An event that the encrypted transport reports to its node, such as a new session or a message.
 public enum SessionEvent: Sendable {
-    /// A session was established, in either role. Rekeys do not repeat this event.
+    /// A session with a peer was established, whichever side dialed. Rekeys do not repeat this
+    /// event.
     case established(NodeRecord, address: PeerAddress)
-    /// The peer pushed a record with a higher sequence number.
+    /// A connected peer sent a newer version of its node record (its keys, addresses and flags).
     case recordChanged(NodeRecord)
-    /// A complete message, delivered exactly once.
+    /// A complete message arrived from a peer. The transport delivers each message exactly once.
     case message(from: NodeID, bytes: [UInt8])
-    /// An established session ended for a reason other than this node's own `close`.
+    /// An established session with a peer ended, other than by this node's own call to `close`.
     case closed(NodeID, CloseReason)
-    /// An early handshake attempt got no response. More attempts follow.
+    /// An early attempt at a handshake with a peer got no response. More attempts follow.
     case unanswered(NodeID)
-    /// A handshake failed, and the messages queued for it were dropped.
+    /// The handshake with a peer failed, and the messages queued for that peer were dropped.
     case unreachable(NodeID)
-    /// An inquiry was answered.
+    /// The node at an address answered this node's request for its record (keys and addresses).
     case introduced(NodeRecord, at: PeerAddress)
-    /// An inquiry timed out.
+    /// A request for the record (keys and addresses) of the node at an address got no answer.
     case silent(PeerAddress)
-    /// An inquiry looped back to this node.
+    /// A request for the node record at an address looped back: the address is this node's own.
     case reachedSelf(PeerAddress)
-    /// Another node answered an inquiry with this node's own key.
+    /// Asked for its node record, the node at an address replied with this node's own identity key,
+    /// so two nodes share that key.
     case keyUsed(at: PeerAddress)
-    /// This node's address as seen by a peer.
+    /// A peer reported the address from which it sees this node's packets, as a STUN server would.
     case observed(PeerAddress, by: NodeID)
     /// This node answered an unsolicited handshake from a host that it had not dialed.
     case reachedByStranger(NodeID, from: PeerAddress)
@@ -48,18 +52,20 @@ public enum SessionEvent: Sendable {
     case stalled(NodeID)
 }
 
-/// The result of `send`.
+/// Whether the transport accepted a message for sending to a peer, and if not, why.
 public enum SendVerdict: Sendable {
     case accepted
-    /// There is neither a session nor a handshake with this peer.
+    /// A message was not sent because there is neither a session nor a handshake with its
+    /// recipient.
     case noSession
-    /// The send queue is full.
+    /// A message was not sent because the send queue for its recipient is full.
     case full
-    /// Longer than `Limits.messageByteCount`, or empty.
+    /// A message was not sent because it is empty or exceeds the transport's size limit
+    /// (`Limits.messageByteCount`).
     case tooLong
 }
 
-/// Counters for traffic, handshakes and dropped packets since the core was created.
+/// The transport's counters for traffic, handshakes and dropped packets since the node started.
 public struct SessionCounters: NamedCounters, Hashable {
     public var packetsReceived: UInt64 = 0
     public var packetsSent: UInt64 = 0

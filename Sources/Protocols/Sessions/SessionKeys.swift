@@ -1,17 +1,20 @@
 internal import Identity
 internal import Primitives
 
-/// The pair of transport keys from one handshake.
+/// A session's pair of encryption keys, one per direction, derived from one handshake.
 struct SessionKeys {
-    /// The index that the peer puts in the header of packets to this node.
+    /// The receiver index that a peer puts in its packet headers, so that this node can find the
+    /// session keys.
     var localIndex: UInt32
     var remoteIndex: UInt32
     var sendKey: SealingKey
     var receiveKey: SealingKey
     var createdAt: Instant
-    /// Whether this node initiated the handshake. The initiator normally starts the rekey.
+    /// Whether this node initiated the handshake that produced a session's keys. The initiator
+    /// normally starts the rekey.
     var isInitiator: Bool
-    /// Bytes encrypted and decrypted with these keys.
+    /// The bytes encrypted and decrypted with one pair of session keys, which decides when to
+    /// rekey.
     var byteCount: UInt64 = 0
 
     private var isQuiet: Bool { byteCount < ProtocolConstants.quietByteCount }
@@ -25,8 +28,9 @@ struct SessionKeys {
             || counter >= ProtocolConstants.keyPacketCount
     }
 
-    /// The keys of a busy session expire at 1.5 times the rekey interval (180 s). The two sides may
-    /// cross the busy threshold at different times, so expiry requires twice the bytes.
+    /// Whether a session's keys are too old to use. Those of a busy session expire at 1.5 times the
+    /// rekey interval (180 s). The two sides may count as busy at different times, so expiry
+    /// requires twice the bytes that trigger a rekey.
     func isExpired(at now: Instant, settings: SessionSettings) -> Bool {
         let age = now.since(createdAt)
         let margin = settings.rekeyInterval / 2
@@ -44,7 +48,7 @@ struct SessionKeys {
 public struct ReplayWindow: Sendable {
     private static let wordCount = 128
     private static let smallWordCount = 8
-    /// How far behind the highest counter a packet may be.
+    /// The size of the anti-replay window: how far a packet's counter may lag the highest one seen.
     public static let size = UInt64((wordCount - 1) * 64)
 
     private var words: [UInt64] = Array(repeating: 0, count: smallWordCount)
@@ -52,17 +56,17 @@ public struct ReplayWindow: Sendable {
 
     public init() {}
 
-    /// Whether `counter` is above everything that was marked.
+    /// Whether a packet's counter is higher than all that the anti-replay window has seen.
     public func isHighest(_ counter: UInt64) -> Bool { counter >= next }
 
-    /// Whether `counter` may still be accepted.
+    /// Whether a packet's counter passes the replay check: it is neither seen before nor too old.
     public func isFresh(_ counter: UInt64) -> Bool {
         guard counter < next else { return counter < UInt64.max }
         guard next - counter <= Self.size else { return false }
         return words[index(counter)] & bit(counter) == 0
     }
 
-    /// Marks a counter that `isFresh` accepted.
+    /// Records a packet's counter as seen in the anti-replay window. It must have passed `isFresh`.
     public mutating func mark(_ counter: UInt64) {
         if counter >= UInt64(words.count) * 64, words.count == Self.smallWordCount {
             words += Array(repeating: 0, count: Self.wordCount - Self.smallWordCount)

@@ -4,27 +4,29 @@ internal import Primitives
 /// A node's sessions and handshakes, stored in reusable slots. They can be looked up by peer or by
 /// the receiver index in a packet header.
 struct SessionTable {
-    /// Indexed by slot. The array is exposed because a custom subscript would copy a session on
-    /// every access.
+    /// All peer sessions, indexed by slot. The array is exposed because a custom subscript would
+    /// copy a session on every access.
     var entries: [Session] = []
-    /// The next deadline of each slot.
+    /// When each peer session's next timer is due, indexed by its slot in the session table.
     private var deadlines: [Instant] = []
     private var vacantSlots: [Int] = []
     private var slotOfPeer = OrderedTable<NodeID, Int>()
-    /// Never iterate over this: dictionary order would make runs nondeterministic.
+    /// Maps the receiver index in a packet header to its session's slot. Never iterate over this:
+    /// dictionary order would make runs nondeterministic.
     private var slotOfIndex: [UInt32: Int] = [:]
-    /// The last initiation of each peer that no longer has a slot, and their order for eviction.
+    /// The last handshake initiation of each peer that no longer has a session, kept to reject
+    /// replays, and the order in which these are evicted.
     private var initiationMarks = OrderedTable<NodeID, Session.InitiationMark>()
     private var initiationOrder: GrowingRing<NodeID>
 
-    /// A lower bound on all deadlines.
+    /// A time before which no peer session has a timer due.
     private(set) var earliestDeadline = Instant.never
 
     init(ownID: NodeID) { initiationOrder = GrowingRing(vacant: ownID) }
 
-    /// Every slot, vacant ones included.
+    /// The indices of all slots in the session table, vacant ones included.
     var slots: Range<Int> { entries.indices }
-    /// The peers that have a slot, ordered by ID.
+    /// The peers that have a session or a pending handshake, ordered by ID.
     var peers: [NodeID] { slotOfPeer.keys }
 
     func slot(of peer: NodeID) -> Int? { slotOfPeer[peer] }
@@ -32,7 +34,7 @@ struct SessionTable {
 
     // MARK: insertion and removal
 
-    /// Stores a session and returns its slot.
+    /// Stores a peer session in the session table and returns its slot.
     mutating func insert(_ session: Session) -> Int {
         let slot: Int
         if let vacant = vacantSlots.popLast() {
@@ -48,7 +50,8 @@ struct SessionTable {
         return slot
     }
 
-    /// Frees a slot. Only the peer's last initiation is remembered, to prevent replays.
+    /// Removes a peer session from the session table. Only the peer's last handshake initiation is
+    /// remembered, to prevent replays.
     mutating func remove(_ slot: Int) {
         let id = entries[slot].id
         if let mark = entries[slot].lastInitiation { remember(mark, of: id) }
@@ -64,7 +67,7 @@ struct SessionTable {
         vacantSlots.append(slot)
     }
 
-    /// The idle session that was used least recently.
+    /// The slot of the least recently used idle peer session that matches a filter, for eviction.
     func leastRecentlyUsed(where isMeant: (Session) -> Bool) -> Int? {
         entries.indices.filter { entries[$0].isIdle && isMeant(entries[$0]) }
             .min { entries[$0].lastActivity < entries[$1].lastActivity }
@@ -72,7 +75,8 @@ struct SessionTable {
 
     // MARK: indices
 
-    /// Allocates a random receiver index that is unique on this node.
+    /// Allocates a random, locally unique receiver index, by which packet headers identify a
+    /// session.
     mutating func makeIndex(for slot: Int, entropy: inout EntropyStream) -> UInt32 {
         while true {
             let index = entropy.nextUInt32()
@@ -86,7 +90,7 @@ struct SessionTable {
 
     // MARK: initiations
 
-    /// The last initiation accepted from a peer. Any initiation that is not newer is a replay.
+    /// The last handshake initiation accepted from a peer. Any that is not newer is a replay.
     func lastInitiation(of peer: NodeID) -> Session.InitiationMark? {
         slotOfPeer[peer].flatMap { entries[$0].lastInitiation } ?? initiationMarks[peer]
     }
@@ -108,7 +112,7 @@ struct SessionTable {
         earliestDeadline = min(earliestDeadline, deadline)
     }
 
-    /// Recomputes `earliestDeadline` after the due sessions have been served.
+    /// Recomputes the earliest timer deadline of all peer sessions, after the due ones have run.
     mutating func updateEarliestDeadline() {
         earliestDeadline = deadlines.reduce(.never) { min($0, $1) }
     }

@@ -1,16 +1,18 @@
 internal import Primitives
 
-/// One session's share of the uplink's queue.
+/// One session's share of this node's uplink: the targets that its congestion controller aims for.
 struct UplinkShare {
-    /// The target standing queue: a delay that is common to all sessions, plus some bytes per
-    /// session, which make equal sessions converge to equal rates.
+    /// The standing queue at the uplink that congestion control aims for: a delay that is common to
+    /// all sessions, plus some bytes per session, which make equal sessions converge to equal
+    /// rates.
     var targetDelay: Interval
     var queuedByteCount: Int
-    /// The window that the session keeps however long the queue is.
+    /// The smallest congestion window of a session, however long the queue at the uplink is.
     var minimumWindow: Int
-    /// Whether other sessions are sending too.
+    /// Whether other peer sessions are sending over this node's uplink at the same time.
     var isShared = false
-    /// An equal share of the uplink's measured rate, in bytes per second; 0 if it is unknown.
+    /// One session's equal share of this node's measured uplink rate, in bytes per second; 0 if the
+    /// rate is unknown.
     var fairRate = 0
 }
 
@@ -19,10 +21,10 @@ struct UplinkShare {
 struct Uplink {
     private(set) var capacity = RateEstimate()
     private(set) var loss = LossEstimate()
-    /// Sessions that sent in the current sharing period, and in the one before.
+    /// How many sessions sent over this node's uplink in the current time period, and in the last.
     private var senderCounts = (current: 0, previous: 0)
     private var period: UInt64 = 0
-    /// The latest period in which activations were sent continuously.
+    /// The start and end of the latest stretch in which this node sent activations continuously.
     private var activationsSince = Instant.origin
     private(set) var activationsUntil = Instant.origin
 
@@ -49,7 +51,8 @@ struct Uplink {
         return share
     }
 
-    /// Records the end of a round in a wide-area session.
+    /// Updates the uplink's estimated rate and its count of senders when a wide-area session
+    /// completes a round trip.
     ///
     /// - Parameter countedPeriod: The period in which the session was last counted as a sender.
     mutating func add(_ round: Round, countedPeriod: inout UInt64, at now: Instant) {
@@ -80,6 +83,6 @@ struct Uplink {
         now < activationsUntil && now.since(activationsSince) >= CongestionSettings.relayYieldTime
     }
 
-    /// Discards the measurements after a network change.
+    /// Discards the measured rate and packet loss of this node's uplink after its network changed.
     mutating func forgetMeasurements() { (capacity, loss) = (RateEstimate(), LossEstimate()) }
 }
