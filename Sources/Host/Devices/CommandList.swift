@@ -1,27 +1,31 @@
 import CDevice
 import Tensors
 
-/// Batches commands for a device. Each round trip to the device process costs as much as a small
-/// kernel, so commands are sent together, but in batches short enough to keep the owner's display
-/// responsive.
+/// Batches commands for a GPU. Each round trip to the child process that drives the GPU costs as
+/// much as a small kernel, so commands are sent together, but in batches short enough to keep the
+/// owner's display responsive.
 @safe struct CommandList {
     private let process: DeviceProcess
     private let pool: any ParallelFor
     private var count = 0
-    /// The bytes of the shared memory area in use.
+    /// How many bytes of the memory shared with the GPU process the queued uploads and downloads
+    /// occupy.
     private var byteCount = 0
     private var seconds = 0.0
-    /// The callbacks that wait for data from the device, each with its offset in the shared area.
+    /// The callbacks that wait for downloads from the GPU, each with its data's offset in the
+    /// memory shared with the GPU process.
     private var readers: [(place: Int, take: (UnsafeRawPointer) -> Void)] = unsafe []
 
+    /// Creates an empty batch of commands for the child process that drives a GPU.
+    ///
     /// - Parameter pool: signals when the work is abandoned.
     init(_ process: DeviceProcess, pool: any ParallelFor) {
         self.process = process
         self.pool = pool
     }
 
-    /// Uploads the bytes that `fill` writes to `offset` in a slot. They must fit in the shared
-    /// area.
+    /// Queues an upload of the bytes that `fill` writes, to `offset` in the GPU buffer numbered
+    /// `slot`. They must fit in the memory shared with the GPU process.
     mutating func write(
         byteCount: Int, to slot: Int = 0, at offset: Int, fill: (UnsafeMutableRawPointer) -> Void
     ) throws(DeviceError) {
@@ -29,8 +33,8 @@ import Tensors
         unsafe fill(process.area + place)
     }
 
-    /// Downloads bytes from working memory, and passes them to `take` once earlier commands have
-    /// run.
+    /// Queues a download from the GPU's activation buffer. The bytes are passed to `take` once the
+    /// earlier commands have run.
     mutating func read(
         byteCount: Int, at offset: Int, take: @escaping (UnsafeRawPointer) -> Void
     ) throws(DeviceError) {
@@ -63,7 +67,8 @@ import Tensors
         add(command)
     }
 
-    /// Runs the queued commands.
+    /// Sends the queued commands to the GPU, waits for them to run, and passes downloaded data to
+    /// its callbacks.
     mutating func flush() throws(DeviceError) {
         guard !pool.isAbandoned else { throw .abandoned }
         guard count > 0 else { return }

@@ -4,7 +4,7 @@ import Primitives
 import Synchronization
 public import Tensors
 
-/// A device's measured peak memory bandwidth and arithmetic throughput.
+/// A GPU's measured peak memory bandwidth and arithmetic throughput.
 public struct DeviceLimits: Hashable, Sendable {
     public let bytesPerSecond: Double
     public let multiplyAddsPerSecond: Double
@@ -13,9 +13,11 @@ public struct DeviceLimits: Hashable, Sendable {
 /// An OpenCL device that computes layers. It holds only copies of weights and caches, so if it
 /// crashes or hangs, the CPU takes over and no request is lost.
 public final class Device: ComputeDevice {
-    /// The device process and its memory, locked for as long as work runs.
+    /// The child process that drives a GPU, and the record of the GPU's memory. Locked for as long
+    /// as work runs on the GPU.
     private struct State {
-        /// Nil after a failure, until `restartAt`.
+        /// The child process that drives the GPU; nil from a failure until the process is
+        /// restarted.
         var process: DeviceProcess?
         var isPrepared = false
         var memory = DeviceMemory(byteLimit: .max)
@@ -24,7 +26,8 @@ public final class Device: ComputeDevice {
         var pause = DeviceSettings.restartPauses.lowerBound
     }
 
-    /// State that other threads read and write without waiting for the running work.
+    /// The GPU's status and counters, which other threads read and write without waiting for the
+    /// work running on it.
     private struct Shared {
         var workedAt = Instant.origin
         var isPaused = false
@@ -37,7 +40,7 @@ public final class Device: ComputeDevice {
     public let description: DeviceDescription
     private let state = Mutex(State())
     private let shared = Mutex(Shared())
-    /// The self-test results; nil while the self-test runs.
+    /// The results of the GPU's startup self-test; nil while the test runs.
     private let trial = Mutex<DeviceSelfTest?>(nil)
     private let takesAll: Bool
     private let level: KernelLevel
@@ -74,21 +77,21 @@ public final class Device: ComputeDevice {
     }
 
     public var speeds: [DeviceSpeed] { trial.withLock { $0?.speeds ?? [] } }
-    /// The number of individual matmuls and of whole blocks that the device has computed.
+    /// How many individual matmuls, and how many whole transformer blocks, the GPU has computed.
     public var productCount: Int { shared.withLock { $0.productCount } }
     public var blockCount: Int { shared.withLock { $0.blockCount } }
-    /// The size of the weights and KV caches on the device.
+    /// The size in bytes of the weights and KV caches in GPU memory.
     public var byteCount: Int { shared.withLock { $0.byteCount } }
     public var processID: Int32? { state.withLock { $0.process?.id } }
     var workedAt: Instant { shared.withLock { $0.workedAt } }
 
-    /// While set, the device leaves all work to the CPU.
+    /// Whether the GPU is paused, in which case all work runs on the CPU.
     var isPaused: Bool {
         get { shared.withLock { $0.isPaused } }
         set { shared.withLock { $0.isPaused = newValue } }
     }
 
-    /// Limits the device's memory use, immediately or once its current work ends.
+    /// Limits how much GPU memory the node uses, immediately or once the GPU's current work ends.
     func limitMemory(to byteLimit: Int) {
         shared.withLock { $0.wantedByteLimit = byteLimit }
         state.withLockIfAvailable { state in attempt(&state) { _, _ in } }
@@ -132,8 +135,8 @@ public final class Device: ComputeDevice {
         }
     }
 
-    /// Measures the peak rates that no kernel can exceed. Takes a few seconds on a CPU device, less
-    /// on a GPU.
+    /// Measures the OpenCL device's peak memory bandwidth and multiply-add rate, which no kernel
+    /// can exceed. Takes a few seconds on a CPU device, less on a GPU.
     public func probe() throws(DeviceError) -> DeviceLimits {
         let (byteCount, itemCount) = (description.isGraphicsCard ? 512 << 20 : 128 << 20, 1 << 18)
         let roundCount = description.isGraphicsCard ? 1_024 : 32
@@ -162,8 +165,8 @@ public final class Device: ComputeDevice {
             multiplyAddsPerSecond: Double(64 * roundCount * itemCount) / seconds[1])
     }
 
-    /// Runs `body` on the device and returns the amount of work done; 0 if the device is
-    /// unavailable or fails.
+    /// Runs `body` on the GPU and returns its count of completed matmuls or transformer blocks; 0
+    /// if the GPU is unavailable or fails.
     private func work(
         _ pool: any ParallelFor, _ body: (inout State, DeviceWork) throws(DeviceError) -> Int
     ) -> Int {
@@ -181,7 +184,8 @@ public final class Device: ComputeDevice {
         } ?? 0
     }
 
-    /// Calls `body` if the device is ready, and takes the device offline for a while on failure.
+    /// Calls `body` if the GPU is ready. If that fails, takes the GPU offline for a while, so that
+    /// work falls back to the CPU.
     private func attempt(
         _ state: inout State, mayStart: Bool = false,
         _ body: (inout State, DeviceProcess) throws(DeviceError) -> Void
@@ -199,7 +203,8 @@ public final class Device: ComputeDevice {
         shared.withLock { $0.byteCount = byteCount }
     }
 
-    /// The device process; nil while it is offline or compiling its kernels. Does not wait.
+    /// The child process that drives the GPU, restarted if that is due; nil while it is offline or
+    /// compiling its kernels. Does not wait.
     private func ready(_ state: inout State) throws(DeviceError) -> DeviceProcess? {
         if state.process == nil, state.restartAt <= SystemClock.now() {
             state.process = try DeviceProcess(

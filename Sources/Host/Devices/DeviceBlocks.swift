@@ -1,20 +1,22 @@
 import CDevice
 import Tensors
 
-/// Runs blocks of layers on a device. It first admits as many blocks as fit in device memory, then
-/// translates their operations into commands. Activations cross the bus once in each direction, as
-/// do new keys and values.
+/// Runs consecutive transformer blocks (attention or feed-forward) on a GPU. It first admits as
+/// many blocks as fit in GPU memory, then translates their operations into commands. Activations
+/// cross the bus once in each direction, as do new keys and values.
 struct DeviceBlocks {
     private let work: DeviceWork
     private let step: DeviceStep
-    /// The SIMD target that rounds the returned keys and values for the CPU's KV caches.
+    /// The CPU's SIMD level, used to round the keys and values that the GPU returns before they are
+    /// stored in the host's KV caches.
     private let level: KernelLevel
     private var operations: [DeviceOperation] = []
-    /// The memory slots that the operations use, in order of use.
+    /// The numbers of the GPU buffers with the weights and KV caches that the planned operations
+    /// use, in order of use.
     private var slots: [Int] = []
     private var capacities: [Int] = []
-    /// The size in floats of each buffer, followed by those of the quantized activations, the RoPE
-    /// angles and the attention scratch space.
+    /// The size in floats of each region of the GPU's working memory: the activation buffers, then
+    /// the quantized activations, the RoPE angles and the attention scratch space.
     private var sizes = Array(repeating: 0, count: DeviceRows.Buffer.allCases.count + 3)
     private var places: [Int] = []
     private(set) var count = 0
@@ -31,7 +33,8 @@ struct DeviceBlocks {
 
     // MARK: admitting blocks
 
-    /// Admits a block. Returns false if it does not fit, after which no more may be added.
+    /// Adds a transformer block to the next GPU run and uploads its weights. Returns false if it
+    /// does not fit in GPU memory, after which no more may be added.
     mutating func add(
         _ block: [DeviceOperation], _ memory: inout DeviceMemory
     ) throws(DeviceError) -> Bool {
@@ -102,7 +105,8 @@ struct DeviceBlocks {
 
     // MARK: running blocks
 
-    /// Runs the admitted blocks. The step's activations change only on success.
+    /// Runs the transformer blocks that fit in GPU memory. The step's activations in host memory
+    /// change only on success.
     mutating func run(_ memory: inout DeviceMemory) throws(DeviceError) {
         places = sizes.reduce(into: [0]) { $0.append($0[$0.count - 1] + ($1 + 63) / 64 * 64) }
         try memory.reserveWork(byteCount: 4 * places[sizes.count], in: work.process)
@@ -124,7 +128,8 @@ struct DeviceBlocks {
         }
     }
 
-    /// The two kernel arguments that locate a buffer's rows: offset and stride.
+    /// The two GPU kernel arguments that locate activations in the GPU's working memory: offset and
+    /// row stride.
     private func numbers(_ rows: DeviceRows, from row: Int = 0) -> [Int] {
         [places[rows.buffer.rawValue] + rows.offset + row * rows.stride, rows.stride]
     }
@@ -235,8 +240,8 @@ struct DeviceBlocks {
         }
     }
 
-    /// Uploads the positions that the mirror lacks because they were computed elsewhere: on the
-    /// CPU, by another request or on another node.
+    /// Uploads the positions that the GPU's copy of a KV cache lacks because they were computed
+    /// elsewhere: on the CPU, by another request or on another node.
     private func catchUp(
         _ cache: CacheLayer, _ copy: (slot: Int, capacity: Int), _ commands: inout CommandList
     ) throws(DeviceError) {
@@ -271,8 +276,8 @@ struct DeviceBlocks {
             width: heads.count * heads.keySize, height: positions.count)
     }
 
-    /// Launches attention for only as many heads at a time as keeps their scores within the scratch
-    /// space and each command short.
+    /// Launches the GPU attention kernel in batches of heads, small enough that their scores fit in
+    /// the scratch space and each command stays short.
     private func attend(
         _ attention: DeviceAttention, _ part: DeviceAttention.Part, slots: (Int, Int),
         _ capacity: Int, _ commands: inout CommandList

@@ -1,17 +1,20 @@
 import CDevice
 import Tensors
 
-/// Tracks the weights and KV caches resident on a device. Each is uploaded on first use and stays
-/// as long as its owner lives. Whatever does not fit is left to the CPU.
+/// Tracks the weights and KV caches resident in GPU memory. Each is uploaded on first use and stays
+/// as long as its original in host memory lives. Whatever does not fit is left to the CPU.
 struct DeviceMemory {
-    /// Identifies weights or a KV cache by their address in host memory.
+    /// The key under which the GPU's copy of some weights or of a KV cache is found: the original's
+    /// address in host memory.
     private struct Place: Hashable {
         let address: Int
-        /// The size of the weights; 0 for a KV cache, whose size changes.
+        /// The size in bytes of the weights that a GPU allocation holds; 0 for a KV cache, whose
+        /// size changes.
         let byteCount: Int
     }
 
-    /// An allocation on the device, with a weak reference to its owner on the host.
+    /// A GPU memory allocation, with a weak reference to the weights or KV cache in host memory
+    /// that it copies.
     private struct Resident {
         let slot: Int
         let byteCount: Int
@@ -21,18 +24,19 @@ struct DeviceMemory {
     private(set) var byteLimit: Int
     private(set) var byteCount = 0
     private var weightByteCount = 0
-    /// The size of the working memory in slot 0. Like the CPU's batch buffers, it does not count
-    /// toward the limit.
+    /// The size in bytes of the GPU buffer for activations and scratch space (slot 0). Like the
+    /// CPU's batch buffers, it does not count toward the memory limit.
     private var workByteCount = 0
     private var residents: [Place: Resident] = [:]
     private var freeSlots: [Int] = []
-    /// Set when an allocation did not fit, until the next sweep. It avoids repeating a costly
-    /// sweep.
+    /// Whether a GPU allocation has failed to fit since unused allocations were last freed. It
+    /// avoids repeating that costly sweep.
     private var isCrowded = false
 
     init(byteLimit: Int) { self.byteLimit = byteLimit }
 
-    /// The slot that holds a matrix, uploading it if needed; nil if there is no room.
+    /// The number of the GPU buffer that holds a weight matrix, which is uploaded if needed; nil if
+    /// there is no room.
     mutating func slot(of matrix: PanelMatrix, _ work: DeviceWork) throws(DeviceError) -> Int? {
         unsafe try slot(
             at: matrix.base, byteCount: matrix.panelCount * matrix.panelByteCount, of: matrix.bytes,
@@ -43,8 +47,8 @@ struct DeviceMemory {
         unsafe try slot(at: vector.base, byteCount: 4 * vector.count, of: vector.bytes, work)
     }
 
-    /// The slot of a KV cache's mirror, with room for `positionCount` positions. A mirror that has
-    /// to grow starts out empty.
+    /// The number and capacity of the GPU buffer that mirrors a layer's KV cache, with room for
+    /// `positionCount` positions. A buffer that has to grow starts out empty.
     mutating func slot(
         of cache: CacheLayer, positionCount: Int, _ work: DeviceWork
     ) throws(DeviceError) -> (slot: Int, capacity: Int)? {
@@ -81,8 +85,8 @@ struct DeviceMemory {
         try process.run(.init(bored_device_allocate))
     }
 
-    /// Changes the memory limit. Any excess is evicted newest first, so the first layers stay
-    /// whole.
+    /// Changes the limit on GPU memory use. Allocations over the limit are evicted newest first, so
+    /// the model's first layers stay whole.
     mutating func limit(to byteLimit: Int, in process: DeviceProcess) throws(DeviceError) {
         (self.byteLimit, isCrowded) = (max(0, byteLimit), false)
         for (place, _) in residents.sorted(by: { $0.value.slot > $1.value.slot })
@@ -146,7 +150,8 @@ struct DeviceMemory {
         return slot
     }
 
-    /// Whether an allocation fits. Weights must leave an eighth of the limit for KV caches.
+    /// Whether an allocation fits within the GPU memory limit. Weights must leave an eighth of the
+    /// limit for KV caches.
     private func hasRoom(for place: Place, _ size: Int) -> Bool {
         byteCount + size <= byteLimit && residents.count + 1 < bored_device_slot_count
             && (place.byteCount == 0 || weightByteCount + size <= byteLimit - byteLimit / 8)

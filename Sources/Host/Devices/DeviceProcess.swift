@@ -3,13 +3,14 @@ import Glibc
 import Platform
 import Primitives
 
-/// The reason a device is unusable, phrased to follow the device's name in a sentence.
+/// The reason that a GPU is unusable, phrased to follow the GPU's name in a sentence.
 public struct DeviceError: Error, Hashable, Sendable, CustomStringConvertible {
     public let description: String
     /// The OpenCL status code, if the device returned one.
     var status: Int32?
 
-    /// The work was abandoned because the owner is back. This is not a device failure.
+    /// The GPU's work was abandoned because the machine's owner is using it again. This is not a
+    /// GPU failure.
     static let abandoned = DeviceError("was told to stop")
 
     init(_ description: String, status: Int32? = nil) {
@@ -20,15 +21,17 @@ public struct DeviceError: Error, Hashable, Sendable, CustomStringConvertible {
 
 /// The name and properties of one of this machine's OpenCL devices.
 public struct DeviceDescription: Hashable, Sendable {
-    /// The path of the `bored` executable that is launched as the device process.
+    /// The path of the `bored` executable, which is launched as the child process that drives the
+    /// OpenCL device.
     let program: String
     public let number: Int
     public let name: String
     public let memoryByteCount: Int
-    /// False for a CPU exposed through OpenCL, or for an accelerator.
+    /// Whether the OpenCL device is a GPU, as opposed to a CPU or another accelerator.
     public let isGraphicsCard: Bool
 
-    /// Enumerates the devices; empty if libOpenCL is missing or no driver responds.
+    /// Enumerates this machine's OpenCL devices; empty if libOpenCL is missing or no driver
+    /// responds.
     public static func all(program: String) -> [DeviceDescription] {
         var found: [DeviceDescription] = []
         while found.count < DeviceSettings.deviceCount,
@@ -44,12 +47,13 @@ public struct DeviceDescription: Hashable, Sendable {
         return found
     }
 
-    /// The main function of a device process. Returns its exit code.
+    /// The main function of the child process that drives an OpenCL device. Returns the process's
+    /// exit code.
     public static func serve(number: Int) -> Int32 { bored_device_serve(Int32(number)) }
 }
 
-/// The child process that drives one device. It exits when this object is released. Callers must
-/// guard the object with a lock.
+/// The child process that drives one OpenCL device. It exits when this object is released. Callers
+/// must guard the object with a lock.
 @safe final class DeviceProcess: @unchecked Sendable {
     static let areaByteCount = Int(bored_device_area_size)
 
@@ -68,11 +72,13 @@ public struct DeviceDescription: Hashable, Sendable {
     deinit { unsafe bored_device_end(&device) }
 
     var id: Int32 { unsafe device.process }
-    /// The shared memory for data to and from the device, and the command buffer.
+    /// The memory shared with the GPU's child process: the area for uploads and downloads, and the
+    /// command buffer.
     var area: UnsafeMutableRawPointer { unsafe UnsafeMutableRawPointer(device.area) }
     var commands: UnsafeMutablePointer<bored_device_command> { unsafe device.commands }
 
-    /// The first line of text that the device process wrote to the shared area.
+    /// The first line of text that the GPU's child process wrote to shared memory, such as the
+    /// device's name or an error message.
     var text: String {
         let bytes = unsafe Array(UnsafeRawBufferPointer(start: area, count: 256))
         return String(String(decoding: bytes.prefix { $0 >= 32 }, as: UTF8.self).trimmingSpaces)
@@ -84,7 +90,8 @@ public struct DeviceDescription: Hashable, Sendable {
         }
     }
 
-    /// Waits for a reply; nil if none arrives in time.
+    /// Waits for the GPU's child process to reply to the last request; nil if no reply arrives in
+    /// time.
     func reply(withinMilliseconds time: Int32) throws(DeviceError) -> bored_device_reply? {
         var reply = bored_device_reply()
         let count = unsafe bored_device_wait(&device, time, &reply)

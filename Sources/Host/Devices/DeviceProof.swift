@@ -2,8 +2,8 @@ import Primitives
 import Tensors
 import Transformers
 
-/// The part of a device's self-test that covers everything but matmuls. It checks that activation
-/// functions, norms and attention are bit-identical to the CPU.
+/// The part of a GPU's startup self-test that covers everything but matmuls. It checks that
+/// activation functions, norms and attention are bit-identical to the CPU's.
 struct DeviceProof {
     let device: Device
     let level: KernelLevel
@@ -14,8 +14,8 @@ struct DeviceProof {
         try checkLayers()
     }
 
-    /// Tests magnitudes from subnormal to huge, where division and square roots may round
-    /// differently.
+    /// Compares the GPU's activation functions and norms with the CPU's, on magnitudes from
+    /// subnormal to huge, where division and square roots may round differently.
     private func checkFunctions() throws(DeviceError) {
         let (rowCount, width) = (100, 200)
         var random = SeededRandom(seed: 2)
@@ -50,7 +50,8 @@ struct DeviceProof {
         try compare(.norm(rows, to: rows, weight: weight, bias: bias, epsilon: 1e-5), "norms")
     }
 
-    /// Runs a prompt and then one token through two small layers that use most attention features.
+    /// Compares the GPU's output with the CPU's for a prompt and then one token, in two small
+    /// layers that use most attention features.
     private func checkLayers() throws(DeviceError) {
         var attention = ModelShape.Attention(headCount: 4, keyValueHeadCount: 2, headSize: 16)
         (attention.softCap, attention.normsHeads, attention.hasInputBias) = (2, true, true)

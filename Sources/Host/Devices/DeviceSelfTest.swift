@@ -2,7 +2,8 @@ import Platform
 import Primitives
 public import Tensors
 
-/// The multiply-adds per second of the device and the CPU for one kind of matmul.
+/// The measured multiply-adds per second of the GPU and of the CPU, for matmuls of one weight
+/// format and batch size.
 public struct DeviceSpeed: Hashable, Sendable {
     public let format: WeightFormat
     public let rowCount: Int
@@ -10,18 +11,20 @@ public struct DeviceSpeed: Hashable, Sendable {
     public let processor: Double
 }
 
-/// A device's startup test. It checks that every kernel is bit-identical to the CPU, and measures
-/// speeds to decide which work to offload.
+/// A GPU's startup test. It checks that every kernel's results are bit-identical to the CPU's, and
+/// measures speeds to decide which work to offload.
 struct DeviceSelfTest: Sendable {
-    /// The speeds for Float16 and then 4-bit weights, each for a single token and then for a
-    /// prompt.
+    /// The GPU's and the CPU's measured matmul speeds for Float16 and then 4-bit weights, each for
+    /// a single token and then for a prompt.
     private(set) var speeds: [DeviceSpeed] = []
-    /// The duration of the smallest matmul, taken as the fixed cost of using the device.
+    /// The duration of the smallest matmul in the GPU's self-test, taken as the fixed cost of
+    /// offloading work to the GPU.
     private var overheadSeconds = Double.infinity
 
     init(of device: Device, beside level: KernelLevel, pool: some ParallelFor) throws(DeviceError) {
         var random = SeededRandom(seed: 1)
-        /// Compares the results, and returns the best time in seconds on the device and on the CPU.
+        /// Runs a matmul on both the GPU and the CPU and throws if the results differ. Returns the
+        /// best time of each in seconds, the GPU's first.
         func compare(
             _ matrix: PanelMatrix, rowCount: Int, scale: Float = 1
         ) throws(DeviceError) -> [Double] {
@@ -78,8 +81,8 @@ struct DeviceSelfTest: Sendable {
             * max(1 / speed(speeds[first]), Double(rowCount) / speed(speeds[first + 1]))
     }
 
-    /// Estimates attention's duration. Like a single-token matmul, it does one multiply-add per
-    /// Float16 read.
+    /// Estimates how many seconds attention takes on the GPU. Like a single-token matmul, it does
+    /// one multiply-add per Float16 read.
     func attentionSeconds(work: Int) -> Double { Double(work) / speeds[0].device }
 
     func isQuicker(at matrices: [PanelMatrix], rowCount: Int) -> Bool {
@@ -92,7 +95,8 @@ struct DeviceSelfTest: Sendable {
 }
 
 extension PanelMatrix {
-    /// A matrix of random bits, except that its scales are finite and below 2.
+    /// A weight matrix of random bits for self-tests and benchmarks, except that its quantization
+    /// scales are finite and below 2.
     public static func random(_ format: WeightFormat, outputCount: Int, inputCount: Int)
         -> PanelMatrix
     {

@@ -1,40 +1,43 @@
 import Primitives
 
-/// Timing and sizing constants for work on a device.
+/// Timing and sizing constants for running layers on a GPU.
 enum DeviceSettings {
-    /// The approximate upper limit on a command's duration, so that the owner's display never
-    /// stutters.
+    /// The approximate upper limit on the duration of a batch of GPU commands, so that the owner's
+    /// display never stutters.
     static let commandSeconds = 0.004
-    /// The assumed cost of a small kernel, the assumed bus bandwidth, and the size of one weight
-    /// upload.
+    /// Constants for scheduling GPU commands: the assumed time of a small kernel, the assumed bus
+    /// bandwidth, and the size of one weight upload.
     static let launchSeconds = 0.000_01
     static let busBytesPerSecond = 4e9
     static let copyByteCount = 4 << 20
-    /// The initial capacity of a KV cache's mirror, in positions.
+    /// The initial capacity, in token positions, of the GPU's copy of a KV cache.
     static let firstPositionCount = 256
-    /// The size in floats of the scratch space for attention scores and for uploading keys and
-    /// values.
+    /// The size in floats of the GPU's scratch space for attention scores and for uploading keys
+    /// and values.
     static let attentionScratchCount = 1 << 21
     /// How often a GPU's sensors are read.
     static let sensorInterval = Interval.milliseconds(200)
-    /// A GPU reports its load averaged over up to a second, and slightly late. After `quietTime`
-    /// without work, the load therefore includes none of the node's own. A busy device pauses every
-    /// `quietInterval` to take such a reading.
+    /// The timing for measuring other programs' GPU load. A GPU reports its load averaged over up
+    /// to a second, and slightly late, so after `quietTime` without work the load includes none of
+    /// the node's own. A busy node stops using the GPU every `quietInterval` to take such a
+    /// reading.
     static let quietTime = Interval.milliseconds(1_300)
     static let quietInterval = Interval.seconds(20)
     /// How long to wait before reclaiming GPU memory that was released for the owner.
     static let yieldTime = Interval.minutes(1)
-    /// How long a silent device is given before it counts as hung: during compilation and the
+    /// How long a GPU may fail to reply before it counts as hung: during kernel compilation and the
     /// self-test, and during normal work.
     static let startPatience = Interval.seconds(120)
     static let workPatience = Interval.seconds(5)
-    /// How often a wait checks whether the owner is back. A device that is still busy then is
-    /// killed.
+    /// How often a thread that waits for the GPU checks whether the machine's owner is back. If so,
+    /// the process driving a GPU that is still busy is killed.
     static let lookMilliseconds: Int32 = 50
-    /// The range of the delay before a failed device is restarted, which doubles each time.
+    /// The range of the delay before a failed GPU's process is restarted. The delay doubles with
+    /// each failure.
     static let restartPauses = Interval.seconds(1)...Interval.minutes(10)
-    /// The maximum number of devices to enumerate.
+    /// The maximum number of OpenCL devices to enumerate.
     static let deviceCount = 16
-    /// The number of tokens in the matmul that represents prompt processing.
+    /// The number of tokens in the matmul with which the GPU's self-test measures prompt processing
+    /// speed.
     static let promptRowCount = 32
 }

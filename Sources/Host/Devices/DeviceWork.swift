@@ -2,23 +2,27 @@ import CDevice
 import Primitives
 import Tensors
 
-/// The context for one call's work on a device. It also splits matmuls into commands.
+/// What one piece of GPU work needs: the GPU's child process, the caller's thread pool and the
+/// measured speeds. It also splits matmuls into short GPU commands.
 struct DeviceWork {
     let process: DeviceProcess
     let pool: any ParallelFor
-    /// The self-test results; nil while the self-test runs.
+    /// The results of the GPU's startup self-test, used to estimate run times; nil while the test
+    /// runs.
     let trial: DeviceSelfTest?
 
-    /// The location of activations in the device's working memory, in floats.
+    /// The offset and row stride of activations in the GPU's working memory, in floats.
     struct Rows {
         var place: Int
         var stride: Int
     }
 
-    /// The size in floats of a row quantized to 8 bits: 48 bytes per 32 values.
+    /// The size in floats of one token's activations on the GPU once quantized to 8 bits: 48 bytes
+    /// per 32 values.
     static func roundedWidth(of width: Int) -> Int { width / 32 * 12 }
 
-    /// Multiplies a matrix by activations that are already on the device, as floats or quantized.
+    /// Queues the commands that multiply a weight matrix by activations that are already in GPU
+    /// memory, as floats or quantized.
     func multiply(
         _ matrix: PanelMatrix, in slot: Int, by rows: Rows, rowCount: Int, to results: Rows,
         _ commands: inout CommandList
@@ -41,8 +45,8 @@ struct DeviceWork {
         }
     }
 
-    /// Runs one matmul: uploads its inputs from the CPU and downloads the results. Returns false if
-    /// the device has no room for it.
+    /// Runs one matmul on the GPU: uploads its inputs from the CPU and downloads the results.
+    /// Returns false if the GPU has no room for it.
     func run(_ product: DeviceProduct, _ memory: inout DeviceMemory) throws(DeviceError) -> Bool {
         let (matrix, size) = (product.matrix, product.rowByteCount)
         let resultSize = 4 * matrix.outputCount

@@ -9,18 +9,20 @@ import Synchronization
 /// A GPU reports its load but not which program causes it. The load therefore counts only once the
 /// device has had no work for a moment, and a device that is always busy is paused periodically.
 public final class GPUMonitor: GPUSensor {
-    /// The latest readings and the times of the last adjustments.
+    /// The GPU monitor's latest load and memory readings, and when it last adjusted the node's use
+    /// of the GPU.
     private struct State {
         /// The process that queries NVML, which can hang like any driver; nil if NVML is
         /// unavailable.
         var process: DeviceProcess?
         var nvidia: GPUReading?
-        /// The last load known to be the owner's alone, and when it was read.
+        /// The last GPU load known to come from other programs alone, without the node's work, and
+        /// when it was read.
         var ownerPercent: Int?
         var lookedAt: Instant?
         var readAt = Instant.origin
         var reading: GPUReading?
-        /// When the device's memory limit was last adjusted to the owner's needs.
+        /// When the node's GPU memory limit was last adjusted to what the owner's programs need.
         var yieldedAt: Instant?
     }
 
@@ -29,6 +31,8 @@ public final class GPUMonitor: GPUSensor {
     private let loadPercentMaximum: Int?
     private let state = Mutex(State())
 
+    /// Starts monitoring the load and memory of the GPU on which the node runs layers.
+    ///
     /// - Parameter presence: supplies the location of the sensors and the load threshold.
     public init(_ device: Device, presence: PresenceSettings) {
         self.device = device
@@ -71,7 +75,8 @@ public final class GPUMonitor: GPUSensor {
         }
     }
 
-    /// Returns the reading with the device's own load excluded.
+    /// Returns a GPU sensor reading with the node's own load excluded. Pauses the node's GPU work
+    /// if other programs' load is high or is due to be measured.
     private func judge(_ whole: GPUReading, _ state: inout State, at now: Instant) -> GPUReading {
         yieldMemory(whole, &state, at: now)
         guard let load = whole.loadPercent, let most = loadPercentMaximum else { return whole }
@@ -86,7 +91,8 @@ public final class GPUMonitor: GPUSensor {
         return reading
     }
 
-    /// Keeps GPU memory free for the owner: below a sixteenth, the device frees up to an eighth.
+    /// Keeps GPU memory free for the owner's programs: when less than a sixteenth is free, the node
+    /// releases memory until an eighth is.
     private func yieldMemory(_ reading: GPUReading, _ state: inout State, at now: Instant) {
         let (whole, free) = (reading.byteCount, reading.freeByteCount)
         let waited = now.since(state.yieldedAt ?? .origin)

@@ -117,7 +117,8 @@ enum Disk {
         return isHuge ? Int.max : count
     }
 
-    /// Builds an error from an errno value, with advice if the disk is full.
+    /// Builds a download's error message from a failed file operation's errno, with advice if the
+    /// disk is full.
     static func error(_ what: String, _ code: Int32) -> DownloadError {
         if code == ENOSPC || code == EDQUOT {
             return DownloadError(
@@ -140,7 +141,8 @@ struct OpenFile: ~Copyable {
 
     deinit { close(descriptor) }
 
-    /// Reads up to `count` bytes, or fewer at the end of the file or after an error.
+    /// Reads up to `count` bytes of a file at `offset`; fewer at the end of the file or after an
+    /// error.
     func read(at offset: Int, count: Int) -> [UInt8] {
         unsafe [UInt8](unsafeUninitializedCapacity: count) { buffer, filled in
             while filled < count {
@@ -160,6 +162,6 @@ struct OpenFile: ~Copyable {
 
     func resize(_ byteCount: Int) -> Bool { ftruncate(descriptor, byteCount) == 0 }
 
-    /// Flushes the file to disk.
+    /// Flushes the file's written data to disk (fsync). Returns false on failure.
     func synchronize() -> Bool { fsync(descriptor) == 0 || errno == EINVAL }
 }

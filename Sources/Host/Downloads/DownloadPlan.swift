@@ -5,40 +5,46 @@ public import Primitives
 /// The file is split into parts that are fetched over several connections. An interrupted part
 /// resumes where it stopped, with exponential backoff after repeated failures.
 public struct DownloadPlan: Hashable, Sendable {
-    /// A byte range to request, and the part that it belongs to.
+    /// A byte range for a download to request over HTTP, and the index of the part of the file that
+    /// it belongs to.
     public struct Request: Hashable, Sendable {
         public var part: Int
         public var range: Range<Int>
     }
 
-    /// How a request ended.
+    /// How one HTTP request of a file download ended, which decides the delay before the next.
     public enum Ending: Hashable, Sendable {
-        /// The transfer either completed or was interrupted.
+        /// A download's HTTP request either completed or was interrupted, with no rate limiting.
         case closed
-        /// The server is rate limiting, and may have said how long to wait.
+        /// The download server is rate limiting, and may have said how long to wait.
         case busy(Interval?)
     }
 
-    /// One byte range of the file and its progress.
+    /// One byte range of a file being downloaded in parallel, and how much of it has arrived.
     private struct Part: Hashable {
         var range: Range<Int>
-        /// Bytes received, counted from the start of the part.
+        /// How many bytes of this range of the downloaded file have arrived, counted from the
+        /// range's start.
         var received = 0
-        /// The value of `received` when the current request began, or nil if there is no request.
+        /// How many bytes of this range of the file had arrived when its current HTTP request
+        /// began; nil if no request is running.
         var start: Int?
         var isComplete: Bool { received == range.count }
     }
 
     public let byteCount: Int
-    /// Whether the server supports range requests. If not, an interrupted transfer starts over.
+    /// Whether the download server supports HTTP range requests. If not, an interrupted transfer
+    /// starts over.
     public let hasParts: Bool
     private var parts: [Part]
     private var connectionCount: Int
-    /// Consecutive requests that made no progress.
+    /// How many consecutive HTTP requests of the download made no progress.
     private var failureCount = 0
     private var pauseEnd = Instant.origin
 
-    /// - Parameter received: the progress of each part, saved from an earlier plan's `received`.
+    /// Plans a file's download by splitting it into byte ranges to fetch in parallel.
+    ///
+    /// - Parameter received: the bytes of each range that an earlier, interrupted download saved.
     public init(byteCount: Int, hasParts: Bool = true, received: [Int] = []) {
         self.byteCount = byteCount
         self.hasParts = hasParts
@@ -53,7 +59,8 @@ public struct DownloadPlan: Hashable, Sendable {
         }
     }
 
-    /// The part size, which depends only on the file's size: 64 parts, or fewer parts of 16 MiB.
+    /// The size of the byte ranges in which a file is downloaded. It depends only on the file's
+    /// size: 64 ranges, or fewer of 16 MiB.
     static func partByteCount(of byteCount: Int) -> Int {
         let mebibyte = 1 << 20
         let share = (byteCount / Limits.downloadPartCount + mebibyte) / mebibyte * mebibyte
@@ -66,14 +73,15 @@ public struct DownloadPlan: Hashable, Sendable {
     public var receivedByteCount: Int { parts.reduce(0) { $0 + $1.received } }
     public var isComplete: Bool { parts.allSatisfy(\.isComplete) }
 
-    /// The length of the contiguous prefix that has been received.
+    /// How many bytes from the start of the file have been downloaded without a gap.
     public var leadingByteCount: Int {
         parts.first { !$0.isComplete }.map { $0.range.lowerBound + $0.received } ?? byteCount
     }
 
     // MARK: requests
 
-    /// The next request to start now, or nil.
+    /// The next byte range that the download should request now; nil if none is left, all
+    /// connections are busy or it is backing off.
     public mutating func next(at now: Instant) -> Request? {
         guard now >= pauseEnd, parts.count(where: { $0.start != nil }) < connectionCount,
             let index = parts.firstIndex(where: { $0.start == nil && !$0.isComplete })
@@ -85,21 +93,24 @@ public struct DownloadPlan: Hashable, Sendable {
             part: index, range: part.range.lowerBound + part.received..<part.range.upperBound)
     }
 
-    /// The earliest time at which `next` can return a request, or `never` if one must end first.
+    /// The earliest time at which the download may start another HTTP request; `never` if a running
+    /// one must end first.
     public var nextDeadline: Instant {
         parts.contains { $0.start == nil && !$0.isComplete }
             && parts.count(where: { $0.start != nil }) < connectionCount ? pauseEnd : .never
     }
 
-    /// Records that a part's current request has received `count` bytes in total.
+    /// Records that the running HTTP request for one range of a file has received `count` bytes in
+    /// total.
     public mutating func arrived(_ count: Int, of part: Int) {
         guard let start = parts[part].start, count > 0 else { return }
         parts[part].received = min(start + count, parts[part].range.count)
         failureCount = 0
     }
 
-    /// Records the end of a part's request. Returns false if the download should give up, because
-    /// too many consecutive requests made no progress.
+    /// Records that the HTTP request for one range of a file has ended, and backs off if the range
+    /// is incomplete. Returns false if the download should give up, because too many consecutive
+    /// requests made no progress.
     public mutating func ended(_ part: Int, _ ending: Ending, at now: Instant) -> Bool {
         let hasGrown = parts[part].received > parts[part].start ?? 0
         parts[part].start = nil
@@ -122,7 +133,7 @@ public struct SpeedEstimate: Sendable {
 
     public init() {}
 
-    /// Records the total byte count at a point in time.
+    /// Adds a sample to the transfer rate estimate: the total bytes transferred by the given time.
     public mutating func add(_ count: Int, at now: Instant) {
         if let last = samples.last, now.since(last.time) < .milliseconds(250) { return }
         samples.append((now, count))
@@ -132,7 +143,8 @@ public struct SpeedEstimate: Sendable {
         }
     }
 
-    /// The current rate, or nil until there are enough samples.
+    /// The transfer rate in bytes per second over about the last ten seconds; nil until there are
+    /// enough samples.
     public var bytesPerSecond: Double? {
         guard let first = samples.first, let last = samples.last else { return nil }
         let seconds = last.time.since(first.time).seconds

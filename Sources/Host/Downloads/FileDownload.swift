@@ -7,16 +7,18 @@ struct FileOrder {
     var url: String
     var token: String?
     var byteCount: Int
-    /// The expected hash. A file without one is complete once all its bytes have arrived.
+    /// The hash that the downloaded file must have. A file without one is complete once all its
+    /// bytes have arrived.
     var digest: FileDigest?
-    /// The ETag, which identifies the version of a file without a digest.
+    /// The HTTP ETag, which identifies the version of a file to download when its hash is unknown.
     var version: String?
     var hasParts = true
-    /// The final path. An incomplete file has the suffix `.part`, and a `.state` file next to it.
+    /// Where the downloaded file is saved. Until it is complete, it has the suffix `.part`, and a
+    /// `.state` file next to it.
     var path: String
 
-    /// Identifies the content of a partial download. If this is empty, the download can't be
-    /// resumed.
+    /// The hash or ETag that identifies the content of a partial download. If there is neither, it
+    /// is empty and the download can't be resumed.
     var identity: String { digest?.digits ?? version ?? "" }
 }
 
@@ -30,13 +32,15 @@ final class FileDownload {
     private let now: () -> Instant
     private let file: OpenFile
     private var plan: DownloadPlan
-    /// The part that each slot fetches.
+    /// For each concurrent HTTP transfer, the index of the file's byte range that it is fetching;
+    /// nil if it is idle.
     private var parts = [Int?](repeating: nil, count: Transfers.slotCount)
     private var savedReceived: [Int] = []
     private var saveTime = Instant.origin
     private var isChecked = false
     private var note: (String) -> Void = { _ in }
-    /// The end of the last rate limit delay that was reported to the user.
+    /// When the last rate limit delay that the download reported to the user ends, so that no delay
+    /// is reported twice.
     private var toldPauseEnd = Instant.origin
 
     private var partPath: String { order.path + ".part" }
@@ -66,12 +70,13 @@ final class FileDownload {
 
     deinit { for slot in parts.indices where parts[slot] != nil { transfers.end(slot) } }
 
-    /// The number of bytes downloaded so far.
+    /// How many bytes of the file have been downloaded so far, including those of earlier runs.
     var receivedByteCount: Int { plan.receivedByteCount }
 
     // MARK: downloading
 
-    /// Downloads the missing parts of the file.
+    /// Downloads the byte ranges of a file that are still missing, and moves the complete file into
+    /// place.
     ///
     /// - Parameters:
     ///   - refusal: returns why the file can't be used, or nil. Called once, when the header has
@@ -113,7 +118,8 @@ final class FileDownload {
         Disk.remove(statePath)
     }
 
-    /// Returns false if the completed file does not match its digest.
+    /// Downloads the rest of a file while hashing it. Returns false if the complete file does not
+    /// match its expected hash.
     private func fetch(refusal: (String) -> String?, tell: (Int) -> Bool) throws(DownloadError)
         -> Bool
     {
@@ -144,7 +150,8 @@ final class FileDownload {
         return hash.digits() == digest.digits
     }
 
-    /// Checks the file's header for compatibility. Parts that have not arrived yet read as zeros.
+    /// Aborts a download if the model file's header, once it has arrived, shows that the model is
+    /// unsupported. Bytes that have not arrived yet read as zeros.
     private func checkBeginning(_ refusal: (String) -> String?) throws(DownloadError) {
         guard !isChecked, plan.leadingByteCount >= Limits.modelHeaderByteCount else { return }
         isChecked = true
@@ -168,7 +175,8 @@ final class FileDownload {
         }
     }
 
-    /// Records a request's progress, and handles its result once it has ended.
+    /// Records the progress of one of a download's concurrent HTTP requests, and handles its result
+    /// once it has ended.
     private func look(at slot: Int) throws(DownloadError) {
         guard let part = parts[slot] else { return }
         let state = transfers.state(of: slot)
@@ -210,7 +218,8 @@ final class FileDownload {
         }
     }
 
-    /// Reports a rate limit delay once, even if several connections run into it.
+    /// Tells the user once that the download is waiting out a rate limit, even if several
+    /// connections run into it.
     private func tell(ofPause pause: Interval) {
         guard let sentence = explanation.sentence(aboutPause: pause), now() >= toldPauseEnd else {
             return
@@ -221,7 +230,8 @@ final class FileDownload {
 
     // MARK: saved progress
 
-    /// Discards everything that was downloaded.
+    /// Cancels a file's running transfers and discards its download progress, so that it starts
+    /// over.
     private func forget() {
         for slot in parts.indices where parts[slot] != nil {
             transfers.end(slot)
@@ -237,7 +247,8 @@ final class FileDownload {
         saveTime = now()
     }
 
-    /// Saves the progress of each part. A file without a digest is flushed to disk first.
+    /// Saves how much of each byte range has been downloaded, so that a later run can resume. A
+    /// file with no hash to verify it is flushed to disk first.
     private func save() {
         guard order.hasParts, !order.identity.isEmpty, plan.received != savedReceived else {
             return
@@ -270,7 +281,8 @@ struct LeadingHash: ~Copyable {
         hash = try RunningHash(for: digest, byteCount: byteCount)
     }
 
-    /// Hashes the next block before `end`. Returns whether more remains.
+    /// Feeds the next block of a downloaded file, up to the offset `end`, into its running hash.
+    /// Returns whether more remains.
     mutating func add(from file: borrowing OpenFile, upTo end: Int) -> Bool {
         guard byteCount < end else { return false }
         let bytes = file.read(at: byteCount, count: min(end - byteCount, 8 << 20))
@@ -283,11 +295,11 @@ struct LeadingHash: ~Copyable {
 }
 
 extension DownloadError {
-    /// The user pressed Ctrl-C.
+    /// The error for a download that the user stopped with Ctrl-C.
     static let stopped = DownloadError(
         "Stopped. Run the same command again to resume.")
 
-    /// The file at `url` changed during the download.
+    /// The error for a file that changed on the server while it was being downloaded.
     static func changed(_ url: String) -> DownloadError {
         DownloadError(
             "\(url) has changed during the download. Run the same command again to get the new "

@@ -16,7 +16,8 @@ final class Hub {
         transfers = try Transfers()
     }
 
-    /// The access token to send to `url`. Only the `HF_ENDPOINT` server ever receives it.
+    /// The Hugging Face access token to send to `url`; nil unless the URL is on the `HF_ENDPOINT`
+    /// server, the only one that ever receives it.
     func token(for url: String) -> String? {
         url.hasPrefix(settings.endpoint + "/") ? settings.token : nil
     }
@@ -32,7 +33,8 @@ final class Hub {
             hasOtherToken: token == nil && settings.token != nil, proxies: proxies)
     }
 
-    /// Fetches a repository's file listing. `note` receives messages about rate limit delays.
+    /// Fetches the list of files in a Hugging Face repository. `note` receives messages about rate
+    /// limit delays.
     func listing(
         of address: RepositoryAddress, at endpoint: String, note: (String) -> Void
     ) throws(DownloadError) -> RepositoryListing {
@@ -65,11 +67,13 @@ final class Hub {
         }
     }
 
-    /// A file's metadata from response headers, for files that no listing describes.
+    /// A remote file's size, hash and range support, read from HTTP response headers when no
+    /// repository listing gives them.
     struct Facts {
         var byteCount: Int
         var digest: FileDigest?
-        /// The file's strong ETag, which prevents mixing parts of different versions.
+        /// The remote file's strong ETag, which keeps a download from mixing byte ranges of
+        /// different versions.
         var version: String?
         var hasParts: Bool
     }
@@ -96,7 +100,7 @@ final class Hub {
         }
     }
 
-    /// Runs one request to completion, and calls `read` with the response before releasing it.
+    /// Runs one HTTP request to completion, and calls `read` with the response before releasing it.
     private func run<Result>(
         _ request: TransferRequest, read: (ServerAnswer, [UInt8]) throws(DownloadError) -> Result
     ) throws(DownloadError) -> Result {

@@ -6,17 +6,22 @@ public struct HubSettings: Hashable, Sendable {
     /// a host.
     public static let standardEndpoint = "https://huggingface.co"
 
-    /// `HF_ENDPOINT`, without a trailing slash.
+    /// The URL of the Hugging Face server or mirror to download from (`HF_ENDPOINT`), without a
+    /// trailing slash.
     public var endpoint: String
-    /// The access token, from `HF_TOKEN` or the file at `HF_TOKEN_PATH`.
+    /// The Hugging Face access token, from `HF_TOKEN` or the file at `HF_TOKEN_PATH`.
     public var token: String?
-    /// The variable or file that the token came from, for messages.
+    /// The environment variable or file that the Hugging Face access token came from, for error
+    /// messages.
     public var tokenSource = "HF_TOKEN"
-    /// `HF_HUB_CACHE`, the download cache of other tools.
+    /// The directory in which other tools cache their Hugging Face downloads (`HF_HUB_CACHE`).
     public var cacheFolder: String?
-    /// `HF_HUB_OFFLINE`, which disables network requests.
+    /// Whether `HF_HUB_OFFLINE` is set, which keeps model downloads from making network requests.
     public var isOffline: Bool
 
+    /// Reads the Hugging Face endpoint, access token, cache directory and offline mode from the
+    /// environment.
+    ///
     /// - Parameter readFile: returns the contents of a small file, or nil if it does not exist.
     public init(environment: (String) -> String?, readFile: (String) -> String?)
         throws(DownloadError)

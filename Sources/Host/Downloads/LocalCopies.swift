@@ -3,11 +3,12 @@ import Primitives
 /// Finds model files that other tools have already downloaded. Their directories are never
 /// modified.
 struct LocalCopies {
-    /// `HF_HUB_CACHE`, which stores each repository's files by hash.
+    /// The Hugging Face cache directory (`HF_HUB_CACHE`), which stores each repository's files by
+    /// hash.
     var hubCache: String?
-    /// Ollama's directories, which store files by hash.
+    /// The directories in which Ollama keeps its downloaded models, with files named by hash.
     var ollamaFolders: [String]
-    /// LM Studio's directories, which store files as `owner/name/file`.
+    /// The directories in which LM Studio keeps its downloaded models, as `owner/name/file`.
     var studioFolders: [String]
 
     init(_ settings: HubSettings, environment: (String) -> String?) {
@@ -26,7 +27,8 @@ struct LocalCopies {
             .map { $0 + "/models" }
     }
 
-    /// Returns local files that have the right size and either the right name or the right hash.
+    /// The paths of other tools' files that may be copies of a file to download: they have its size
+    /// and are stored under its name or hash.
     func candidates(for file: RepositoryFile, of repository: String) -> [String] {
         var paths: [String] = []
         if let digest = file.digest {

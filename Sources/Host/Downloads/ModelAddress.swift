@@ -3,11 +3,13 @@ import Primitives
 /// A model to download, parsed from any of the forms in which users copy model names.
 public enum ModelAddress: Hashable, Sendable {
     case repository(RepositoryAddress)
-    /// A file outside any repository, such as `https://files.example/model.gguf`.
+    /// A model file to download from a direct URL rather than a Hugging Face repository, such as
+    /// `https://files.example/model.gguf`.
     case file(url: String)
 
-    /// Parses `owner/repository`, optionally followed by `:Q4_K_M`, `:file.gguf`, `/file.gguf` or
-    /// `@revision`. Also accepts `host.example/owner/repository` and the URL of a page or file.
+    /// Parses the name of a model to download: `owner/repository`, optionally followed by
+    /// `:Q4_K_M`, `:file.gguf`, `/file.gguf` or `@revision`. Also accepts
+    /// `host.example/owner/repository` and the URL of a page or file.
     ///
     /// - Parameter endpoint: the server for names without a host. It may include a path.
     public init(_ text: String, endpoint: String?) throws(DownloadError) {
@@ -59,24 +61,27 @@ public enum ModelAddress: Hashable, Sendable {
 public struct RepositoryAddress: Hashable, Sendable {
     /// Which of a repository's models the user asked for.
     public enum Choice: Hashable, Sendable {
-        /// No particular model was requested.
+        /// The user named a Hugging Face repository, but no particular file or quantization in it.
         case any
-        /// A quantization such as `Q4_K_M`, matched against file and directory names.
+        /// The user asked for a quantization such as `Q4_K_M`, which is matched against a
+        /// repository's file and directory names.
         case quantisation(String)
         case file(String)
     }
 
-    /// The server, such as `https://hub.example`, if the address includes one.
+    /// The server that hosts the model repository, such as `https://hub.example`, if the user's
+    /// model name includes one.
     public var endpoint: String?
-    /// `owner/name`.
+    /// The Hugging Face repository's full name, as `owner/name`.
     public var name: String
     public var revision = "main"
     public var choice = Choice.any
 
-    /// The repository's name without its owner.
+    /// The Hugging Face repository's name without its owner.
     public var shortName: String { String(name.split(separator: "/").last ?? "") }
 
-    /// Parses the components of a path.
+    /// Parses a Hugging Face repository, revision and model selector from the slash-separated
+    /// components of a model's name or URL.
     init(_ words: [Substring], of text: Substring, at endpoint: String?) throws(DownloadError) {
         self.endpoint = endpoint
         guard words.count > 1 else { throw ModelAddress.wrong(text) }
@@ -111,13 +116,14 @@ public struct RepositoryAddress: Hashable, Sendable {
         return text.isEmpty || text == "latest" ? .any : .quantisation(text)
     }
 
-    /// Validates an `owner/name`, which may come from the server and is used in file paths.
+    /// Whether a repository name is a valid `owner/name`. It may come from the server and is used
+    /// in file paths.
     static func isName(_ text: String) -> Bool {
         let words = text.split(separator: "/", omittingEmptySubsequences: false)
         return words.count == 2 && words.allSatisfy(isUsable)
     }
 
-    /// Whether a name component is safe to use in URLs and file paths.
+    /// Whether a repository's owner, name or revision is safe to use in URLs and file paths.
     private static func isUsable(_ word: Substring) -> Bool {
         !word.isEmpty && word.utf8.count <= Limits.repositoryNameByteCount
             && !word.hasPrefix(".") && !word.contains("..")
@@ -134,7 +140,7 @@ enum WeightFile {
 
 /// Percent-encoding of paths (RFC 3986 section 2.1).
 enum PercentEncoding {
-    /// Everything but unreserved characters and slashes is encoded.
+    /// Percent-encodes a URL path, leaving only unreserved characters and slashes as they are.
     static func encode(_ path: String) -> String {
         var text = ""
         for byte in path.utf8 {

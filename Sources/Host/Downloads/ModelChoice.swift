@@ -1,12 +1,14 @@
 import Checkpoints
 import Primitives
 
-/// The files that make up one model, selected from a repository's listing.
+/// The files to download for one model, selected from a Hugging Face repository's file list.
 public struct ModelChoice: Hashable, Sendable {
     public var files: [RepositoryFile]
-    /// Whether to import the directory of these files, rather than the first file.
+    /// Whether the downloaded model is imported as a directory (safetensors) rather than from its
+    /// first file (GGUF).
     public var isFolder: Bool
-    /// A message that names the selected quantization, if the user gave none and there are several.
+    /// A message that tells the user which quantization will be downloaded, if they named none and
+    /// the repository has several.
     public var note: String?
 
     public var byteCount: Int { files.reduce(0) { $0 + max(0, $1.byteCount) } }
@@ -15,8 +17,8 @@ public struct ModelChoice: Hashable, Sendable {
     /// Studio.
     static let standards = ["Q4_K_M", "Q4_0"]
 
-    /// Selects a model from `listing`, or throws an error that lists the models and how to request
-    /// them.
+    /// Selects the files of the requested model from a Hugging Face repository's file list. Unless
+    /// exactly one model matches, throws an error that lists the models and how to request them.
     public init(_ choice: RepositoryAddress.Choice, from listing: RepositoryListing)
         throws(DownloadError)
     {
@@ -71,7 +73,8 @@ public struct ModelChoice: Hashable, Sendable {
         self.isFolder = isFolder
     }
 
-    /// Selects a file by path or by name, together with the other parts of a split GGUF file.
+    /// Selects a file to download from a repository by its path or name, together with the other
+    /// parts if it is a split GGUF file.
     private static func file(
         _ path: String, of listing: RepositoryListing, _ models: [GGUFModel]
     ) throws(DownloadError) -> ModelChoice {
@@ -92,7 +95,8 @@ public struct ModelChoice: Hashable, Sendable {
         throw ambiguous("\(listing.name) has no file '\(path)'. Available models:", models, listing)
     }
 
-    /// Selects the safetensors weights, the configuration and the tokenizer.
+    /// Selects the files to download for a safetensors model: the weights, the configuration and
+    /// the tokenizer.
     private static func folder(of listing: RepositoryListing) throws(DownloadError) -> ModelChoice {
         var files = listing.files.filter { file in
             !file.path.contains("/") && SafetensorsDirectory.isWanted(file.path)
@@ -125,7 +129,8 @@ public struct ModelChoice: Hashable, Sendable {
         return ModelChoice(files: files, isFolder: true)
     }
 
-    /// Builds an error that lists each model's size and download command below `sentence`.
+    /// Builds the error that asks the user to choose among a repository's models: `sentence`, then
+    /// each model's size and download command.
     private static func ambiguous(
         _ sentence: String, _ models: [GGUFModel], _ listing: RepositoryListing
     ) -> DownloadError {
@@ -146,12 +151,13 @@ public struct ModelChoice: Hashable, Sendable {
 
 /// A model in GGUF format: one file, or all parts of a split file.
 struct GGUFModel: Hashable {
-    /// The files in part order.
+    /// A GGUF model's files in a repository: a single file, or the parts of a split file in order.
     var files: [RepositoryFile]
-    /// The path without the part number and extension.
+    /// A GGUF model's path in its repository, without the part number and extension.
     var stem: String
 
-    /// Returns the models in a repository, skipping vision projectors and importance matrices.
+    /// Groups a repository's GGUF files into models, skipping vision projectors and importance
+    /// matrices.
     static func all(in files: [RepositoryFile]) -> [GGUFModel] {
         var models: [GGUFModel] = []
         for file in files.sorted(by: { $0.path < $1.path }) {
@@ -169,7 +175,8 @@ struct GGUFModel: Hashable {
         return models
     }
 
-    /// Whether the path contains `word`, such as `Q4_K_M`, as a whole word.
+    /// Whether a GGUF model's path contains `word`, such as the quantization `Q4_K_M`, as a whole
+    /// word.
     func has(_ word: String) -> Bool {
         let text = Array(stem.lowercased().utf8)
         let wanted = Array(word.lowercased().utf8)
@@ -183,7 +190,8 @@ struct GGUFModel: Hashable {
         }
     }
 
-    /// The suffix to the repository's name that selects this model: `:Q4_K_M`, or a file path.
+    /// What to append to a repository's name in `bored model get` to select this GGUF model: a
+    /// quantization such as `:Q4_K_M`, or a file path.
     func word(among models: [GGUFModel]) -> String {
         let name = stem.split(separator: "/").last ?? ""
         if let mark = name.lastIndex(where: { $0 == "-" || $0 == "." }) {

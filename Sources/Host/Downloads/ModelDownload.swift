@@ -3,15 +3,15 @@ public import Primitives
 
 /// The progress of a model download.
 public struct DownloadProgress: Hashable, Sendable {
-    /// The current phase of a download.
+    /// The current phase of a model download: fetching a file, or verifying a local copy.
     public enum Step: Hashable, Sendable {
         case fetching
-        /// Verifying the hash of a file that is already on this machine.
+        /// A model download is verifying the hash of a file that is already on this machine.
         case checking
     }
 
     public var step: Step
-    /// The bytes completed, and the total for all of the model's files.
+    /// How many bytes of a model download are complete, and the total for all of the model's files.
     public var byteCount: Int
     public var totalByteCount: Int
     public var bytesPerSecond: Double?
@@ -21,21 +21,23 @@ public struct DownloadProgress: Hashable, Sendable {
     }
 }
 
-/// An event that a download reports to its caller.
+/// What a model download reports to its caller: a message for the user, or its progress.
 public enum DownloadEvent: Hashable, Sendable {
-    /// A message for the user.
+    /// A message for the user about a model download, such as a rate limit delay or the chosen
+    /// quantization.
     case note(String)
     case progress(DownloadProgress)
 }
 
 /// A model whose files are all downloaded and verified.
 public struct DownloadedModel: Sendable {
-    /// The path to import: a GGUF file or a safetensors directory.
+    /// The path from which to import a downloaded model: a GGUF file or a safetensors directory.
     public let path: String
     fileprivate let paths: [String]
     fileprivate let folder: String
 
-    /// Deletes the downloaded files. Other tools' copies are left alone.
+    /// Deletes a model's downloaded files. Copies that belong to other tools, which were only
+    /// linked, are left alone.
     public func remove() {
         for path in paths {
             Disk.remove(path)
@@ -52,11 +54,13 @@ public final class ModelDownload {
     private let now: () -> Instant
     private let refusal: (String) -> String?
     private let tell: (DownloadEvent) -> Bool
-    /// The size of the completed files, and of all files.
+    /// The size in bytes of the model's files that are completely downloaded, and of all its files.
     private var doneByteCount = 0
     private var totalByteCount = 0
     private var speed = SpeedEstimate()
 
+    /// Prepares a model download, with the Hugging Face and proxy settings from the environment.
+    ///
     /// - Parameters:
     ///   - folder: the directory that holds files until they are imported.
     ///   - now: reads the monotonic clock.
@@ -162,7 +166,8 @@ public final class ModelDownload {
             + PercentEncoding.encode(file.path)
     }
 
-    /// Removes files left by an earlier revision, which the import would otherwise read.
+    /// Removes from a model's download directory the files left by an earlier revision, which the
+    /// import would otherwise read.
     private func tidy(_ place: String, for files: [RepositoryFile]) {
         for name in Disk.names(in: place) {
             let isWanted = files.contains { file in
@@ -204,7 +209,10 @@ public final class ModelDownload {
 
     // MARK: individual files
 
-    /// - Parameter isAlone: whether the file is the whole model.
+    /// Downloads one of a model's files and reports its progress.
+    ///
+    /// - Parameter isAlone: whether the file is the whole model. Only then is a GGUF header checked
+    ///   during the download.
     private func fetch(_ order: FileOrder, _ explanation: Explanation, isAlone: Bool)
         throws(DownloadError)
     {
@@ -218,7 +226,8 @@ public final class ModelDownload {
             tell: { tellProgress(.fetching, $0) })
     }
 
-    /// Whether the file is already on this machine. A copy from another tool is linked to `path`.
+    /// Whether a file to download is already on this machine with the right hash. A copy that
+    /// another tool, such as Ollama, downloaded is linked to `path`.
     private func isHere(_ file: RepositoryFile, at path: String, of repository: String)
         throws(DownloadError) -> Bool
     {
@@ -243,8 +252,8 @@ public final class ModelDownload {
         return hash.digits() == digest.digits
     }
 
-    /// Fails early if the disk is too small. Importing needs at least half the download's size on
-    /// top, since 32-bit weights become 16-bit.
+    /// Throws before a download if the disk has too little room for the model. Importing needs at
+    /// least half the download's size on top, since 32-bit weights become 16-bit.
     private func checkRoom(at path: String) throws(DownloadError) {
         guard let free = Disk.freeByteCount(at: Disk.folder(of: path)) else { return }
         let missing = totalByteCount - doneByteCount - Disk.usedByteCount(path + ".part")
@@ -272,8 +281,8 @@ public final class ModelDownload {
 enum SplitName {
     private static let tail = "-00001-of-00003"
 
-    /// Returns the name before the part number, and the number of parts. Nil if the file is not
-    /// split.
+    /// Parses the file name of one part of a split GGUF model into the name before the part number,
+    /// and the number of parts. Nil if the file is not split.
     static func parse(_ name: String) -> (stem: String, count: Int)? {
         guard name.lowercased().hasSuffix(".gguf") else { return nil }
         let stem = name.dropLast(".gguf".count)
@@ -286,7 +295,7 @@ enum SplitName {
         return (String(stem.dropLast(tail.count)), count)
     }
 
-    /// Returns the URLs of all parts, given the URL of any one.
+    /// Returns the URLs of all parts of a split GGUF model, given the URL of any one.
     static func all(of url: String) -> [String] {
         let path = url.prefix { $0 != "?" }
         guard let (stem, count) = parse(String(path)) else { return [url] }

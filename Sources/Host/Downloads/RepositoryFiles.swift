@@ -1,9 +1,9 @@
 import JSON
 import Primitives
 
-/// A file in a repository's listing.
+/// The path, size and hash of one file in a Hugging Face repository.
 public struct RepositoryFile: Hashable, Sendable {
-    /// The slash-separated path within the repository.
+    /// A file's slash-separated path within its Hugging Face repository.
     public var path: String
     public var byteCount: Int
     public var digest: FileDigest?
@@ -19,12 +19,13 @@ public struct RepositoryFile: Hashable, Sendable {
 
 /// The hash by which Hugging Face identifies a file.
 public enum FileDigest: Hashable, Sendable {
-    /// The SHA-256 of the contents, used for large files.
+    /// The SHA-256 of a file's contents, by which Hugging Face identifies large files.
     case sha256(String)
     /// The Git blob ID: the SHA-1 of a header followed by the contents.
     case gitBlob(String)
 
-    /// Parses an ETag or the name of a cached file. Returns nil if it is not a hash.
+    /// Parses a Hugging Face file hash from an ETag or from the name of a cached file. Returns nil
+    /// if the text is not a hash.
     init?(_ text: String) {
         let digits = text.trimmingQuotes.lowercased()
         guard digits.utf8.allSatisfy({ (48...57).contains($0) || (97...102).contains($0) }) else {
@@ -52,11 +53,13 @@ extension String {
     }
 }
 
-/// The files of a repository at one commit.
+/// The list of files in a Hugging Face repository at one commit.
 public struct RepositoryListing: Hashable, Sendable {
-    /// The repository's current name, which differs from the requested one after a rename.
+    /// The Hugging Face repository's current name, which differs from the requested one after a
+    /// rename.
     public var name: String
-    /// The commit hash, or the revision's name if the server does not report a hash.
+    /// The hash of the repository commit whose files are listed, or the revision's name if the
+    /// server reports no hash.
     public var commit: String
     public var files: [RepositoryFile]
 
@@ -66,7 +69,8 @@ public struct RepositoryListing: Hashable, Sendable {
         self.files = files
     }
 
-    /// Parses the response to `GET /api/models/OWNER/NAME?blobs=true`.
+    /// Parses a repository's file list from Hugging Face's response to `GET
+    /// /api/models/OWNER/NAME?blobs=true`.
     init(parsing bytes: [UInt8], of address: RepositoryAddress) throws(DownloadError) {
         let text: JSONValue
         do { text = try JSONValue(parsing: bytes) } catch {

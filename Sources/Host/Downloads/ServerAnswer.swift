@@ -3,29 +3,33 @@ import Primitives
 
 /// The outcome of an HTTP request: its status, transport error and relevant headers.
 struct ServerAnswer: Hashable, Sendable {
-    /// The HTTP status, or 0 if there was no response.
+    /// The HTTP status of the server's response to a download request, or 0 if there was no
+    /// response.
     var status = 0
     /// libcurl's result code (libcurl-errors(3)), or 0 on success.
     var code = 0
-    /// libcurl's error message.
+    /// libcurl's error message for a failed HTTP request.
     var reason = ""
-    /// The status with which a proxy refused to open a tunnel to the server.
+    /// The HTTP status with which a proxy refused to open a tunnel to the download server; 0 if
+    /// none refused.
     var proxyStatus = 0
-    /// The errno of a failed write.
+    /// The errno if writing the downloaded data to its file failed.
     var fileError: Int32?
-    /// Hugging Face's X-Error-Code and X-Error-Message headers.
+    /// The X-Error-Code and X-Error-Message headers, in which Hugging Face says why it refused a
+    /// request.
     var errorCode = ""
     var errorMessage = ""
     /// How long the server asked clients to wait before retrying.
     var pause: Interval?
 
-    /// Whether a request succeeded, and if not, whether to retry it.
+    /// Whether an HTTP request for a download succeeded, and if not, whether to retry it.
     enum Meaning {
         case fine
-        /// A retry may succeed, both for this case and for `broken`.
+        /// The download server is rate limiting or overloaded (HTTP 429 or 503). A retry may
+        /// succeed, as it may after a broken connection (`broken`).
         case busy
         case broken
-        /// A retry will not help.
+        /// The download request failed permanently, so a retry will not help.
         case refused
     }
 
@@ -73,19 +77,22 @@ extension ServerAnswer {
     }
 }
 
-/// Turns failed requests into error messages for the user.
+/// Turns the failed HTTP requests of a model download into error messages for the user.
 struct Explanation {
-    /// `https://hub.example`, without a path.
+    /// The download server's URL without a path, such as `https://hub.example`, for error messages.
     var site: String
-    /// `owner/name`, or the URL of a file.
+    /// What is being downloaded, for error messages: a repository's `owner/name`, or the URL of a
+    /// file.
     var subject: String
-    /// Whether `subject` is a repository.
+    /// Whether the download is from a Hugging Face repository rather than a direct file URL.
     var isRepository: Bool
-    /// The source of the token that was sent, or nil if none was sent.
+    /// The environment variable or file that the request's Hugging Face access token came from; nil
+    /// if no token was sent.
     var tokenSource: String?
-    /// Whether a token is configured, but for a different server.
+    /// Whether a Hugging Face access token is configured but was not sent, because it is for a
+    /// different server.
     var hasOtherToken: Bool
-    /// The proxy environment variables and their values.
+    /// The HTTP proxy environment variables that are set, such as `https_proxy`, with their values.
     var proxies: [(name: String, value: String)]
 
     func error(_ answer: ServerAnswer) -> DownloadError {
@@ -104,14 +111,16 @@ struct Explanation {
         return answer.status < 300 || isEndless ? unreached(answer) : refused(answer)
     }
 
-    /// A message about a rate limit delay, or nil if the delay is too short to mention.
+    /// A message that tells the user that a download is waiting out the server's rate limit; nil if
+    /// the delay is too short to mention.
     func sentence(aboutPause pause: Interval) -> String? {
         guard pause >= .seconds(2) else { return nil }
         return "\(site) is limiting requests. Retrying in \(Int(pause.seconds.rounded(.up))) s."
             + (tokenSource == nil ? " Set HF_TOKEN for a higher limit." : "")
     }
 
-    /// Explains a request that got no complete response.
+    /// Builds the user's error message for a download request that got no complete response, such
+    /// as after a DNS, connection or TLS failure.
     private func unreached(_ answer: ServerAnswer) -> DownloadError {
         let proxy = proxies.first { proxy in
             let host = Self.host(of: proxy.value)
@@ -147,7 +156,8 @@ struct Explanation {
         }
     }
 
-    /// Explains an error response from the server.
+    /// Builds the user's error message for a download request that the server answered with an HTTP
+    /// error status.
     private func refused(_ answer: ServerAnswer) -> DownloadError {
         let hint =
             hasOtherToken

@@ -4,13 +4,14 @@ import Primitives
 /// An HTTP request whose response body goes to a file or to memory.
 struct TransferRequest {
     var url: String
-    /// The access token, which is sent only to the URL's host.
+    /// The access token for an HTTP request, which is sent only to the URL's own host.
     var token: String?
-    /// The byte range to fetch, or nil for the whole file.
+    /// The byte range that an HTTP request asks for, or nil for the whole file.
     var range: Range<Int>?
-    /// The ETag that the file must have for the range to be valid.
+    /// The ETag that the remote file must still have for an HTTP range request to be valid
+    /// (If-Range).
     var version: String?
-    /// The destination and maximum size of the response body.
+    /// Where an HTTP request's response body is written, and its maximum size.
     var body: Body
 
     /// The destination of a response body: a file descriptor or memory.
@@ -20,18 +21,19 @@ struct TransferRequest {
     }
 }
 
-/// The progress or result of a transfer.
+/// The progress or result of one HTTP transfer in libcurl.
 struct TransferState {
-    /// Bytes of the body received so far.
+    /// How many bytes of the HTTP response body have been received so far.
     var received: Int
-    /// The size of the whole file, if the server reported it.
+    /// The size of the whole remote file, not just the requested range, if the HTTP server reported
+    /// it.
     var total: Int?
-    /// The HTTP status, or 0 if there was no response.
+    /// The HTTP status of a transfer's response, or 0 if there has been no response.
     var status: Int
     var proxyStatus: Int
     /// libcurl's result code, or nil while the transfer is running.
     var code: Int?
-    /// The errno of a failed write.
+    /// The errno if writing the HTTP response body to its file failed.
     var fileError: Int32?
 }
 
@@ -52,7 +54,8 @@ final class Transfers {
 
     deinit { unsafe bored_transfers_close(handle) }
 
-    /// Starts a request. Returns false if it can't be started with this URL.
+    /// Starts an HTTP request as one of libcurl's concurrent transfers, numbered `slot`. Returns
+    /// false if it can't be started with this URL.
     func start(_ request: TransferRequest, in slot: Int) -> Bool {
         var numbers = bored_request()
         numbers.first = Int64(request.range?.lowerBound ?? 0)
@@ -73,7 +76,8 @@ final class Transfers {
 
     func end(_ slot: Int) { unsafe bored_transfer_end(handle, Int32(slot)) }
 
-    /// Drives all transfers until there is activity or the timeout expires.
+    /// Lets libcurl advance all running HTTP transfers, until there is activity or the timeout
+    /// expires.
     func wait(atMost time: Interval) {
         unsafe bored_transfers_wait(handle, Int32(min(time.milliseconds, 1_000)))
     }
@@ -87,7 +91,7 @@ final class Transfers {
             fileError: state.file_error == 0 ? nil : state.file_error)
     }
 
-    /// The last value of a response header, or nil if it is absent.
+    /// The last value of a header in an HTTP transfer's response, or nil if it is absent.
     func header(_ name: String, of slot: Int) -> String? {
         var text = [CChar](repeating: 0, count: 4_096)
         // The buffer is passed with its length.
@@ -96,7 +100,7 @@ final class Transfers {
         return count < 0 ? nil : Self.string(text)
     }
 
-    /// libcurl's error message for a slot.
+    /// libcurl's error message for one failed HTTP transfer.
     func reason(of slot: Int) -> String {
         var text = [CChar](repeating: 0, count: 512)
         // The buffer is passed with its length.
@@ -104,7 +108,7 @@ final class Transfers {
         return Self.string(text)
     }
 
-    /// The response body of a transfer to memory.
+    /// The response body of an HTTP transfer that was received into memory rather than a file.
     func body(of slot: Int) -> [UInt8] {
         var bytes = [UInt8](repeating: 0, count: state(of: slot).received)
         // The buffer is passed with its length.
@@ -125,7 +129,8 @@ struct RunningHash: ~Copyable {
     private let handle: OpaquePointer
     private let byteCount: Int
 
-    /// Starts the kind of hash that `digest` uses, for a file of `byteCount` bytes.
+    /// Starts hashing a file of `byteCount` bytes with the algorithm of its expected digest:
+    /// SHA-256, or the SHA-1 of a Git blob.
     init(for digest: FileDigest, byteCount: Int) throws(DownloadError) {
         let isShort = if case .gitBlob = digest { true } else { false }
         guard let handle = unsafe bored_hash_open(isShort ? 1 : 0) else {
@@ -146,7 +151,7 @@ struct RunningHash: ~Copyable {
         }
     }
 
-    /// Returns the digest in hexadecimal.
+    /// Finishes hashing a file and returns the digest in hexadecimal.
     consuming func finish() -> String {
         var digest = [UInt8](repeating: 0, count: byteCount)
         // The buffer has the digest's size: 20 bytes for SHA-1, 32 for SHA-256.

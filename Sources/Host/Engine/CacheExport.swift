@@ -5,8 +5,8 @@ import Transformers
 /// A slice of a request's KV cache, serialized for another node that has the same layers.
 public struct CacheExport: Hashable, Sendable {
     public var positions: Range<Int>
-    /// The keys and values as `RequestKVCache.bytes` encodes them: 4 bytes per element of a key
-    /// row, for each layer and position.
+    /// The serialized keys and values of a slice of a KV cache, as `RequestKVCache.bytes` encodes
+    /// them: 4 bytes per element of a key row, for each layer and position.
     public var bytes: [UInt8]
 
     public init(positions: Range<Int>, bytes: [UInt8]) {
@@ -17,12 +17,14 @@ public struct CacheExport: Hashable, Sendable {
 
 /// Request migration: exports and imports a KV cache in parts that fit into messages.
 extension StageEngine {
-    /// The number of a request's cached positions and the size of each; nil if it is not open.
+    /// The number of positions in a request's KV cache and the bytes per position; nil if the
+    /// request is not open.
     public func cacheSize(of id: RequestID) -> (positionCount: Int, positionByteCount: Int)? {
         withCache(of: id) { ($0.positionCount, $0.positionByteCount) }
     }
 
-    /// Keys and values of `positions`, or of all positions; nil if they are not cached.
+    /// Serializes the given positions of a request's KV cache, or all of them, for migration; nil
+    /// if they are not cached.
     public func export(_ id: RequestID, positions: Range<Int>? = nil) -> CacheExport? {
         let export = withCache(of: id) { state -> CacheExport? in
             let wanted = positions ?? 0..<state.positionCount
@@ -34,9 +36,9 @@ extension StageEngine {
         return export ?? nil
     }
 
-    /// Exports as many of the positions `from..<end` as fit into one message, at least one; nil if
-    /// they are not cached. Indexes at or beyond the cache's capacity address the parts of its
-    /// recurrent state.
+    /// Serializes, for migration, as many of a KV cache's positions `from..<end` as fit into one
+    /// message, at least one; nil if they are not cached. Indexes at or beyond the cache's capacity
+    /// address the parts of its recurrent state.
     public func exportPart(_ id: RequestID, from: Int, upTo end: Int) -> CacheExport? {
         let states = withCache(of: id) { state -> CacheExport? in
             let part = from - state.capacity
@@ -53,8 +55,8 @@ extension StageEngine {
         return export(id, positions: from..<min(end, from + count))
     }
 
-    /// Appends the output of `exportPart` at `position`. Returns the new end, or nil if the bytes
-    /// do not fit.
+    /// Appends one message of a migrated KV cache, made by `exportPart` on another node, at
+    /// `position`. Returns the position after it, or nil if the bytes do not fit.
     public func take(_ bytes: [UInt8], at position: Int, for id: RequestID) -> Int? {
         let isState = withCache(of: id) { state -> Bool? in
             guard position >= state.capacity else { return nil }
@@ -68,8 +70,8 @@ extension StageEngine {
         return take(CacheExport(positions: position..<end, bytes: bytes), for: id) ? end : nil
     }
 
-    /// Appends keys and values to an open request's cache. Returns false and changes nothing if
-    /// they do not start at its end, are truncated or do not fit.
+    /// Appends migrated keys and values to an open request's KV cache. Returns false and changes
+    /// nothing if they do not start at its end, are truncated or do not fit.
     public func take(_ export: CacheExport, for id: RequestID) -> Bool {
         withCache(of: id) { state in
             state.positionCount == export.positions.lowerBound

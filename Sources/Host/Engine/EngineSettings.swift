@@ -1,11 +1,12 @@
 /// Constants that control how a stage forms batches.
 enum EngineSettings {
-    /// Batch sizes in tokens. Short steps go first, up to `batchRowCount`. Long steps are added in
-    /// chunks of at least `batchChunkRowCount` until the batch reaches `batchFillRowCount`. The
-    /// rest waits.
+    /// The sizes, in tokens, of a stage's batches. Short steps (decoding) go first, up to
+    /// `batchRowCount`. Long steps (prefill) are added in chunks of at least `batchChunkRowCount`
+    /// until the batch reaches `batchFillRowCount`. The rest waits.
     static let batchRowCount = 96
     static let batchFillRowCount = 72
     static let batchChunkRowCount = 16
-    /// How many batches may skip a waiting step before it leads the next one.
+    /// How many of a stage's batches may pass over a waiting step before it goes first in the next
+    /// one, so that no step starves.
     static let batchPatienceCount = 4
 }

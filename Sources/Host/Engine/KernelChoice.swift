@@ -13,7 +13,8 @@ extension Kernels {
 
     private static let measuredLevels = quickestLevels(of: [.avx2, .avx512bw])
 
-    /// The fastest of `levels` for each `ProductKind`. Measuring takes about 50 ms.
+    /// Times the given SIMD levels and returns the fastest for each kind of matmul (Float16 or
+    /// quantized, one token or many). Takes about 50 ms.
     public static func quickestLevels(of levels: [KernelLevel]) -> [KernelLevel] {
         let (inputCount, partCount) = (2_048, 3 * levels.count)
         // Give each matmul its own weights, so that they are not in a CPU cache.

@@ -15,7 +15,8 @@ public struct LocalStage: Sendable {
     private let model: ModelManifest
     private let layers: LayerRange
 
-    /// Loads the layers. Throws if one of them is missing from the store.
+    /// Loads a range of a model's layers from the store to run in this process. Throws if one of
+    /// them is missing.
     public init(
         _ layers: LayerRange, of model: ModelManifest, in store: ModelStore, kernels: Kernels,
         pool: ThreadPool
@@ -30,7 +31,8 @@ public struct LocalStage: Sendable {
             pieces: pieces)
     }
 
-    /// Starts a new sequence, discarding the previous one.
+    /// Starts a new token sequence on locally run layers, discarding the previous sequence's KV
+    /// cache.
     public func begin(positionLimit: Int, activations: ActivationFormat) throws(StageRefusal) {
         engine.close(Self.request)
         try engine.open(
@@ -38,8 +40,8 @@ public struct LocalStage: Sendable {
             positionLimit: positionLimit, allowsPrefixCache: false, activations: activations)
     }
 
-    /// Runs a step and returns its output; nil if it does not continue the sequence or does not fit
-    /// in memory.
+    /// Runs one step's tokens through the locally loaded layers and returns the output activations;
+    /// nil if the step does not continue the sequence or does not fit in memory.
     public func run(_ step: Step) -> [UInt8]? {
         var step = step
         step.request = Self.request

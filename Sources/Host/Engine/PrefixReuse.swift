@@ -6,7 +6,8 @@ import Transformers
 
 /// The prefix cache: a request skips tokens that another request of the same client has computed.
 extension StageEngine {
-    /// Advances steps over their cached tokens, and returns the results of those that are complete.
+    /// Skips the tokens of a stage's waiting steps that are in the prefix cache, and returns the
+    /// results of the steps that need no more computation.
     func shareRows(_ state: inout State) -> [StageResult] {
         let caches = state.caches
         let complete = state.queue.advance { entry in
@@ -40,7 +41,7 @@ extension StageEngine {
         return complete.map(answer)
     }
 
-    /// Puts the pages that a batch filled into the prefix cache.
+    /// Adds the KV cache pages that a batch has just filled to the prefix cache.
     func publish(_ parts: [StepQueue.Part], _ outputs: [[UInt8]], _ state: inout State) {
         for (part, output) in zip(parts, outputs) where !part.isEarlier {
             let entry = state.queue.entries[part.index]
@@ -55,8 +56,9 @@ extension StageEngine {
         }
     }
 
-    /// Snapshots recurrent state at points where a later request may resume: at the end of a
-    /// prompt, where the prompt diverged from an earlier one, and at intervals in long sequences.
+    /// Saves snapshots of recurrent layers' state in the prefix cache, at points where a later
+    /// request may resume: at the end of a prompt, where the prompt diverged from an earlier one,
+    /// and at intervals in long sequences.
     func keepStates(_ parts: [StepQueue.Part], _ state: inout State) {
         guard keepTime > .zero else { return }
         for part in parts {
@@ -76,7 +78,7 @@ extension StageEngine {
         }
     }
 
-    /// Evicts expired pages, and returns when to check again.
+    /// Evicts expired KV pages from the prefix cache, and returns when to check again.
     func forget(_ state: inout State) -> ComputeRound {
         guard let next = state.pool.nextForgetting else { return .rest }
         let now = SystemClock.now()
@@ -87,7 +89,8 @@ extension StageEngine {
 }
 
 extension StageEngine.RequestCache {
-    /// Puts a page into the prefix cache, if the hashes of all of its rows are known.
+    /// Adds one page of a request's KV cache to the prefix cache, if the prefix hashes of all its
+    /// tokens are known.
     func publish(_ page: Int, rows: Range<Int>) {
         guard prefix.digests.count >= rows.upperBound else { return }
         let output = recent.output(of: rows)
@@ -97,20 +100,22 @@ extension StageEngine.RequestCache {
             output: Array(isLast ? output.suffix(rowByteCount) : output))
     }
 
-    /// Snapshots the recurrent state after the last position.
+    /// Saves a snapshot of a request's recurrent layer state, as of its latest token, in the prefix
+    /// cache until the given time.
     func keepStates(until moment: Instant) {
         guard kvCache.hasStates else { return }
         kvCache.keepStates(prefix.digests.prefix(kvCache.positionCount), until: moment)
     }
 
-    /// Saves the activations of skipped tokens for as long as the recurrent state lacks them.
+    /// Saves the input activations of tokens that a prefix cache hit skipped. Recurrent layers must
+    /// still run those tokens unless a snapshot of their state covers them.
     func noteLateRows(_ rows: ArraySlice<UInt8>) {
         lateRows += rows
         lateRows.removeFirst(lateRows.count - kvCache.lateRowCount * rowByteCount)
     }
 
-    /// Schedules the tokens missing from the recurrent state to run before the step's own, because
-    /// no snapshot covers them.
+    /// Schedules the tokens that a prefix cache hit skipped to run before a step's own, if no
+    /// snapshot of the recurrent layers' state covers them.
     func catchUp(before entry: inout StepQueue.Entry) {
         let rowCount = kvCache.lateRowCount
         guard rowCount > 0 else { return }
@@ -120,7 +125,8 @@ extension StageEngine.RequestCache {
         kvCache.truncate(to: kvCache.positionCount - rowCount)
     }
 
-    /// Publishes the last, partly filled page when the request ends.
+    /// Adds a request's last, partly filled KV cache page to the prefix cache when the request
+    /// ends.
     func publishEnd() {
         let (page, rowCount) = kvCache.positionCount.quotientAndRemainder(
             dividingBy: kvCache.pagePositionCount)
@@ -130,20 +136,21 @@ extension StageEngine.RequestCache {
 }
 
 extension StageEngine.State {
-    /// Records when the cached pages of a finished request expire.
+    /// Records when the KV pages that a client's finished request left in the prefix cache expire.
     mutating func keep(_ origin: Digest, until: Instant) {
         if keptOrigins.count >= Limits.keptEntryCount { keptOrigins = OrderedTable() }
         keptOrigins[origin] = until
     }
 
-    /// Whether pages of the client's earlier requests to the same layers may still be cached.
+    /// Whether the prefix cache may still hold KV pages from a client's earlier requests to the
+    /// same layers.
     func keepsPages(of origin: Digest, at now: Instant) -> Bool {
         guard let until = keptOrigins[origin], now < until else { return false }
         return pool.figures.knownPageCount > 0
     }
 
-    /// Removes hashed steps whose results are not fully cached. The client has to resend them with
-    /// the activations.
+    /// Dequeues the steps that were sent as hashes instead of activations and missed the prefix
+    /// cache. The client has to resend them with the activations.
     mutating func takeUnknown() -> [StageResult] {
         queue.takeHashed().map { step in
             let cache = caches[step.request]
@@ -159,12 +166,17 @@ extension StageEngine.State {
 /// The prefix hashes of a request's activations, which are the keys of the prefix cache. Requests
 /// from one client to the same layers share pages as far as their activations are equal.
 struct RowPrefix {
-    /// The hash shared by all requests from one client to the same layers.
+    /// The root of a request's prefix cache keys: a hash shared by all requests from one client to
+    /// the same layers.
     let origin: Digest
     private var hashes: PrefixHashes
-    /// For each position, the hash of all activations up to it. Empty for a migrated cache.
+    /// A request's prefix cache keys: for each position, the hash of all input activations up to
+    /// it. Empty if the KV cache migrated from another node.
     private(set) var digests: [Digest] = []
 
+    /// Starts the chain of prefix cache keys for a request, seeded with its client, model and
+    /// layers.
+    ///
     /// - Parameter isLong: whether the long-context RoPE factors apply, which give different
     ///   results for the same activations.
     init(
@@ -177,7 +189,8 @@ struct RowPrefix {
         origin = isLong ? Digest.of(end, 1, for: .prefix) : end
     }
 
-    /// Hashes a step's activations, replacing the hashes from its position on, and returns them.
+    /// Computes and returns the prefix cache keys for a step's tokens from their activations,
+    /// replacing the request's keys from the step's position on.
     mutating func add(_ step: Step) -> [Digest] {
         guard step.position <= digests.count else { return [] }
         truncate(to: step.position)
@@ -189,20 +202,22 @@ struct RowPrefix {
         return Array(digests[step.position...])
     }
 
-    /// Removes the hashes from `position` on.
+    /// Removes a request's prefix cache keys from `position` on, when its tokens are rolled back.
     mutating func truncate(to position: Int) {
         hashes.truncate(to: position)
         digests.removeLast(max(0, digests.count - position))
     }
 }
 
-/// The outputs of a request's most recent tokens. It holds a page's worth, because several steps
-/// may fill one page, plus a margin, because a step may overwrite tokens of the previous one.
+/// A stage's output activations for a request's latest tokens, kept until they are added to the
+/// prefix cache with their KV page. It holds a page's worth, because several steps may fill one
+/// page, plus a margin, because a step may overwrite tokens of the previous one.
 struct RecentOutput {
     private let rowByteCount: Int
     private let rowCountMaximum: Int
     private var bytes: [UInt8] = []
-    /// The position after the last token.
+    /// The sequence position after the last token whose output activations are buffered for the
+    /// prefix cache.
     private var end = 0
 
     init(rowByteCount: Int, pageSize: Int) {
@@ -210,8 +225,9 @@ struct RecentOutput {
         rowCountMaximum = pageSize + Limits.shortStepRowCount
     }
 
-    /// Appends the outputs for `rows`. They may cover only the end of the range, because a step
-    /// need not request outputs for its first tokens.
+    /// Buffers a stage's output activations for the token positions `rows`, for the prefix cache.
+    /// They may cover only the end of the range, because a step need not request outputs for its
+    /// first tokens.
     mutating func note(_ output: some Collection<UInt8>, of rows: Range<Int>) {
         truncate(to: rows.lowerBound)
         if end != rows.lowerBound || output.count != rows.count * rowByteCount { bytes = [] }
@@ -219,21 +235,24 @@ struct RecentOutput {
         end = rows.upperBound
     }
 
-    /// Drops the outputs that no unfinished page needs.
+    /// Drops the buffered output activations that are too old to belong to a KV page that has yet
+    /// to enter the prefix cache.
     mutating func trim() {
         let surplus = bytes.count / max(1, rowByteCount) - rowCountMaximum
         // Drop several at a time, because the rest has to be moved.
         if surplus >= Limits.shortStepRowCount { bytes.removeFirst(surplus * rowByteCount) }
     }
 
-    /// Removes the outputs from `position` on.
+    /// Drops a request's buffered output activations from `position` on, when those tokens are
+    /// rolled back or overwritten.
     mutating func truncate(to position: Int) {
         guard position < end else { return }
         bytes.removeLast(min(bytes.count, (end - position) * rowByteCount))
         end = position
     }
 
-    /// The known outputs for `rows`, which may cover only the end of the range.
+    /// A stage's buffered output activations for the token positions `rows`. They may cover only
+    /// the end of the range.
     func output(of rows: Range<Int>) -> ArraySlice<UInt8> {
         let upper = bytes.count - (end - rows.upperBound) * rowByteCount
         guard rows.upperBound <= end, upper > 0 else { return [] }

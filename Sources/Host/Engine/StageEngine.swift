@@ -11,10 +11,10 @@ public enum StageRefusal: Error, Hashable, Sendable, CustomStringConvertible {
     case layersNotLoaded
     case tooManyPositions(limit: Int)
     case memory(KeyValueRefusal)
-    /// The compute thread's queue is full.
+    /// A stage refuses a request because its compute thread's queue is full.
     case busy
 
-    /// The reason that is reported to the client.
+    /// The reason for a stage's refusal of a request, in the form that is sent to the client.
     public var reason: RefusalReason {
         switch self {
         case .layersNotLoaded: .layersNotHeld
@@ -33,15 +33,16 @@ public enum StageRefusal: Error, Hashable, Sendable, CustomStringConvertible {
     }
 }
 
-/// Counters for the batches and tokens that the engine has processed.
+/// Counters for the batches and tokens that this node's layers have processed.
 public struct EngineCounters: NamedCounters, Hashable {
     public var batchesRun: UInt64 = 0
     public var rowsRun: UInt64 = 0
-    /// Tokens served from the prefix cache.
+    /// The number of tokens that were served from the prefix cache instead of being computed.
     public var rowsShared: UInt64 = 0
     /// Batches that were delayed so that steps of other requests could join them.
     public var batchesHeld: UInt64 = 0
-    /// Steps that were abandoned because the machine's owner was back.
+    /// The number of inference steps that were abandoned because the machine's owner started using
+    /// it again.
     public var stepsGivenUp: UInt64 = 0
 
     public init() {}
@@ -63,12 +64,13 @@ public struct EngineCounters: NamedCounters, Hashable {
 /// One compute thread calls `open`, `close`, `load` and `runRound`. Any thread may call `submit`
 /// and `abandon`.
 public final class StageEngine: Sendable {
-    /// The loaded layers of one model.
+    /// The weights and forward pass for the range of one model's layers that this node has loaded.
     struct LoadedLayers {
         var layers: LayerRange
         var weights: [LayerWeights]
         var forward: Forward
-        /// The mapped files that hold the weights.
+        /// The memory-mapped files that hold the loaded layers' weights, checked for disk failures
+        /// after each batch.
         var files: [MappedFile]
     }
 
@@ -82,16 +84,20 @@ public final class StageEngine: Sendable {
         let kvCache: RequestKVCache
         var prefix: RowPrefix
         var recent: RecentOutput
-        /// The input activations of the most recent tokens that the recurrent state still lacks.
+        /// The input activations of the latest tokens that a prefix cache hit skipped and that the
+        /// recurrent layers have not processed yet.
         var lateRows: [UInt8] = []
-        /// Whether the recurrent state at the end of the prompt has been saved, or does not need to
-        /// be.
+        /// Whether the recurrent layers' state at the end of the request's prompt has been saved in
+        /// the prefix cache, or does not need to be.
         var hasKeptPrompt = false
-        /// Whether this is the last stage: its output goes to the client.
+        /// Whether this node runs the last stage of the request's chain, whose output goes to the
+        /// client.
         var isLast = false
-        /// Whether its pages may be kept for the client's next request.
+        /// Whether the request's KV pages may stay in the prefix cache for the client's next
+        /// request.
         var allowsPrefixCache = true
-        /// The order in which the request was opened. Earlier requests win when memory is short.
+        /// The order in which the request was opened on this node. When KV cache memory is short,
+        /// later requests are evicted first.
         let number: UInt64
         var place: Place
 
@@ -116,7 +122,7 @@ public final class StageEngine: Sendable {
             weights = Array(loaded.weights[first..<first + kvCache.layers.count])
         }
 
-        /// The size of one token's hidden state.
+        /// The size in bytes of one token's hidden state.
         var rowByteCount: Int { forward.shape.rowSize * 4 }
     }
 
@@ -131,25 +137,29 @@ public final class StageEngine: Sendable {
         }
     }
 
-    /// The engine's mutable state: loaded models, open requests and waiting steps.
+    /// The inference engine's mutable state: loaded models, open requests and waiting steps.
     struct State {
         var models = OrderedTable<Digest, LoadedLayers>()
         var caches = OrderedTable<RequestID, RequestCache>()
-        /// Requests opened so far.
+        /// How many requests the inference engine has opened since it started, used to number them.
         var openedCount: UInt64 = 0
         var workspaces = OrderedTable<Digest, Workspace>()
         let pool: KeyValuePool
         var queue = StepQueue()
-        /// Steps that wait for an earlier step of their request in the queue, in order of arrival.
+        /// Steps that cannot be queued for a batch until an earlier step of the same request has
+        /// finished, in order of arrival.
         var following: [Step] = []
-        /// When the cached pages of finished requests expire, keyed by `RowPrefix.origin`.
+        /// When the KV pages that finished requests left in the prefix cache expire, keyed by a
+        /// hash of the client and layers.
         var keptOrigins = OrderedTable<Digest, Instant>()
-        /// Requests evicted for new ones, to be reported in the next round.
+        /// Requests whose KV caches were evicted to make room for new requests, and whose eviction
+        /// is yet to be reported.
         var displaced: [RequestID] = []
-        /// Models whose files have become unreadable.
+        /// Models that were unloaded because their memory-mapped weight files became unreadable.
         var lostModels: [Digest] = []
         var scheduler = BatchScheduler()
-        /// The time until which the next batch is delayed.
+        /// The time until which the next batch is delayed so that steps of other requests can join
+        /// it; nil if it is not delayed.
         var heldUntil: Instant?
         var counters = EngineCounters()
 
@@ -161,11 +171,15 @@ public final class StageEngine: Sendable {
     /// How long a finished request's pages stay in the prefix cache for the client's next request.
     let keepTime: Interval
     let state: Mutex<State>
-    /// Steps for the next round. Separate from `state`, which is locked while a batch runs.
+    /// Submitted steps that the compute thread has not picked up yet. They have their own lock,
+    /// because the engine's main lock is held while a batch runs.
     let incoming = Mutex<[(step: Step, cameAt: Instant)]>([])
-    /// The counters as of the last round. Separate from `state`, which is locked during a batch.
+    /// A copy of the inference engine's counters for other threads to read. It has its own lock,
+    /// because the engine's main lock is held while a batch runs.
     let shownCounters = Mutex(EngineCounters())
 
+    /// Creates the engine that runs this node's stages, with no layers loaded yet.
+    ///
     /// - Parameters:
     ///   - cacheByteLimit: the memory for all KV caches combined. Requests beyond it are refused.
     ///   - keepTime: how long a finished request's pages stay in the prefix cache, unless their
@@ -209,8 +223,8 @@ public final class StageEngine: Sendable {
         }
     }
 
-    /// Measures the microseconds per layer and token, best of three; nil if all three runs were
-    /// abandoned.
+    /// Times a one-token forward pass through newly loaded layers, and returns the microseconds per
+    /// layer, best of three; nil if the machine's owner interrupted all three runs.
     private func measure(_ loaded: LoadedLayers, _ workspace: Workspace) -> Int? {
         var best: UInt64?
         for _ in 0..<3 {
@@ -237,12 +251,14 @@ public final class StageEngine: Sendable {
         bored_memory_return()
     }
 
-    /// The models unloaded since the last call because their disk failed.
+    /// The models that the inference engine has unloaded since the last call because the disk with
+    /// their weights failed.
     package func takeLostModels() -> [Digest] {
         state.withLock { exchange(&$0.lostModels, with: []) }
     }
 
-    /// The counters as of the last round. Safe on any thread; never blocks for long.
+    /// The inference engine's batch and token counters, as of its last batch. Safe on any thread;
+    /// never blocks for long.
     public var counters: EngineCounters { shownCounters.withLock { $0 } }
 
     /// The memory usage of the KV caches.
@@ -258,9 +274,10 @@ public final class StageEngine: Sendable {
     }
 }
 
-/// Opening and closing requests.
+/// Opening and closing requests at a stage, which allocates and frees their KV caches.
 extension StageEngine {
-    /// The number of parts in which a request's recurrent state is migrated.
+    /// The number of messages into which the state of a request's recurrent layers is split when it
+    /// migrates to another node.
     public func statePartCount(of id: RequestID) -> Int {
         withCache(of: id) { $0.statePartCount } ?? 0
     }
@@ -277,7 +294,8 @@ extension StageEngine {
             activations: offer.activations, party: offer.party)
     }
 
-    /// Allocates a request's KV cache. Without `allowsPrefixCache`, nothing is kept once it ends.
+    /// Allocates a request's KV cache. Unless `allowsPrefixCache` is set, none of it stays cached
+    /// once the request ends.
     ///
     /// - Parameter resumePosition: how many positions a resumed request already has and will
     ///   resend.
@@ -322,7 +340,8 @@ extension StageEngine {
         }
     }
 
-    /// Ends a request and frees its memory.
+    /// Ends a request at this stage: drops its waiting steps and frees its KV cache, except for
+    /// pages that stay in the prefix cache.
     public func close(_ id: RequestID) {
         incoming.withLock { steps in steps.removeAll { $0.step.request == id } }
         state.withLock { state in
@@ -345,17 +364,17 @@ extension StageEngine {
     }
 }
 
-/// Running steps in batches.
+/// Continuous batching at a stage: queuing the steps of many requests and running them together.
 extension StageEngine {
-    /// Queues a step, whose result a later round reports. The steps of one request run in order.
-    /// May be called from any thread; never blocks for long.
+    /// Queues a request's step for the compute thread, which reports the result from `runRound`.
+    /// The steps of one request run in order. May be called from any thread; never blocks for long.
     public func submit(_ step: Step, cameAt: Instant = SystemClock.now()) {
         incoming.withLock { $0.append((step, cameAt)) }
     }
 
-    /// Abandons work from `moment` on, because the machine's owner is back; nil resumes it. A
-    /// running batch stops within milliseconds, and steps complete without output, with their
-    /// caches rolled back. May be called from any thread; never blocks.
+    /// Abandons all inference work from `moment` on, because the machine's owner is using it again;
+    /// nil resumes it. A running batch stops within milliseconds, and steps complete without
+    /// output, with their KV caches rolled back. May be called from any thread; never blocks.
     public func abandon(at moment: Instant?) { pool.abandon(at: moment ?? .never) }
 
     /// Runs one batch of the waiting steps, unless the scheduler delays it, and reports the
@@ -391,7 +410,8 @@ extension StageEngine {
         return round
     }
 
-    /// Whether the waiting steps run now or are delayed.
+    /// Decides whether a stage's waiting steps run now, or are delayed so that steps of other
+    /// requests can join the batch.
     private func plan(_ state: inout State) -> BatchScheduler.Plan {
         guard !pool.isToBeAbandoned, let group = state.queue.onlyGroup,
             let layerCount = state.models[group.model]?.forward.shape.layerCount
@@ -400,7 +420,8 @@ extension StageEngine {
         return state.scheduler.plan(group, place, at: SystemClock.now())
     }
 
-    /// Submits a step and runs rounds until it is done. Meant for tests and benchmarks.
+    /// Runs one step through the loaded layers synchronously, and returns its output and compute
+    /// time. Meant for tests and benchmarks.
     public func run(_ step: Step) -> (output: [UInt8], microseconds: UInt32)? {
         submit(step)
         var result: (output: [UInt8], microseconds: UInt32)?
@@ -418,7 +439,8 @@ extension StageEngine {
         return result
     }
 
-    /// Queues each step that is next in its request, and returns results for those that cannot run.
+    /// Moves arrived steps into the batch queue, holding back any whose request already has one
+    /// there. Returns failure results for steps that cannot run.
     private func accept(
         _ arrived: [(step: Step, cameAt: Instant)], _ state: inout State
     ) -> [StageResult] {
@@ -442,7 +464,8 @@ extension StageEngine {
         return answers
     }
 
-    /// Queues a step, or returns a failure result if it cannot run.
+    /// Checks a step against its request's KV cache and queues it for a batch, or returns a failure
+    /// result if it cannot run.
     private func accept(
         _ step: Step, cameAt: Instant, _ state: inout State
     ) -> StageResult? {
@@ -521,7 +544,8 @@ extension StageEngine {
         return complete.map(answer)
     }
 
-    /// Completes all waiting steps without output, and rolls back the tokens they had already run.
+    /// Abandons a stage's waiting steps: completes them without output, and rolls back the KV cache
+    /// for the tokens they had already run.
     private func giveUp(_ state: inout State) -> [StageResult] {
         let begun = state.queue.removeAll().map { entry in
             _ = state.takeBack(entry.step.request, to: entry.step.position)
@@ -578,9 +602,9 @@ extension StageEngine.State {
         return (index ?? hoard(beside: party)).map { caches.keys[$0] }
     }
 
-    /// Finds an untrusted peer's request that holds more than half of the memory while others need
-    /// some. A long request from the local network keeps its memory, and the owner's next prompt
-    /// waits for it.
+    /// Finds a request to evict: one from an untrusted peer that holds more than half of the KV
+    /// cache memory while others need some. A long request from the local network keeps its memory,
+    /// and the owner's next prompt waits for it.
     private func hoard(beside party: Party) -> Int? {
         guard caches.values.contains(where: { $0.place.party.network != party.network }) else {
             return nil
@@ -594,9 +618,9 @@ extension StageEngine.State {
         queue.share(among: Set(caches.values.map(\.place.party.network)).count)
     }
 
-    /// Reserves memory for a step's tokens. If there is too little, it evicts idle requests first,
-    /// then those of a party that holds more, then the newest, which may be the step's own. Earlier
-    /// requests keep making progress, so every request eventually ends.
+    /// Reserves KV cache memory for a step's tokens. If there is too little, it evicts idle
+    /// requests first, then those of a client that holds more, then the newest, which may be the
+    /// step's own. Earlier requests keep making progress, so every request eventually ends.
     ///
     /// - Returns: the evicted requests.
     mutating func makeRoom(for step: Step) -> [RequestID] {
@@ -619,8 +643,8 @@ extension StageEngine.State {
         return dropped
     }
 
-    /// Rolls a request back to `position`. If its layers cannot go back that far, evicts the
-    /// request and returns false.
+    /// Rolls a request's KV cache back to `position`. If its layers cannot go back that far, evicts
+    /// the request and returns false.
     mutating func takeBack(_ id: RequestID, to position: Int) -> Bool {
         guard let cache = caches[id] else { return true }
         let end = min(cache.kvCache.positionCount, position)
@@ -639,8 +663,8 @@ extension StageEngine.State {
         return true
     }
 
-    /// Drops a model whose mapped weights have turned into zeros, along with its requests, so that
-    /// nothing computed from those weights leaves the engine.
+    /// Unloads a model whose memory-mapped weights read as zeros after a disk failure, and drops
+    /// its requests, so that nothing computed from those weights is sent out.
     mutating func lose(_ model: Digest) -> [StageResult] {
         let ids = caches.keys.filter { caches[$0]?.model == model }
         for id in ids { drop(id) }

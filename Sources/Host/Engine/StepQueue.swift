@@ -7,28 +7,33 @@ import Primitives
 /// run in chunks, and a step that several batches have skipped leads the next one. Clients get
 /// equal shares of each batch, however many requests each has.
 struct StepQueue: Sendable {
-    /// A waiting step and its progress.
+    /// A step that is waiting at a stage, and how many of its tokens have run.
     struct Entry: Sendable {
         var step: Step
         var group: StepGroup
-        /// The network of the requesting party.
+        /// Identifies the network of the client that sent a step. Each network gets an equal share
+        /// of a stage's batches.
         var network: UInt64
-        /// For each token, the hash of the request's activations up to it; empty if unknown.
+        /// The prefix cache key for each token of a waiting step: the hash of the request's
+        /// activations up to that token. Empty if unknown.
         var digests: [Digest] = []
-        /// The number of tokens already processed.
+        /// How many of a waiting step's tokens have already been computed or found in the prefix
+        /// cache.
         var rowCount = 0
-        /// The output of the processed tokens.
+        /// The output activations of a waiting step's tokens that have already been processed.
         var output: [UInt8] = []
         var microseconds: UInt64 = 0
-        /// The activations and count of earlier steps' tokens that must run first, without output.
+        /// The activations and count of tokens that a prefix cache hit skipped, but that recurrent
+        /// layers must still run, without output, before a step's own.
         var earlierRows: ArraySlice<UInt8> = []
         var earlierRowCount = 0
-        /// The number of batches that have skipped this step since it last ran.
+        /// How many batches have run without this waiting step since it was last in one. At a
+        /// threshold, it goes first in the next batch.
         var passedCount = 0
 
         var leftCount: Int { step.rowCount - rowCount }
-        /// Maps a range of tokens to indexes in the step's output, which covers only its last
-        /// tokens.
+        /// Maps a range of a step's input tokens to indexes in its output activations, which cover
+        /// only the step's last tokens.
         func outputPlace(of rows: Range<Int>) -> Range<Int> {
             let skipped = step.rowCount - step.outputCount
             return max(0, rows.lowerBound - skipped)..<max(0, rows.upperBound - skipped)
@@ -37,18 +42,19 @@ struct StepQueue: Sendable {
             earlierRowCount == 0 && step.rowCount <= Limits.shortStepRowCount
         }
 
-        /// The activations of the next `count` tokens to run.
+        /// The input activations of a waiting step's next `count` tokens, to put into a batch.
         func nextRows(_ count: Int, rowByteCount: Int) -> ArraySlice<UInt8> {
             guard earlierRowCount == 0 else { return earlierRows.prefix(count * rowByteCount) }
             return step.rows[rowCount * rowByteCount..<(rowCount + count) * rowByteCount]
         }
 
-        /// How many of the next `count` tokens produce output.
+        /// How many of a waiting step's next `count` tokens need their output activations returned.
         func nextOutputCount(_ count: Int) -> Int {
             earlierRowCount > 0 ? 0 : outputPlace(of: rowCount..<rowCount + count).count
         }
 
-        /// Records that `count` tokens were run.
+        /// Records that a batch has run the next `count` tokens of a waiting step, and collects
+        /// their output.
         mutating func advance(by count: Int, output: [UInt8]) {
             guard earlierRowCount > 0 else {
                 rowCount += count
@@ -60,19 +66,22 @@ struct StepQueue: Sendable {
         }
     }
 
-    /// The tokens that one entry contributes to the next batch.
+    /// The tokens that one waiting step contributes to a stage's next batch.
     struct Part: Hashable, Sendable {
-        /// The entry's index in `entries`.
+        /// The position in the stage's queue of the waiting step that contributes these tokens to a
+        /// batch.
         var index: Int
         var rowCount: Int
-        /// Whether the tokens come from earlier steps.
+        /// Whether these tokens of a batch are replayed from a request's earlier steps, to bring
+        /// its recurrent layers up to date after a prefix cache hit.
         var isEarlier = false
     }
 
-    /// The waiting steps, in order of arrival.
+    /// The steps that are waiting at a stage to be run in a batch, in order of arrival.
     private(set) var entries: [Entry] = []
 
-    /// The maximum number of short steps, and of long steps, per network in a batch.
+    /// How many short (decoding) steps, and how many long (prefill) steps, the clients of one
+    /// network may have in a batch.
     private var stepShare = Int.max
 
     mutating func add(_ step: Step, group: StepGroup, network: UInt64, digests: [Digest]) {
@@ -83,7 +92,8 @@ struct StepQueue: Sendable {
         stepShare = networkCount > 1 ? max(1, Limits.sharedBatchStepCount / networkCount) : .max
     }
 
-    /// The entries that are within their network's share, in order of arrival.
+    /// The indexes of the waiting steps that may join the next batch without exceeding the fair
+    /// share of their client's network, in order of arrival.
     private var admitted: [Int] {
         guard entries.count > stepShare else { return Array(entries.indices) }
         var counts: [[UInt64: Int]] = [[:], [:]]
@@ -94,20 +104,22 @@ struct StepQueue: Sendable {
         }
     }
 
-    /// Changes each entry in place; removes and returns those that are complete afterwards.
+    /// Applies a change to each of a stage's waiting steps, then dequeues and returns those with no
+    /// tokens left to run.
     mutating func advance(_ change: (inout Entry) -> Void) -> [Entry] {
         for index in entries.indices { change(&entries[index]) }
         return takeComplete()
     }
 
-    /// Removes and returns the entries whose tokens have all been processed.
+    /// Dequeues and returns a stage's waiting steps whose tokens have all been processed.
     mutating func takeComplete() -> [Entry] {
         let complete = entries.filter { $0.leftCount == 0 }
         if !complete.isEmpty { entries.removeAll { $0.leftCount == 0 } }
         return complete
     }
 
-    /// Removes and returns the steps that arrived as hashes, which cannot run without activations.
+    /// Dequeues and returns the steps that carry only hashes for a prefix cache lookup, which
+    /// cannot be computed without activations.
     mutating func takeHashed() -> [Step] {
         let hashed = entries.filter(\.step.isHashed)
         if !hashed.isEmpty { entries.removeAll(where: \.step.isHashed) }
@@ -116,15 +128,16 @@ struct StepQueue: Sendable {
 
     mutating func remove(_ id: RequestID) { entries.removeAll { $0.step.request == id } }
 
-    /// Removes and returns everything.
+    /// Empties a stage's queue and returns all the steps that were waiting.
     mutating func removeAll() -> [Entry] {
         defer { entries = [] }
         return entries
     }
 
-    /// The parts of the next batch, all from one group and each from a different request.
+    /// Chooses the tokens for a stage's next batch, from steps that all use the same model and
+    /// layers and each belong to a different request.
     ///
-    /// - Parameter shortLimit: the maximum number of short steps.
+    /// - Parameter shortLimit: the maximum number of short (decoding) steps.
     func nextBatch(shortLimit: Int = .max) -> [Part] {
         let admitted = admitted
         guard let lead = lead(among: admitted) else { return [] }
@@ -170,7 +183,8 @@ struct StepQueue: Sendable {
             ?? admitted.first { entries[$0].isShort } ?? admitted.first
     }
 
-    /// The group of all waiting steps, if they are all short and of one group.
+    /// The model and layers that all waiting steps use; nil unless they all use the same ones and
+    /// are all short (decoding) steps.
     var onlyGroup: StepGroup? {
         guard let group = entries.first?.group,
             entries.allSatisfy({ $0.isShort && $0.group == group })
@@ -178,7 +192,8 @@ struct StepQueue: Sendable {
         return group
     }
 
-    /// Adds the results of a batch to its entries.
+    /// Distributes a finished batch's output and compute time to the waiting steps that took part
+    /// in it.
     mutating func note(_ parts: [Part], outputs: [[UInt8]], microseconds: UInt64) {
         let rowCount = max(1, parts.reduce(0) { $0 + $1.rowCount })
         for index in admitted { entries[index].passedCount += 1 }

@@ -5,13 +5,14 @@ import Synchronization
 /// Lets any thread wake one that is polling file descriptors. It uses an eventfd, which is written
 /// at most once per wakeup.
 public final class Doorbell: Sendable {
-    /// Readable while the bell is rung. Works with epoll, poll and libevent.
+    /// The eventfd that is readable while a thread has a wakeup pending. Works with epoll, poll and
+    /// libevent.
     public let descriptor: CInt
     private let isRung = Atomic(false)
 
     /// The eventfd could not be created, because the process is out of file descriptors.
     public struct Failure: Error {
-        /// The errno.
+        /// The errno from the failed attempt to create an eventfd.
         public var code: CInt
     }
 
@@ -28,7 +29,8 @@ public final class Doorbell: Sendable {
         if wasSilent { bored_event_ring(descriptor) }
     }
 
-    /// Resets the bell. The caller must check every mailbox afterwards, so that no ring is missed.
+    /// Clears a thread's pending wakeup on its eventfd. The thread must check all its queues
+    /// afterwards, so that no wakeup is missed.
     public func clear() {
         bored_event_clear(descriptor)
         isRung.store(false, ordering: .sequentiallyConsistent)

@@ -3,7 +3,7 @@ import Synchronization
 
 /// A bounded multi-producer, single-consumer queue for passing values between threads.
 public final class Mailbox<Element: Sendable>: Sendable {
-    /// The queued elements and the closed flag, guarded by one lock.
+    /// The elements of a queue between threads and whether it is closed, guarded by one lock.
     private struct Queue: ~Copyable {
         var ring: Ring<Element>
         var isClosed = false
@@ -12,6 +12,8 @@ public final class Mailbox<Element: Sendable>: Sendable {
     private let queue: Mutex<Queue>
     private let wake: @Sendable () -> Void
 
+    /// Creates a bounded queue for passing values to one consumer thread.
+    ///
     /// - Parameters:
     ///   - capacity: the maximum number of queued elements. Further ones are rejected.
     ///   - wake: wakes the consumer thread, however it waits.
@@ -20,13 +22,14 @@ public final class Mailbox<Element: Sendable>: Sendable {
         self.wake = wake
     }
 
-    /// Creates a mailbox for a thread that polls file descriptors.
+    /// Creates a bounded queue whose consumer thread polls file descriptors and is woken through an
+    /// eventfd.
     public convenience init(capacity: Int, doorbell: Doorbell) {
         self.init(capacity: capacity) { doorbell.ring() }
     }
 
-    /// Adds an element. Returns false if the mailbox is closed, or if fewer than `reserve` slots
-    /// would remain for `require`.
+    /// Queues an element and wakes the consumer thread. Returns false if the queue is closed, or if
+    /// fewer than `reserve` slots would remain for elements that must not be lost.
     @discardableResult
     public func post(_ element: Element, leaving reserve: Int = 0) -> Bool {
         let isAdded = queue.withLock { queue in
@@ -37,8 +40,8 @@ public final class Mailbox<Element: Sendable>: Sendable {
         return isAdded
     }
 
-    /// Adds an element that must not be lost, unless the mailbox is closed. Traps if the mailbox is
-    /// full, so the capacity must rule that out.
+    /// Queues an element that must not be lost for the consumer thread, unless the queue is closed.
+    /// Traps if the queue is full, so its capacity must rule that out.
     public func require(_ element: Element) {
         let isAdded = queue.withLock { queue in
             guard !queue.isClosed else { return false }
@@ -49,11 +52,11 @@ public final class Mailbox<Element: Sendable>: Sendable {
         if isAdded { wake() }
     }
 
-    /// The oldest element, or nil.
+    /// Removes and returns the oldest element queued for the consumer thread; nil if there is none.
     public func next() -> Element? { queue.withLock { $0.ring.popFirst() } }
 
-    /// Removes and returns all queued elements, oldest first. Later arrivals wait for the next
-    /// call.
+    /// Removes and returns all elements queued for the consumer thread, oldest first. Later
+    /// arrivals wait for the next call.
     public func takeAll() -> [Element] {
         queue.withLock { queue in
             var all: [Element] = []
@@ -67,7 +70,8 @@ public final class Mailbox<Element: Sendable>: Sendable {
 
     public var isClosed: Bool { queue.withLock { $0.isClosed } }
 
-    /// Refuses new elements from now on; `next` still returns the old ones.
+    /// Closes a queue between threads to new elements. The consumer can still take those already
+    /// queued.
     public func close() {
         queue.withLock { $0.isClosed = true }
         wake()

@@ -12,19 +12,22 @@ public import Primitives
 ///
 /// Network errors are counted instead of thrown, since any datagram may be lost anyway.
 public struct DatagramSocket: ~Copyable {
-    /// The socket's traffic and error counters.
+    /// Counts of the datagrams and bytes that a node's UDP socket has sent and received, and of its
+    /// errors.
     public struct Counters: NamedCounters, Hashable {
         public var received: UInt64 = 0
         public var receivedByteCount: UInt64 = 0
-        /// Datagrams received as part of a GRO group.
+        /// The number of datagrams that the kernel delivered coalesced with others (UDP generic
+        /// receive offload).
         public var receivedInGroups: UInt64 = 0
         public var sent: UInt64 = 0
         public var sentByteCount: UInt64 = 0
-        /// Datagrams longer than `Limits.datagramByteCount`, or from a non-IP address family.
+        /// The number of received datagrams dropped because they were over the size limit or from a
+        /// non-IP address family.
         public var oversized: UInt64 = 0
         /// Datagrams dropped because the kernel's send buffer was full.
         public var blocked: UInt64 = 0
-        /// Failures due to a missing route or an ICMP unreachable message.
+        /// The number of UDP socket errors due to a missing route or an ICMP unreachable message.
         public var unreachable: UInt64 = 0
 
         public init() {}
@@ -43,7 +46,8 @@ public struct DatagramSocket: ~Copyable {
         }
     }
 
-    /// The bound address. If port 0 was requested, it has the port that the kernel chose.
+    /// The address to which the UDP socket is bound. If port 0 was requested, it has the port that
+    /// the kernel chose.
     public let address: PeerAddress
     public private(set) var counters = Counters()
     let descriptor: Descriptor
@@ -51,13 +55,15 @@ public struct DatagramSocket: ~Copyable {
     private var headerByteCount: UInt64 = 0
     private var received: Arrivals
     private var sending: DatagramBatch
-    /// The local address that each peer contacted; empty unless bound to a wildcard.
+    /// The local address that each peer sent its datagrams to, used as the source address of
+    /// replies. Empty unless the socket is bound to a wildcard.
     private var answers = ReplySourceAddresses()
-    /// Nil for a socket that cannot send to the IPv6 internet.
+    /// Finds the NAT64 prefix through which IPv4 peers are reached on an IPv6-only network; nil for
+    /// a socket that cannot send to the IPv6 internet.
     private let nat64: NAT64Discovery?
 
-    /// Binds the socket. Port 0 picks a free port. `[::]` is dual-stack, and falls back to IPv4
-    /// only if the machine has no IPv6.
+    /// Opens a UDP socket bound to an address. Port 0 picks a free port. `[::]` is dual-stack, and
+    /// falls back to IPv4 only if the machine has no IPv6.
     public init(binding address: PeerAddress) throws(SystemError) {
         let everyIPv4 = PeerAddress(0, 0, 0, 0, port: address.port)
         do throws(SystemError) {
@@ -97,7 +103,8 @@ public struct DatagramSocket: ~Copyable {
         }
     }
 
-    /// Like `receive`, but stops once `body` returns false. That datagram counts as consumed.
+    /// Calls `body` with each pending UDP datagram, up to one batch, and stops once `body` returns
+    /// false. That last datagram counts as consumed.
     @discardableResult
     public mutating func receiveWhile(
         _ body: (Span<UInt8>, PeerAddress) -> Bool
@@ -135,15 +142,17 @@ public struct DatagramSocket: ~Copyable {
         return true
     }
 
-    /// Whether received datagrams are still buffered here, which epoll does not report.
+    /// Whether datagrams already read from the kernel are still waiting in the socket's user-space
+    /// buffer, which epoll does not report.
     public var isHolding: Bool { received.isHolding }
 
-    /// Bytes sent and received, IP and UDP headers included.
+    /// The total bytes that the UDP socket has sent and received, IP and UDP headers included.
     public var trafficByteCount: UInt64 {
         counters.receivedByteCount + counters.sentByteCount + headerByteCount
     }
 
-    /// Once traffic reaches this many bytes, the socket communicates only over loopback.
+    /// The UDP socket's traffic cap. Once it has sent and received this many bytes, it communicates
+    /// only over loopback.
     public var trafficByteLimit = UInt64.max
 
     private func isSilent(to address: PeerAddress) -> Bool {
@@ -151,7 +160,8 @@ public struct DatagramSocket: ~Copyable {
         return trafficByteCount + waiting >= trafficByteLimit && !address.isLoopback
     }
 
-    /// Sends and removes everything in `outbox`.
+    /// Sends all datagrams queued in `outbox` over the UDP socket in batches, and empties the
+    /// queue.
     public mutating func send(_ outbox: inout Outbox) {
         let prefix = nat64?.prefix
         outbox.drain { bytes, target in
@@ -163,14 +173,14 @@ public struct DatagramSocket: ~Copyable {
         flush()
     }
 
-    /// Handles a change of addresses or routes. The kernel chooses source addresses until peers
-    /// send again.
+    /// Resets the UDP socket's reply source addresses and NAT64 prefix after this machine's
+    /// addresses or routes change. The kernel chooses source addresses until peers send again.
     public mutating func networkChanged() {
         answers = ReplySourceAddresses()
         nat64?.refresh()
     }
 
-    /// Sends one datagram at once.
+    /// Sends one UDP datagram immediately, without waiting for a batch to fill.
     public mutating func send(_ bytes: [UInt8], to target: PeerAddress) {
         precondition(bytes.count <= Limits.datagramByteCount)
         let address = nat64?.prefix?.synthesize(target) ?? target
@@ -222,7 +232,8 @@ private struct DatagramBatch: ~Copyable {
     var sizes = [Int32](repeating: 0, count: Limits.datagramBatchCount)
     var addresses = [bored_address](
         repeating: bored_address(), count: Limits.datagramBatchCount)
-    /// Each datagram's source address; zeros let the kernel choose.
+    /// The source address of each outgoing datagram in a `sendmmsg` batch; zeros let the kernel
+    /// choose.
     var sources = [bored_address](
         repeating: bored_address(), count: Limits.datagramBatchCount)
     var count = 0
@@ -239,7 +250,8 @@ private struct DatagramBatch: ~Copyable {
         count += 1
     }
 
-    /// Lets the kernel choose the source address from `index` on. Returns false if it already did.
+    /// Clears the source addresses of a batch's outgoing datagrams from `index` on, so that the
+    /// kernel chooses them. Returns false if the datagram at `index` had none.
     mutating func forgetSource(of index: Int) -> Bool {
         guard sources[index].high != 0 || sources[index].low != 0 else { return false }
         for later in index..<count { sources[later] = bored_address() }
@@ -276,16 +288,19 @@ private struct Arrivals: ~Copyable {
     var sizes = [Int32](repeating: 0, count: slotCount)
     var each = [Int32](repeating: 0, count: slotCount)
     var addresses = [bored_address](repeating: bored_address(), count: slotCount)
-    /// The local address that each slot's datagrams were sent to, or zeros.
+    /// The local address to which the datagrams in each `recvmmsg` buffer were sent; zeros if
+    /// unknown.
     var targets = [bored_address](repeating: bored_address(), count: slotCount)
-    /// The number of filled slots, the current slot, and the offset of its next datagram.
+    /// The read position in a batch of received datagrams: the number of filled `recvmmsg` buffers,
+    /// the current buffer, and the offset of its next datagram.
     var count = 0
     var slot = 0
     var offset = 0
 
     var isHolding: Bool { slot < count }
 
-    /// Fills the slots. Returns 0 or a negated errno.
+    /// Reads a batch of datagrams from the socket into the receive buffers with `recvmmsg`. Returns
+    /// 0 or a negated errno.
     mutating func receive(from descriptor: CInt) -> CInt {
         (count, slot, offset) = (0, 0, 0)
         // Every array has `slotCount` slots of the size that is passed.
@@ -315,7 +330,8 @@ private struct Arrivals: ~Copyable {
 /// Remembers which local address each peer last contacted. Replies must come from that address, or
 /// the peer or its firewall would not recognize them as replies.
 struct ReplySourceAddresses {
-    /// Two generations of entries. When the newer one fills up, the older one is dropped.
+    /// The local address that each peer last contacted, in two generations to bound memory. When
+    /// the newer table fills up, the older one is dropped.
     private var recent: [PeerAddress: PeerAddress] = [:]
     private var earlier: [PeerAddress: PeerAddress] = [:]
 

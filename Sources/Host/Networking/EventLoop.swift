@@ -3,10 +3,10 @@ public import Mailboxes
 public import Platform
 public import Primitives
 
-/// The epoll set that a node's main thread waits on: its socket, its doorbell, interface changes,
-/// and SIGTERM or SIGINT.
+/// The epoll set that a node's main thread waits on: its UDP socket, wakeups from other threads,
+/// network interface changes, and SIGTERM or SIGINT.
 public struct EventLoop: ~Copyable {
-    /// The events that ended a wait; empty if only the deadline passed.
+    /// The events that woke a node's main thread from epoll; empty if only the deadline passed.
     public struct Events: OptionSet, Sendable {
         public let rawValue: UInt32
         public init(rawValue: UInt32) { self.rawValue = rawValue }
@@ -19,7 +19,8 @@ public struct EventLoop: ~Copyable {
         public static let interfaces = Events(rawValue: 1 << 3)
     }
 
-    /// Wakes this thread; rung by every mailbox that posts to it.
+    /// The eventfd through which other threads wake the node's main thread when they queue
+    /// something for it.
     public let doorbell: Doorbell
     private let poll: Descriptor
     private var signals: CInt = -1
@@ -40,12 +41,13 @@ public struct EventLoop: ~Copyable {
         try watch(signals, .signal, with: poll)
     }
 
-    /// Delivers changes to the machine's interfaces as events.
+    /// Makes changes to the machine's network interfaces wake the node's event loop.
     package func watchInterfaces(_ interfaces: borrowing InterfaceWatch) throws(SystemError) {
         try watch(interfaces.descriptor.number, .interfaces, with: poll)
     }
 
-    /// Sleeps until an event occurs or `deadline` passes.
+    /// Blocks the node's main thread in epoll until a datagram, wakeup, signal or interface change
+    /// arrives, or `deadline` passes.
     public func wait(until deadline: Instant) throws(SystemError) -> Events {
         var nanoseconds = UInt64.max
         if deadline != .never { nanoseconds = deadline.since(SystemClock.now()).nanoseconds }
@@ -72,7 +74,7 @@ private func watch(
 }
 
 extension Doorbell {
-    /// Creates a doorbell, reporting failure as a `SystemError`.
+    /// Creates an eventfd for waking a thread, reporting failure as a `SystemError`.
     package static func open() throws(SystemError) -> Doorbell {
         do throws(Failure) { return try Doorbell() } catch {
             throw SystemError(code: error.code, call: "eventfd")

@@ -33,11 +33,13 @@ package func reachableAddresses(of bound: PeerAddress) -> [PeerAddress] {
 /// Detects changes to this machine's addresses or uplink, such as a different Wi-Fi network, a new
 /// lease, a VPN or failover to a mobile modem.
 package struct InterfaceWatch: ~Copyable {
-    /// Readable when something has changed (rtnetlink(7)).
+    /// A netlink socket that becomes readable when this machine's network configuration changes
+    /// (rtnetlink(7)).
     let descriptor: Descriptor
     private let bound: PeerAddress
     private var known: [PeerAddress]
-    /// When to check the addresses: right after a change, and again once its routes are in place.
+    /// When to read this machine's interface addresses next: right after a network change, and
+    /// again once the new routes are in place.
     package private(set) var nextLook = Instant.never
     private var looksLeft = 0
 
@@ -48,14 +50,16 @@ package struct InterfaceWatch: ~Copyable {
         known = reachableAddresses(of: bound)
     }
 
-    /// Drains the netlink socket and schedules a check if anything changed.
+    /// Drains the netlink socket and, if the network configuration changed, schedules a check of
+    /// this machine's addresses.
     package mutating func wake(at now: Instant) {
         guard bored_interfaces_changed(descriptor.number) != 0 else { return }
         nextLook = now
         looksLeft = 2
     }
 
-    /// The socket's new reachable addresses; nil if they are unchanged or no check is due.
+    /// Rereads the addresses at which peers can reach the node's socket after a network change; nil
+    /// if they are unchanged or no check is due.
     package mutating func look(at now: Instant) -> [PeerAddress]? {
         guard nextLook <= now else { return nil }
         looksLeft -= 1

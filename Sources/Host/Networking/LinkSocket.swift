@@ -9,7 +9,8 @@ struct Link: Hashable {
     let index: Int32
     let addresses: [PeerAddress]
 
-    /// The links that have an address accepted by `isUsable`.
+    /// This machine's interfaces on shared links, such as LANs, that have an address accepted by
+    /// `isUsable`.
     static func all(where isUsable: (PeerAddress) -> Bool = { _ in true }) -> [Link] {
         var links = [bored_link](repeating: bored_link(), count: Limits.localLinkCount)
         // The array's capacity is passed with it.
@@ -36,7 +37,8 @@ final class LinkSocket {
         self.isIPv4 = isIPv4
     }
 
-    /// Opens one socket for each address family on the link, skipping any that fail to open.
+    /// Opens one mDNS socket for each address family of a network interface, skipping any that fail
+    /// to open.
     ///
     /// - Parameter isMember: joins the multicast group; otherwise only unicast replies arrive.
     static func open(_ link: Link, isMember: Bool) -> [LinkSocket] {
@@ -44,7 +46,8 @@ final class LinkSocket {
             .compactMap { try? LinkSocket(link, isIPv4: $0, isMember: isMember) }
     }
 
-    /// Sends to one neighbor, or to the multicast group. A failed send counts as packet loss.
+    /// Sends an mDNS message to one host on the link, or to the multicast group. A failed send
+    /// counts as packet loss.
     func send(_ bytes: [UInt8], to target: PeerAddress? = nil) {
         var name = (target ?? LocalSwarm.groups[isIPv4 ? 0 : 1]).system
         var (own, size) = (bored_address(), Int32(bytes.count))
@@ -53,7 +56,7 @@ final class LinkSocket {
             descriptor.number, isIPv4 ? 1 : 0, 0, bytes, size, &size, &name, &own, 1)
     }
 
-    /// Calls `body` with each pending message.
+    /// Calls `body` with each mDNS message that is waiting on the socket.
     func receive(_ body: (_ bytes: [UInt8], _ source: PeerAddress) -> Void) {
         let byteCount = Limits.localMessageByteCount
         var slab = [UInt8](repeating: 0, count: byteCount)

@@ -11,7 +11,7 @@ import Synchronization
 ///
 /// It runs on its own thread, because it receives all of the network's mDNS traffic.
 public final class LocalNetwork: Sendable {
-    /// The state shared between the node and the discovery thread.
+    /// The state shared between the node's main thread and its mDNS discovery thread.
     private final class Shared: Sendable {
         let found: Mailbox<PeerAddress>
         let bell: Doorbell
@@ -38,7 +38,8 @@ public final class LocalNetwork: Sendable {
     private let shared: Shared
     private let thread: PlainThread
 
-    /// Starts discovery. Throws if the machine is out of threads or file descriptors.
+    /// Starts the thread that advertises this node and discovers peers by mDNS. Throws if the
+    /// machine is out of threads or file descriptors.
     ///
     /// - Parameters:
     ///   - bound: the address that the node listens on.
@@ -57,16 +58,17 @@ public final class LocalNetwork: Sendable {
         self.shared = shared
     }
 
-    /// The address of the next discovered node, if any.
+    /// Dequeues the address of the next node that mDNS has discovered on the local network, if any.
     public func next() -> PeerAddress? { shared.found.next() }
 
-    /// Reports whether the node has no peers. While it has none, queries continue.
+    /// Tells the mDNS thread whether the node has no peers. While it has none, the thread keeps
+    /// querying the local network.
     public func note(isAlone: Bool) {
         let old = shared.isAlone.exchange(isAlone, ordering: .sequentiallyConsistent)
         if old != isAlone { shared.bell.ring() }
     }
 
-    /// Sends an mDNS goodbye and stops the thread.
+    /// Sends an mDNS goodbye for this node and stops the discovery thread.
     public func finish() {
         shared.isEnding.store(true, ordering: .sequentiallyConsistent)
         shared.bell.ring()
@@ -80,6 +82,7 @@ public final class LocalNetwork: Sendable {
         static let bellToken: UInt32 = 0
         static let watchToken: UInt32 = 1
         private static let firstSocketToken: UInt32 = 2
+        /// How long to wait after a network interface change before reopening the mDNS sockets.
         /// Changes come in bursts: an address, a route, then the same for IPv6.
         private static let settleTime = Interval.milliseconds(500)
 
@@ -109,7 +112,8 @@ public final class LocalNetwork: Sendable {
             send(core.farewell())
         }
 
-        /// Reopens the sockets if the set of links has changed.
+        /// Reopens the mDNS sockets if this machine's network interfaces or their addresses have
+        /// changed.
         private mutating func look(at now: Instant) {
             nextLook = .never
             let found = Link.all { [bound] address in
@@ -162,8 +166,9 @@ public final class LocalNetwork: Sendable {
 // MARK: clients
 
 extension LocalNetwork {
-    /// Runs a one-shot query for a swarm's nodes on behalf of a client, and repeats it if nothing
-    /// responds and `patience` allows. Returns soon after the first response.
+    /// Sends a one-shot mDNS query for a swarm's nodes on behalf of a client, and repeats it if
+    /// nothing responds and the timeout `patience` allows. Returns their addresses soon after the
+    /// first response.
     public static func look(for swarm: SwarmKey, patience: Interval) -> [PeerAddress] {
         // A firewall may admit only multicast responses, but neighbors multicast at most once a
         // second, so query for both multicast and unicast responses.

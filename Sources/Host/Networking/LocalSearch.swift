@@ -6,7 +6,7 @@ import Synchronization
 
 /// Searches the local network for nodes, with backoff, on behalf of a caller that has no peers.
 public final class LocalSearch: Sendable {
-    /// The backoff state of the search.
+    /// The backoff state of repeated mDNS queries for nodes on the local network.
     private struct Pace {
         var next = Instant.origin
         var wait = Interval.zero
@@ -18,7 +18,8 @@ public final class LocalSearch: Sendable {
 
     public init(for swarm: SwarmKey) { self.swarm = swarm }
 
-    /// The nodes that respond now; empty if it is too early to query again.
+    /// Queries the local network by mDNS and returns the addresses of the nodes that respond; empty
+    /// if the backoff does not allow another query yet.
     public func look() -> [PeerAddress] {
         let isTime = pace.withLock { pace in
             let now = SystemClock.now()

@@ -9,14 +9,16 @@ import Synchronization
 /// Records and invitations carry IPv4 addresses as literals, which DNS64 cannot translate. A DNS
 /// query can block for seconds, so it runs on a thread of its own.
 final class NAT64Discovery: Sendable {
-    /// The delays between retries while the resolver does not respond.
+    /// The delays in seconds between retries of the DNS query for the NAT64 prefix, while the
+    /// resolver does not respond.
     private static let retrySeconds: [UInt32] = [1, 2, 4, 8, 16, 32]
 
-    /// The discovered prefix and the status of the query thread.
+    /// The discovered NAT64 prefix and the status of the thread that queries DNS for it.
     private struct State {
         var prefix: NAT64Prefix?
         var isRunning = false
-        /// The network changed after the running query started.
+        /// Whether the network changed after the running DNS query for the NAT64 prefix started, so
+        /// that the query must be repeated.
         var isOutdated = false
     }
 
@@ -24,7 +26,8 @@ final class NAT64Discovery: Sendable {
 
     var prefix: NAT64Prefix? { state.withLock { $0.prefix } }
 
-    /// Updates the prefix for the current network. Called at startup and after each network change.
+    /// Rediscovers the NAT64 prefix for the current network in the background. Called at startup
+    /// and after each network change.
     func refresh() {
         let isNeeded = hasOnlyIPv6Uplink()
         let starts = state.withLock { state in

@@ -12,11 +12,11 @@ extension PeerAddress {
 
 /// The reason a peer's host name could not be resolved.
 public enum ResolveError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// The text is neither `host:port` nor an address with a port.
+    /// A peer's address is neither `host:port` nor an IP address with a port.
     case malformed(String)
-    /// The DNS server did not respond. A retry may succeed.
+    /// The DNS server did not respond to the lookup of a peer's host name. A retry may succeed.
     case temporary(String)
-    /// The name does not exist.
+    /// The peer's host name does not exist in DNS.
     case unknown(String)
 
     public var description: String {
@@ -34,7 +34,7 @@ public struct PeerName: Hashable, Sendable {
     private let host: String
     private let port: UInt16
 
-    /// Parses the text without a DNS lookup. Throws `malformed`.
+    /// Parses a peer's `host:port` without a DNS lookup. Throws if the text is malformed.
     public init(_ text: String) throws(ResolveError) {
         address = PeerAddress(text)
         if let address {
@@ -49,8 +49,8 @@ public struct PeerName: Hashable, Sendable {
         self.port = port
     }
 
-    /// Resolves the name to its distinct addresses. Blocks for seconds if no DNS server responds.
-    /// Throws `temporary` or `unknown`.
+    /// Resolves a peer's host name to its distinct IP addresses. Blocks for seconds if no DNS
+    /// server responds. Throws `temporary` or `unknown`.
     public func addresses() throws(ResolveError) -> [PeerAddress] {
         if let address { return [address] }
         var list = [bored_address](
@@ -73,15 +73,17 @@ public struct PeerName: Hashable, Sendable {
 
 /// The result of probing an unresponsive UDP address, used to explain a failed connection.
 public enum PortState: Hashable, Sendable {
-    /// No program is listening on the port.
+    /// No program is listening on the probed UDP port.
     case closed
-    /// There is no route: this machine has no network, or none of this address family.
+    /// There is no route to the probed address: this machine has no network, or none of that
+    /// address family.
     case noRoute
-    /// No reply. The machine may be off or behind a firewall, or the listener is ignoring this
-    /// node.
+    /// The probe of a UDP address got no reply. The machine may be off or behind a firewall, or the
+    /// listener is ignoring this node.
     case silent
 
-    /// Probes the address and waits about one round trip of a slow link for a reply.
+    /// Probes a UDP address to find out why it does not respond, waiting about one round trip of a
+    /// slow link for a reply.
     public init(of address: PeerAddress) {
         var name = address.system
         // The structure is valid for the duration of the call.

@@ -18,11 +18,12 @@ public final class PortMapper: Sendable {
     /// The commands and events that wake the port mapping thread.
     private final class Orders: Sendable {
         let bell: Doorbell
-        /// Rung once the mapping has been released.
+        /// Signaled by the port mapping thread at shutdown, once it has released the router's port
+        /// mapping.
         let farewell: Doorbell
         let changes: Descriptor
-        /// The socket for router announcements; negative if another program has the port
-        /// exclusively.
+        /// The socket that receives the router's port mapping announcements; negative if another
+        /// program has bound the port exclusively.
         let announcements: CInt
         let isEnding = Atomic(false)
         let isHurried = Atomic(false)
@@ -41,8 +42,9 @@ public final class PortMapper: Sendable {
 
         deinit { if announcements >= 0 { close(announcements) } }
 
-        /// Sleeps until a command arrives or the client's next step is due, and forwards network
-        /// events to the client.
+        /// Puts the port mapping thread to sleep until a command arrives or its next request or
+        /// route lookup is due. Passes network changes and router announcements on to the port
+        /// mapping client.
         func wait(for asker: inout PortMappingClient) {
             // poll(2) ignores a negative descriptor.
             var wanted = [bell.descriptor, changes.number, announcements].map {
@@ -60,8 +62,8 @@ public final class PortMapper: Sendable {
         }
     }
 
-    /// Starts mapping a socket's port; nil if a mapping is pointless because the socket is bound to
-    /// loopback or to a specific IPv6 address.
+    /// Starts asking the router to forward a port to the node's socket; nil if a mapping is
+    /// pointless because the socket is bound to loopback or to a specific IPv6 address.
     ///
     /// - Parameters:
     ///   - keys: the node's keys, which let it reclaim its PCP mapping after a crash.
@@ -91,7 +93,8 @@ public final class PortMapper: Sendable {
         }
     }
 
-    /// Renews the mapping early whenever `Node.portMappingDoubtCount` has changed.
+    /// Renews the router's port mapping early if the node has new reason to doubt that it works,
+    /// which a change in `Node.portMappingDoubtCount` signals.
     public func note(doubtCount: Int) {
         guard orders.doubtCount.exchange(doubtCount, ordering: .relaxed) != doubtCount else {
             return
@@ -100,7 +103,8 @@ public final class PortMapper: Sendable {
         orders.bell.ring()
     }
 
-    /// Releases the mapping. If the router does not respond, the mapping lasts until it expires.
+    /// Releases the port mapping on the router at shutdown. If the router does not respond, the
+    /// mapping lasts until it expires.
     public func finish() {
         orders.isEnding.store(true, ordering: .sequentiallyConsistent)
         orders.bell.ring()
@@ -110,9 +114,10 @@ public final class PortMapper: Sendable {
     }
 }
 
-/// Sends the router the requests that a `PortMappingPlan` schedules.
+/// Sends the router the NAT-PMP, PCP or UPnP requests that create, renew and release a port
+/// mapping, when a `PortMappingPlan` schedules them.
 private struct PortMappingClient {
-    /// A port mapping protocol.
+    /// A protocol for asking a router to forward a port: NAT-PMP, PCP or UPnP.
     private enum Dialect { case natPMP, pcp, upnp }
 
     private let bound: PeerAddress
@@ -121,7 +126,7 @@ private struct PortMappingClient {
     private var told: PeerAddress?
     private var route = bored_route()
     private var nextLook: Instant
-    /// The protocols to try, starting with the one that the router last responded to.
+    /// The port mapping protocols to try, starting with the one that the router last responded to.
     private var dialects = [Dialect.natPMP, .pcp, .upnp]
     private let nonce: [UInt8]
     private var place = bored_upnp_place()
@@ -146,7 +151,8 @@ private struct PortMappingClient {
         plan.routerAnnounced(at: SystemClock.now())
     }
 
-    /// Schedules a delayed route lookup, because routes appear shortly after addresses.
+    /// Schedules a new lookup of the default gateway after a network change. It is delayed because
+    /// routes appear shortly after addresses.
     mutating func networkChanged() { nextLook = SystemClock.now() + .seconds(1) }
 
     mutating func advance() {

@@ -28,10 +28,10 @@ public struct ChildProcess: Sendable {
         self.processID = processID
     }
 
-    /// Sends SIGTERM.
+    /// Asks the child process to exit by sending it SIGTERM.
     public func terminate() { _ = Glibc.kill(processID, SIGTERM) }
 
-    /// Sends SIGKILL.
+    /// Ends the child process immediately by sending it SIGKILL.
     public func kill() { _ = Glibc.kill(processID, SIGKILL) }
 
     /// Waits for the child to exit and returns its waitpid(2) status.

@@ -31,7 +31,8 @@ enum ControlGroups {
 
 /// Counts the CPUs available to this process.
 public enum MachineCPUs {
-    /// How many threads may run at once; at least 1.
+    /// How many CPUs this process can use at once, given its affinity mask and cgroup quota; at
+    /// least 1.
     public static var count: Int { count(root: "") }
 
     /// The number of CPUs that are online and in the affinity mask (sched_setaffinity(2)), or the

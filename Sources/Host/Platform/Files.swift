@@ -120,7 +120,7 @@ package enum Files {
         package var byteCount: Int
     }
 
-    /// The stamp of a regular file, or nil if there is none.
+    /// The modification time and size of a regular file, or nil if there is no such file.
     package static func stamp(_ path: String) -> Stamp? {
         status(path).flatMap { status in
             guard status.st_mode & S_IFMT == S_IFREG else { return nil }
@@ -130,7 +130,7 @@ package enum Files {
         }
     }
 
-    /// The permission bits and the owner, or nil if there is no file.
+    /// A file's permission bits and owner, or nil if the file does not exist.
     package static func permissions(_ path: String) -> (mode: mode_t, owner: uid_t)? {
         status(path).map { ($0.st_mode & 0o7777, $0.st_uid) }
     }
@@ -297,7 +297,7 @@ package struct File: ~Copyable, Sendable {
         guard ftruncate(number, off_t(byteCount)) == 0 else { throw .last("truncate \(path)") }
     }
 
-    /// Flushes all written data to disk.
+    /// Flushes all data written to the file to disk (fsync).
     package func synchronize() throws(SystemError) {
         // EINVAL means that the file system has no backing disk.
         guard fsync(number) == 0 || errno == EINVAL else { throw .last("fsync \(path)") }
@@ -330,7 +330,7 @@ package struct FileLock: ~Copyable, Sendable {
     private let file: File
     private let name: LocalName?
 
-    /// Takes the lock; nil if another process holds it.
+    /// Takes an exclusive lock on an open file without blocking; nil if another process holds it.
     package init?(_ file: consuming File) {
         if flock(file.number, LOCK_EX | LOCK_NB) == 0 {
             name = nil

@@ -12,7 +12,8 @@ import Primitives
 package struct LocalName: ~Copyable, Sendable {
     let descriptor: Descriptor
 
-    /// Claims the name derived from a path; nil if another process holds it.
+    /// Binds the abstract Unix socket name derived from a file path, as a lock on that path; nil if
+    /// another process holds the name.
     package init?(standingFor path: String) throws(SystemError) {
         let descriptor = try Self.socket(SOCK_NONBLOCK.rawValue)
         let status = unsafe Self.withAddress(of: path) { address, length in
@@ -26,19 +27,21 @@ package struct LocalName: ~Copyable, Sendable {
         self.descriptor = descriptor
     }
 
-    /// Starts listening, so that other processes of the same user can connect.
+    /// Starts listening on the abstract Unix socket, so that other processes of the same user can
+    /// connect.
     package consuming func listen() throws(SystemError) -> Descriptor {
         guard Glibc.listen(descriptor.number, 8) == 0 else { throw .last("listen") }
         return descriptor
     }
 
-    /// Whether a process holds the name for this path. The check briefly claims the name.
+    /// Whether a process holds the abstract Unix socket name derived from a path. The check briefly
+    /// binds the name.
     static func isTaken(_ path: String) -> Bool {
         do { return try LocalName(standingFor: path) == nil } catch { return false }
     }
 
-    /// Connects to the listener for this path if it runs as the same user or root. Reads and writes
-    /// time out after two seconds.
+    /// Connects to the abstract Unix socket derived from a path, if its listener runs as the same
+    /// user or root. Reads and writes time out after two seconds.
     package static func connect(to path: String) -> Descriptor? {
         guard let descriptor = try? socket(0) else { return nil }
         var patience = timeval(tv_sec: 2, tv_usec: 0)
@@ -75,8 +78,8 @@ package struct LocalName: ~Copyable, Sendable {
         return try Descriptor(number >= 0 ? number : -errno, "socket")
     }
 
-    /// Calls `body` with the socket address: a zero byte and a hash of the resolved path, so the
-    /// path may be of any length.
+    /// Calls `body` with the abstract Unix socket address for a path: a zero byte and a hash of the
+    /// resolved path, so the path may be of any length.
     private static func withAddress(
         of path: String, _ body: (UnsafePointer<sockaddr>, socklen_t) -> CInt
     ) -> CInt {

@@ -42,7 +42,7 @@ public final class MappedFile: Sendable {
             start: UnsafeRawPointer(bitPattern: address), count: byteCount)
     }
 
-    /// Maps a model file.
+    /// Memory-maps a whole model file read-only, and returns its bytes.
     public static func open(_ path: String) throws(SystemError) -> Region {
         guard let mapping = try MappedFile(try File(path, O_RDONLY)) else { return Region([]) }
         // The region retains the mapping, and the file is not modified.

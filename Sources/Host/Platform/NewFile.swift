@@ -14,8 +14,8 @@ package struct NewFile: ~Copyable {
     package private(set) var byteCount = 0
     private var isNamed = false
 
-    /// Creates the file under its temporary name. A leftover from a crash is removed first, because
-    /// it may have a different mode.
+    /// Creates a file under a temporary name, to be renamed when complete. A leftover from a crash
+    /// is removed first, because it may have a different mode.
     package init(at path: String, mode: mode_t = 0o644, isDurable: Bool) throws(SystemError) {
         try Files.remove(path)
         file = try File(path, O_WRONLY | O_CREAT | O_EXCL, mode: mode)
@@ -31,7 +31,8 @@ package struct NewFile: ~Copyable {
         byteCount += bytes.count
     }
 
-    /// Appends the first `count` bytes of a block. Only the last block may be partial.
+    /// Appends the first `count` bytes of an aligned buffer to the file, with direct I/O where
+    /// possible. Only the file's last buffer may be partly filled.
     package mutating func append(_ block: Block, count: Int) throws(SystemError) {
         if byteCount == 0, isDurable { isDirect = bored_file_bypass_cache(file.number, 1) == 0 }
         // Direct writes must cover whole sectors.
@@ -58,7 +59,8 @@ package struct NewFile: ~Copyable {
         bored_file_bypass_cache(file.number, 0)
     }
 
-    /// Gives the finished file its final name, replacing any existing file.
+    /// Renames a completely written file from its temporary name to its final one, replacing any
+    /// existing file.
     package consuming func name(_ path: String) throws(SystemError) {
         if isDurable { try file.synchronize() }
         try Files.rename(file.path, to: path, isDurable: isDurable)
@@ -70,7 +72,7 @@ package struct NewFile: ~Copyable {
 @safe
 package final class Block: Sendable {
     package static let byteCount = Limits.importBlockByteCount
-    /// A multiple of every usual page and sector size.
+    /// The alignment of buffers for direct I/O: a multiple of every usual page and sector size.
     static let alignment = 4_096
 
     // Only the thread that holds the block uses it.
@@ -82,7 +84,7 @@ package final class Block: Sendable {
 
     deinit { unsafe memory.deallocate() }
 
-    /// Copies `bytes` to `offset`. Traps if they don't fit.
+    /// Copies bytes into the direct I/O buffer at `offset`. Traps if they don't fit.
     package func write(_ bytes: ArraySlice<UInt8>, at offset: Int) {
         precondition(offset >= 0 && bytes.count <= Self.byteCount - offset)
         unsafe bytes.withUnsafeBytes { source in
@@ -92,7 +94,8 @@ package final class Block: Sendable {
         }
     }
 
-    /// Calls `body` with the first `count` bytes, which must have been written.
+    /// Calls `body` with the first `count` bytes of the direct I/O buffer, which must have been
+    /// filled.
     package func withBytes<Result>(_ count: Int, _ body: (Span<UInt8>) -> Result) -> Result {
         precondition((0...Self.byteCount).contains(count))
         // In bounds: checked above.
@@ -100,7 +103,8 @@ package final class Block: Sendable {
         return unsafe body(Span(_unsafeBytes: bytes))
     }
 
-    /// Writes the bytes `start..<end` to a file at `offset` and returns the result of pwrite(2).
+    /// Writes the bytes `start..<end` of the direct I/O buffer to a file at `offset`, and returns
+    /// the result of pwrite(2).
     package func write(from start: Int, upTo end: Int, to descriptor: CInt, at offset: Int) -> Int {
         precondition(start >= 0 && start <= end && end <= Self.byteCount)
         // In bounds: checked above.

@@ -10,18 +10,20 @@ import Synchronization
 /// when its queue is full, the caller blocks. If the reader closes stdout, the process sends itself
 /// SIGTERM rather than keep producing output that nobody reads.
 public final class OutputQueue: Sendable {
-    /// One queued write.
+    /// The bytes of one queued write to stdout or stderr.
     private struct Text {
         var descriptor: CInt
         var bytes: [UInt8]
     }
 
-    /// The queue and its counters, shared by the callers and the writer thread.
+    /// The pending writes to stdout and stderr and their counters, shared by the callers and the
+    /// writer thread.
     private struct State {
         var texts: [Text] = []
-        /// The bytes queued or being written, per descriptor.
+        /// How many bytes are queued or being written, for each of stdout and stderr.
         var byteCounts: [CInt: Int] = [:]
-        /// The number of stderr writes dropped since the last `takeLostCount`.
+        /// How many writes to stderr were dropped because its queue was full, since the count was
+        /// last taken.
         var lostCount = 0
         /// The errno of the first failed write to stdout.
         var errorCode: CInt = 0
@@ -39,7 +41,8 @@ public final class OutputQueue: Sendable {
     /// The errno of the first failed write to stdout, or 0.
     public var errorCode: CInt { state.withLock { $0.errorCode } }
 
-    /// Returns the number of writes dropped since the last call.
+    /// Returns how many writes to stderr were dropped because its queue was full, and resets the
+    /// count.
     public func takeLostCount() -> Int {
         state.withLock { state in
             defer { state.lostCount = 0 }
@@ -47,9 +50,9 @@ public final class OutputQueue: Sendable {
         }
     }
 
-    /// Queues text and waits briefly for it to be written, which keeps it in order with other
-    /// writers to the same terminal. Blocks longer only for stdout, and only while its queue is
-    /// full.
+    /// Queues text for stdout or stderr and waits briefly for it to be written, which keeps it in
+    /// order with other writers to the same terminal. Blocks longer only for stdout, and only while
+    /// its queue is full.
     public func write(_ text: String, to descriptor: CInt) {
         let text = Text(descriptor: descriptor, bytes: Array(text.utf8))
         guard !text.bytes.isEmpty, startThread() else { return put(text) }
@@ -66,7 +69,8 @@ public final class OutputQueue: Sendable {
         if isFirst { flush(until: SystemClock.now() + PlatformSettings.outputPatience) }
     }
 
-    /// Waits until everything is written, or only briefly after a termination signal.
+    /// Waits until all queued stdout and stderr text is written. After a termination signal, waits
+    /// only briefly.
     public func flush() { flush(until: .never) }
 
     private func flush(until limit: Instant) {
@@ -84,7 +88,8 @@ public final class OutputQueue: Sendable {
         }
     }
 
-    /// Queues the text, or returns false if it has to wait for room.
+    /// Adds a write to the stdout or stderr queue. If that queue is full, drops stderr text, and
+    /// returns false for stdout text so that the caller waits.
     private func add(_ text: Text) -> Bool {
         state.withLock { state in
             let queued = state.byteCounts[text.descriptor] ?? 0
@@ -99,7 +104,8 @@ public final class OutputQueue: Sendable {
         }
     }
 
-    /// Starts the thread if needed. Returns false if that fails; the caller then writes directly.
+    /// Starts the thread that writes stdout and stderr, unless it is running. Returns false if that
+    /// fails; the caller then writes directly.
     private func startThread() -> Bool {
         state.withLock { state in
             if state.hasThread { return true }
@@ -109,7 +115,8 @@ public final class OutputQueue: Sendable {
         }
     }
 
-    /// The writer thread's loop, which runs until the process exits.
+    /// The loop of the thread that writes queued text to stdout and stderr. It runs until the
+    /// process exits.
     private func serve() {
         while true {
             let mark = added.value
@@ -126,7 +133,8 @@ public final class OutputQueue: Sendable {
         }
     }
 
-    /// Writes all of the text, however long the reader takes.
+    /// Writes one queued text to stdout or stderr in full, blocking for as long as the reader
+    /// takes.
     private func put(_ text: Text) {
         var rest = text.bytes[...]
         while !rest.isEmpty {

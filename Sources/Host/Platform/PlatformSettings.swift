@@ -1,24 +1,29 @@
 public import Primitives
 
-/// Timing constants for the thread pool and the output queue.
+/// Timing constants for the compute thread pool and for the queue that writes stdout and stderr.
 public enum PlatformSettings {
-    /// Spin iterations before a pool thread or its caller sleeps. They take some tens of
-    /// microseconds, the gap between two matmuls of a layer.
+    /// Spin iterations before a thread of the compute pool, or the pool's caller, sleeps. They take
+    /// some tens of microseconds, the gap between two matmuls of a layer.
     static let poolSpinCount = 1_000
-    /// A wait this long for the last part of a job counts as a stall: another program took a core.
+    /// If the thread pool waits this long for the last part of a parallel loop, it counts a stall:
+    /// another program took a core.
     static let poolStallTime = Interval.microseconds(300)
-    /// The cap on the saved time credited to pool threads, and thus the most that consecutive
-    /// stalls may cost before a thread is paused.
+    /// The cap on the time savings that the thread pool credits to its threads. It is also the most
+    /// time that consecutive stalls from preemption may cost before the pool pauses a thread.
     static let poolCredit = Interval.milliseconds(5)
-    /// The initial and maximum pause for a thread whose stalls cost more time than it saved.
+    /// The initial and maximum time for which the thread pool pauses a thread that, by being
+    /// preempted, cost more time than it saved.
     static let poolRestMinimum = Interval.milliseconds(20)
     public static let poolRestMaximum = Interval.seconds(2)
     /// Spin iterations before the compute thread sleeps. Few, because steps are usually far apart.
     static let computeSpinCount = 100
-    /// How long a writer waits for a reader that has kept up so far.
+    /// How long a write to stdout or stderr waits for its queued text to go out, if the reader has
+    /// kept up so far.
     static let outputPatience = Interval.milliseconds(20)
-    /// How often a blocked writer checks for a signal.
+    /// How often a thread that is blocked on writing stdout or stderr checks for a termination
+    /// signal.
     static let outputLookInterval = Interval.milliseconds(100)
-    /// How long to wait for a stalled reader after a termination signal.
+    /// How long, after a termination signal, the program waits for a stalled reader of stdout or
+    /// stderr to take the remaining output.
     static let outputFarewellTime = Interval.milliseconds(500)
 }

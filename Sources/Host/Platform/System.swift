@@ -6,9 +6,9 @@ public import Primitives
 ///
 /// Codes that only a bug in this program can cause (EBADF, EFAULT) trap instead.
 public struct SystemError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// The errno.
+    /// The errno value that the failed system call reported.
     public let code: CInt
-    /// The call and its subject: `open /data/key`.
+    /// The failed system call and what it acted on, such as `open /data/key`.
     public let call: String
 
     public init(code: CInt, call: String) {
@@ -19,10 +19,10 @@ public struct SystemError: Error, Hashable, Sendable, CustomStringConvertible {
         self.call = call
     }
 
-    /// Wraps the calling thread's current errno.
+    /// Creates the error for a system call that has just failed, from the calling thread's errno.
     package static func last(_ call: String) -> SystemError { SystemError(code: errno, call: call) }
 
-    /// The C library's text for the code.
+    /// The C library's description of the failed system call's errno (strerror).
     public var reason: String {
         // strerror_r writes at most the size it is given, with its terminator.
         var text = [CChar](repeating: 0, count: 256)
@@ -32,11 +32,12 @@ public struct SystemError: Error, Hashable, Sendable, CustomStringConvertible {
 
     public var description: String { "\(call): \(reason)" }
 
-    /// Whether the disk is full or the user's quota is exhausted.
+    /// Whether the system call failed because the disk is full or the user's quota is exhausted.
     package var isOfFullDisk: Bool { code == ENOSPC || code == EDQUOT }
 }
 
-/// Returns the result of a CLinux call, or throws if it is a negated errno.
+/// Returns the result of one of the C system call shims, or throws if that result is a negated
+/// errno.
 package func checked(_ status: CInt, _ call: @autoclosure () -> String) throws(SystemError) -> CInt
 {
     guard status >= 0 else { throw SystemError(code: -status, call: call()) }
@@ -84,9 +85,9 @@ public enum SystemEntropy {
 
 /// A wall-clock time with its day and minute in the local time zone.
 public struct WallTime: Hashable, Sendable {
-    /// Seconds since 1970, UTC.
+    /// The wall-clock time in seconds since 1970, UTC.
     public var seconds: UInt64
-    /// Local days since 1970.
+    /// The date in the local time zone, as days since 1970.
     public var day: Int
     public var minuteOfDay: Int
 

@@ -15,8 +15,8 @@ public final class ThreadPool: ParallelFor {
     private let work: PoolWork
     private let threads: Mutex<[PlainThread]>
 
-    /// Starts `threadCount - 1` threads. With the caller, there are at most
-    /// `Limits.poolThreadCount` members.
+    /// Starts a pool with `threadCount - 1` threads, since the calling thread works too. The total
+    /// is capped at `Limits.poolThreadCount`.
     public init(threadCount: Int, isBackground: Bool = false) throws(SystemError) {
         let count = min(max(1, threadCount), Limits.poolThreadCount)
         self.threadCount = count
@@ -37,21 +37,24 @@ public final class ThreadPool: ParallelFor {
         threads = Mutex(started)
     }
 
-    /// Skips all remaining parts of every caller until `resume`, because the machine's owner is
-    /// back. May be called from any thread.
+    /// Makes the thread pool skip the remaining work of every parallel loop until `resume`, because
+    /// the machine's owner is using it again. May be called from any thread.
     public func abandon() { abandon(at: .origin) }
 
-    /// Skips all parts from the given time on, which may be in the future.
+    /// Makes the thread pool skip the work of all parallel loops from the given time on, which may
+    /// be in the future.
     public func abandon(at moment: Instant) {
         work.abandonAt.store(moment.nanoseconds, ordering: .releasing)
     }
 
-    /// Runs parts again. Called after an abandoned step, before the next one.
+    /// Lets the thread pool run parallel loops again after it was told to skip them. Called after
+    /// an abandoned inference step, before the next one.
     public func resume() { abandon(at: .never) }
 
     public var isAbandoned: Bool { work.isAbandoned }
 
-    /// Whether parts are being skipped or are scheduled to be.
+    /// Whether the thread pool has been told to skip the work of its parallel loops, now or from a
+    /// future time.
     package var isToBeAbandoned: Bool { work.abandonAt.load(ordering: .acquiring) != .max }
 
     deinit { work.stop(threads.withLock { $0 }) }
@@ -88,11 +91,13 @@ private final class PoolWork: Sendable {
         var work: Int
         var isLocal: Bool
         var part: @Sendable (Int) -> Void
-        /// The number of equal ranges of parts, each with its own counter.
+        /// The number of equal ranges into which a parallel loop's parts are split. Threads claim
+        /// parts from each range through its own atomic counter.
         var shareCount = 1
     }
 
-    /// How many parts of a share have been claimed. Padded to a cache line of its own.
+    /// An atomic count of the parts that threads have claimed from one range of a parallel loop.
+    /// Padded to a cache line of its own.
     private final class Counter: Sendable {
         let taken = Atomic(0)
         private let line = (0, 0, 0, 0, 0, 0, 0)
@@ -102,7 +107,8 @@ private final class PoolWork: Sendable {
     private let counters: [Counter]
     private let isClaimed = Atomic(false)
     private let isStopped = Atomic(false)
-    /// The monotonic time, in nanoseconds, from which parts are skipped.
+    /// The monotonic time, in nanoseconds, from which the thread pool skips the remaining parts of
+    /// its parallel loops.
     let abandonAt = Atomic(UInt64.max)
 
     var isAbandoned: Bool {
@@ -111,10 +117,11 @@ private final class PoolWork: Sendable {
     }
     private let begin = EventCount()
     private let end = EventCount()
-    /// The event that paused members wait on.
+    /// The event on which the pool's paused threads sleep until one is resumed or the pool stops.
     private let resumed = EventCount()
     private let activeCount: Atomic<Int>
-    /// The monotonic time, in nanoseconds, at which a working member first ran out of parts.
+    /// The monotonic time, in nanoseconds, at which the first thread working on the current
+    /// parallel loop found no parts left.
     private let firstDone = Atomic(UInt64.max)
     // Written only while the job is closed and no thread is inside; read only inside.
     nonisolated(unsafe) private var job: Job?
@@ -133,7 +140,7 @@ private final class PoolWork: Sendable {
 
     func release() { isClaimed.store(false, ordering: .releasing) }
 
-    /// Runs a job on the calling thread and all active members.
+    /// Runs one parallel loop on the calling thread and on all pool threads that are not paused.
     func run(_ newJob: Job) {
         let start = SystemClock.now()
         let threadCount = updateActiveCount(at: start)
@@ -170,7 +177,8 @@ private final class PoolWork: Sendable {
                 partCount: job.partCount, ownPartCount: ownPartCount))
     }
 
-    /// Returns how many members take part in the next job, and wakes any whose pause has ended.
+    /// Returns how many threads take part in the pool's next parallel loop, and wakes any whose
+    /// pause has ended.
     private func updateActiveCount(at now: Instant) -> Int {
         unsafe throttle.resumeMember(at: now)
         let count = unsafe throttle.activeCount
@@ -179,7 +187,8 @@ private final class PoolWork: Sendable {
         return count
     }
 
-    /// The loop of a member's thread.
+    /// The main loop of one pool thread: waits for a parallel loop and runs parts of it, until the
+    /// pool stops.
     func serve(_ member: Int) {
         var seen: UInt32 = 0
         while true {
@@ -199,7 +208,7 @@ private final class PoolWork: Sendable {
         }
     }
 
-    /// Ends the threads and waits for them.
+    /// Tells the pool's threads to exit and joins them.
     func stop(_ threads: [PlainThread]) {
         isStopped.store(true, ordering: .releasing)
         begin.advance()
@@ -218,7 +227,8 @@ private final class PoolWork: Sendable {
         return false
     }
 
-    /// Runs parts of the member's own share, then of the others'. Returns how many it ran.
+    /// Runs parts of a parallel loop on one pool thread: first from the thread's own range, then by
+    /// stealing from the other ranges. Returns how many it ran.
     private func takeParts(of job: Job, as member: Int) -> Int {
         var count = 0
         for step in 0..<job.shareCount {
@@ -242,7 +252,8 @@ private final class PoolWork: Sendable {
     }
 }
 
-/// Decides how many of a pool's members take part in its jobs.
+/// Decides how many of a thread pool's threads (its members) take part in its parallel loops
+/// (jobs).
 ///
 /// When another program needs a member's core, the scheduler preempts the member, usually in the
 /// middle of a part, and the whole job waits for that part. That takes some milliseconds, in which
@@ -254,18 +265,21 @@ private final class PoolWork: Sendable {
 /// because the other members were paused or arrived too late. Until there is such a job, members
 /// are assumed to save half the time that their parts take.
 public struct ThreadThrottle: Sendable {
-    /// The timing of one job.
+    /// The timing of one parallel loop on the thread pool, used to judge whether the extra threads
+    /// saved time.
     public struct JobTimes: Sendable {
-        /// When the caller started the job.
+        /// When the calling thread started the parallel loop.
         public var begin: Instant
-        /// When a working member first ran out of parts. From then on, members were waiting.
+        /// When the first thread working on the parallel loop found no parts left. From then on,
+        /// threads were waiting for the slowest one.
         public var firstDone: Instant
-        /// When the last part finished.
+        /// When the last part of the parallel loop finished.
         public var end: Instant
-        /// The work estimate passed to `ThreadPool.run`; 0 if unknown.
+        /// The caller's estimate of the total work in the parallel loop, used to recognize similar
+        /// loops; 0 if unknown.
         public var work: Int
         public var partCount: Int
-        /// The number of parts that the caller ran.
+        /// How many parts of the parallel loop the calling thread ran itself.
         public var ownPartCount: Int
 
         public init(
@@ -281,7 +295,7 @@ public struct ThreadThrottle: Sendable {
         }
     }
 
-    /// A moving average of the single-threaded time for jobs of one size.
+    /// A moving average of the time that one thread alone takes for parallel loops of one size.
     private struct AloneTime {
         var work = 0
         var partCount = 0
@@ -301,16 +315,20 @@ public struct ThreadThrottle: Sendable {
     }
 
     public let threadCount: Int
-    /// The number of active members, including the caller. The lowest-numbered ones are active.
+    /// How many of the pool's threads are not paused, including the calling thread. The
+    /// lowest-numbered threads are the active ones.
     public private(set) var activeCount: Int
-    /// The net time that members have saved, capped at `PlatformSettings.poolCredit`.
+    /// The time that the pool's extra threads have saved, minus the time lost waiting for them,
+    /// capped at `PlatformSettings.poolCredit`.
     private var saved = PlatformSettings.poolCredit
-    /// The time that members have saved and cost since one was last resumed.
+    /// The time that the pool's extra threads have saved and the time they have cost, since a
+    /// thread was last paused or resumed.
     private var (gains, costs) = (Interval.zero, Interval.zero)
     private var pauseTime = PlatformSettings.poolRestMinimum
-    /// When a paused member is tried again.
+    /// When the thread pool next resumes a paused thread, to test whether it saves time again.
     private var trialAt = Instant.never
-    /// A hash table by work and part count; a new entry replaces the one in its slot.
+    /// The single-threaded times of parallel loops, in a hash table keyed by work estimate and part
+    /// count. A new entry replaces the one in its slot.
     private var aloneTimes = [AloneTime](repeating: AloneTime(), count: Limits.poolAloneTimeCount)
 
     public init(threadCount: Int) {
@@ -319,7 +337,7 @@ public struct ThreadThrottle: Sendable {
         activeCount = threadCount
     }
 
-    /// Resumes a member that was paused long enough. Called before each job.
+    /// Resumes one paused pool thread if its pause has ended. Called before each parallel loop.
     public mutating func resumeMember(at now: Instant) {
         guard now >= trialAt else { return }
         activeCount += 1
@@ -328,8 +346,8 @@ public struct ThreadThrottle: Sendable {
         trialAt = activeCount < threadCount ? now + pauseTime : .never
     }
 
-    /// Records the time that members saved and cost in a job, and pauses one if the balance runs
-    /// out.
+    /// Records the time that the pool's extra threads saved and cost in one parallel loop, and
+    /// pauses a thread if the costs have used up the savings.
     public mutating func note(_ job: JobTimes) {
         let slot = Self.slot(of: job, among: aloneTimes.count)
         guard job.ownPartCount < job.partCount else {
@@ -353,13 +371,15 @@ public struct ThreadThrottle: Sendable {
         }
     }
 
-    /// Fibonacci hashing.
+    /// Maps a parallel loop's size to a slot in the table of single-threaded times, by Fibonacci
+    /// hashing.
     private static func slot(of job: JobTimes, among count: Int) -> Int {
         let key = UInt64(truncatingIfNeeded: job.work &+ job.partCount)
         return Int((key &* 0x9E37_79B9_7F4A_7C15) >> 32) % count
     }
 
-    /// Updates the balance with the time saved and lost in one job.
+    /// Adds one parallel loop's time saved and time lost to the thread pool's running balance, and
+    /// pauses a thread if the balance runs out.
     private mutating func count(saved gain: Interval, cost: Interval, at now: Instant) {
         (gains, costs) = (gains + gain, costs + cost)
         saved = min(saved + gain, PlatformSettings.poolCredit + cost)

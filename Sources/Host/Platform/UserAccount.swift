@@ -4,9 +4,9 @@ public import Glibc
 public struct UserAccount: Hashable, Sendable {
     public let id: uid_t
     let group: gid_t
-    /// The login name, or the numeric ID if the user database has no entry.
+    /// The user's login name, or the numeric user ID if the user database has no entry.
     public let name: String
-    /// The home directory; empty if the user database has none.
+    /// The user's home directory; empty if the user database has none.
     public let home: String
 
     /// Looks up a user by ID. Succeeds even if the user database has no entry.

@@ -4,7 +4,7 @@ package import Glibc
 public struct UserGroup: Hashable, Sendable {
     let id: gid_t
 
-    /// Looks up a group by name; nil if there is none.
+    /// Looks up a Unix group by name; nil if there is none.
     public init?(named name: String) {
         var entry = unsafe Glibc.group()
         var found: UnsafeMutablePointer<Glibc.group>?
@@ -23,7 +23,7 @@ public struct UserGroup: Hashable, Sendable {
 
     package init(id: gid_t) { self.id = id }
 
-    /// The name in the group database, or else the numeric ID.
+    /// The Unix group's name, or its numeric ID if the group database has no entry.
     package var name: String {
         var entry = unsafe Glibc.group()
         var found: UnsafeMutablePointer<Glibc.group>?
@@ -38,7 +38,8 @@ public struct UserGroup: Hashable, Sendable {
         }
     }
 
-    /// Whether the system databases list the user as a member, regardless of this process's groups.
+    /// Whether the system databases list a user as a member of this Unix group, regardless of the
+    /// groups that this process has.
     package func has(_ user: UserAccount) -> Bool {
         var groups = [gid_t](repeating: 0, count: 1_024)
         var count = CInt(groups.count)
@@ -47,7 +48,8 @@ public struct UserGroup: Hashable, Sendable {
         return groups.prefix(Int(count)).contains(id)
     }
 
-    /// Grants the group access to a socket. The current user must own the socket and be a member.
+    /// Grants this Unix group read and write access to a socket file. The current user must own the
+    /// socket and be a member of the group.
     package func admit(to path: String) throws(SystemError) {
         // The C strings are valid for the duration of the calls. A user ID of `.max` keeps the
         // owner.

@@ -5,11 +5,12 @@ public import Primitives
 
 /// Tells a worker thread when to run its background work next.
 public enum ComputeRound: Hashable, Sendable {
-    /// Immediately: more work is pending.
+    /// The worker thread should run its background work again immediately, because more is pending.
     case again
-    /// At the given time, or earlier if the thread is woken.
+    /// The worker thread should next run its background work at the given time, or earlier if it is
+    /// woken.
     case wait(until: Instant)
-    /// Only when the thread is woken: no work is pending.
+    /// The worker thread has no background work pending, and should sleep until it is woken.
     case rest
 }
 
@@ -24,7 +25,8 @@ public final class WorkerThread: Sendable {
     private let changes: EventCount
     private let thread: PlainThread
 
-    /// Starts the thread with room for `capacity` jobs. `round` does one slice of background work.
+    /// Starts a worker thread whose queue holds `capacity` jobs. While the queue is empty, the
+    /// thread calls `round` to do one slice of background work.
     public init(
         name: String = "bored-compute", capacity: Int = Limits.computeJobCount,
         isBackground: Bool = false, round: @escaping @Sendable () -> ComputeRound = { .rest }
@@ -38,22 +40,24 @@ public final class WorkerThread: Sendable {
         self.changes = changes
     }
 
-    /// Queues a job. Returns false if the queue is full or the thread is shutting down.
+    /// Queues a job for the worker thread. Returns false if the queue is full or the thread is
+    /// shutting down.
     @discardableResult
     public func submit(_ job: @escaping Job) -> Bool {
         jobs.post(job, leaving: Limits.requiredJobCount)
     }
 
-    /// Adds a clean-up job, even to a full queue. Dropped during shutdown.
+    /// Queues a clean-up job for the worker thread, even if the queue is full for ordinary jobs.
+    /// The job is dropped during shutdown.
     public func require(_ job: @escaping Job) { jobs.require(job) }
 
-    /// Tells the thread that there is background work.
+    /// Wakes the worker thread because it has background work to do.
     public func wake() { changes.advance() }
 
-    /// The number of queued jobs, excluding the running one.
+    /// The number of jobs in the worker thread's queue, excluding the running one.
     public var waitingCount: Int { jobs.count }
 
-    /// Runs all queued jobs, then ends the thread. Called at most once.
+    /// Waits for the worker thread to run all queued jobs and exit. Called at most once.
     public func finish() {
         jobs.close()
         thread.join()
@@ -120,13 +124,14 @@ public final class PlainThread: Sendable {
         self.handle = handle
     }
 
-    /// Waits until the body has returned. Called at most once.
+    /// Waits until the thread's function has returned (pthread_join). Called at most once.
     public func join() {
         let status = pthread_join(handle, nil)
         precondition(status == 0, "a thread is joined once, and not by itself")
     }
 
-    /// Frees the thread when its body returns. Called instead of `join`.
+    /// Detaches the thread, so that its resources are freed when it exits. Called instead of
+    /// `join`.
     public func detach() { pthread_detach(handle) }
 
     /// Lets other threads run on this core first.
@@ -173,7 +178,8 @@ package final class EventCount: Sendable {
     package var value: UInt32 { unsafe bored_event_count_value(counter) }
     package func advance() { unsafe bored_event_count_advance(counter) }
 
-    /// Returns once the value differs from `seen` or `limit` has elapsed.
+    /// Blocks the calling thread until the event count differs from `seen` or the timeout `limit`
+    /// has elapsed.
     package func wait(whileAt seen: UInt32, spinCount: Int, limit: Interval? = nil) {
         let nanoseconds = limit.map { max(1, $0.nanoseconds) } ?? 0
         unsafe bored_event_count_wait(counter, seen, CInt(spinCount), nanoseconds)

@@ -4,9 +4,11 @@ public import Primitives
 public struct EnergyCounters: NamedCounters, Hashable {
     /// The tokens that this node's layers have processed, for peers and for its owner.
     public var positions: UInt64 = 0
-    /// The time that they took, expressed as time at full load.
+    /// The time that this node's layers have spent processing tokens, expressed as milliseconds at
+    /// full CPU load.
     public var busyMilliseconds: UInt64 = 0
-    /// The energy used; 0 if the machine has no counters and the owner gave no wattage.
+    /// The energy that the node's inference work has used; 0 if the machine has no energy counters
+    /// and the owner configured no wattage.
     public var millijoules: UInt64 = 0
 
     public init() {}
@@ -19,11 +21,11 @@ public struct EnergyCounters: NamedCounters, Hashable {
         ]
     }
 
-    /// The module name under which `bored counters` lists these counters.
+    /// The module name under which `bored counters` lists a node's energy counters.
     public static let module = "energy"
 
-    /// Extracts the energy counters from a node's modules. If it measured no energy, `watts` is
-    /// used to estimate it.
+    /// Extracts the energy counters from the full list of a node's counters. If the node measured
+    /// no energy, it is estimated from the busy time and `watts`.
     public init(in modules: [ModuleCounters], watts: Double? = nil) {
         for count in modules.first(where: { $0.name == Self.module })?.counts ?? [] {
             switch count.name {
@@ -36,13 +38,14 @@ public struct EnergyCounters: NamedCounters, Hashable {
         if millijoules == 0, let watts { millijoules = UInt64(Double(busyMilliseconds) * watts) }
     }
 
-    /// Tokens per joule; nil if nothing was measured.
+    /// A node's energy efficiency in tokens per joule; nil if nothing was measured.
     public var positionsPerJoule: Double? {
         guard millijoules > 0, positions > 0 else { return nil }
         return Double(positions) * 1_000 / Double(millijoules)
     }
 
-    /// The electricity cost of a million tokens.
+    /// The electricity cost of processing a million tokens on this node, given the price per
+    /// kilowatt-hour; nil if no energy was measured.
     public func price(ofMillionAt kilowattHourPrice: Double) -> Double? {
         positionsPerJoule.map { 1_000_000 / $0 / Self.joulesPerKilowattHour * kilowattHourPrice }
     }
@@ -56,7 +59,7 @@ public struct EnergyReading: Hashable, Sendable {
     public struct Package: Hashable, Sendable {
         public var name: String
         public var microjoules: UInt64
-        /// The value after which the counter wraps to 0.
+        /// The value after which a CPU package's RAPL energy counter wraps to 0.
         public var highest: UInt64
 
         public init(name: String, microjoules: UInt64, highest: UInt64) {
@@ -67,11 +70,12 @@ public struct EnergyReading: Hashable, Sendable {
     }
 
     public var at: Instant
-    /// The tokens processed since the node started.
+    /// How many tokens the node's layers had processed since it started, at the time of an energy
+    /// reading.
     public var positions: UInt64
     /// The CPU time of the node's process, summed over its threads.
     public var processorTime: Interval
-    /// Empty if the machine has no readable energy counters.
+    /// The RAPL energy counter of each CPU package; empty if the machine has no readable ones.
     public var packages: [Package]
 
     public init(
@@ -100,6 +104,8 @@ public struct EnergyMeter: Sendable {
     private var microjoules = 0.0
     private var busy = Interval.zero
 
+    /// Creates a meter that accumulates the energy of a node's inference work.
+    ///
     /// - Parameter threadCount: the number of compute threads. Full load means that all are busy.
     public init(watts: Double?, threadCount: Int) {
         self.watts = watts
@@ -129,7 +135,8 @@ public struct EnergyMeter: Sendable {
         counters.millijoules = UInt64(microjoules / 1_000)
     }
 
-    /// The microjoules that all packages used between two readings; nil if unknown.
+    /// The microjoules that all CPU packages used between two readings of their RAPL counters; nil
+    /// if unknown.
     private static func used(
         from last: EnergyReading, to reading: EnergyReading, in time: Interval
     ) -> UInt64? {

@@ -11,6 +11,8 @@ public struct EnergySensor: Sendable {
     private var meter: EnergyMeter
     private var nextReading = Instant.origin
 
+    /// Creates the sensor that measures the energy that a node's inference work uses.
+    ///
     /// - Parameters:
     ///   - watts: the machine's power draw at full load, used if no counters are readable.
     ///   - threadCount: the number of compute threads.
@@ -22,7 +24,7 @@ public struct EnergySensor: Sendable {
 
     public var counters: EnergyCounters { meter.counters }
 
-    /// Takes a reading if one is due.
+    /// Samples the CPU's energy counters and this process's CPU time, if a reading is due.
     ///
     /// - Parameter positions: the tokens that this process has processed since it started.
     public mutating func read(positions: UInt64, at now: Instant) {
@@ -34,8 +36,8 @@ public struct EnergySensor: Sendable {
                 packages: packages()))
     }
 
-    /// The CPU packages with readable counters. Subzones, whose directory names have one more
-    /// number, are skipped because the package total includes them.
+    /// Reads the RAPL energy counter of each CPU package. Subzones, whose directory names have one
+    /// more number, are skipped because the package total includes them.
     private func packages() -> [EnergyReading.Package] {
         let folder = root + "/sys/class/powercap"
         var packages: [EnergyReading.Package] = []
@@ -55,7 +57,8 @@ public struct EnergySensor: Sendable {
 
     private func number(_ path: String) -> UInt64? { Files.text(path).flatMap { UInt64($0) } }
 
-    /// The user and system time of all threads, including finished ones (proc_pid_stat(5)).
+    /// This process's user and system CPU time over all its threads, including finished ones
+    /// (proc_pid_stat(5)).
     private func processorTime() -> Interval {
         guard let text = Files.text(root + "/proc/self/stat"), let end = text.lastIndex(of: ")")
         else { return .zero }

@@ -3,8 +3,8 @@ public import Primitives
 
 /// A source of GPU readings, through which idle detection sees the owner's use of the GPU.
 public protocol GPUSensor: Sendable {
-    /// The current reading, whose load covers only other programs; nil if no GPU reports anything.
-    /// Never blocks.
+    /// The GPU's current load, temperature and memory, with the load covering only other programs;
+    /// nil if no GPU reports anything. Never blocks.
     func read(at now: Instant) -> GPUReading?
 }
 
@@ -13,7 +13,7 @@ public protocol GPUSensor: Sendable {
 public struct GPUReading: Hashable, Sendable {
     public var source: String
     public var loadPercent: Int?
-    /// The video decoder's load.
+    /// The load on the GPU's video decoder, as a percentage.
     public var videoPercent: Int?
     public var celsius: Int?
     /// The total GPU memory; 0 if unknown.
@@ -22,7 +22,8 @@ public struct GPUReading: Hashable, Sendable {
 
     public init(source: String) { self.source = source }
 
-    /// Reads `/sys/class/drm`. AMD GPUs report every field, others at most their temperature.
+    /// Reads the GPUs' load, temperature and memory from `/sys/class/drm`. AMD GPUs report every
+    /// field, others at most their temperature.
     public init?(root: String) {
         let folder = root + "/sys/class/drm"
         self.init(source: folder)

@@ -5,7 +5,8 @@ import Primitives
 /// Measures the CPU load of other programs from `/proc/stat`. It excludes this process, and
 /// processes with a positive nice value, which are meant to wait. Nodes compute at nice 19.
 struct LoadSensor: ~Copyable {
-    /// CPU time in clock ticks since boot.
+    /// One sample of `/proc/stat`: the CPU time of other programs and the total, in clock ticks
+    /// since boot.
     private struct Sample {
         var at: Instant
         var foreground: Int
@@ -17,8 +18,8 @@ struct LoadSensor: ~Copyable {
 
     init(root: String) { self.root = root }
 
-    /// The load over the last second as a percentage of all cores; nil during the first second or
-    /// if it cannot be read.
+    /// Other programs' CPU load over the last second, as a percentage of all cores; nil during the
+    /// first second or if it cannot be read.
     mutating func read(at now: Instant) -> Int? {
         guard let bytes = try? File(root + "/proc/stat", O_RDONLY).read(at: 0, count: 512),
             let sample = Self.parse(bytes, at: now, own: ownForeground())
@@ -32,7 +33,8 @@ struct LoadSensor: ~Copyable {
         return min(100, (busy * 100 + (sample.all - first.all) / 2) / (sample.all - first.all))
     }
 
-    /// Parses `cpu  user nice system idle iowait irq softirq steal ...` (proc_stat(5)).
+    /// Parses the CPU times in the first line of `/proc/stat`: `cpu  user nice system idle iowait
+    /// irq softirq steal ...` (proc_stat(5)).
     private static func parse(_ bytes: [UInt8], at now: Instant, own: Int) -> Sample? {
         let line = String(decoding: bytes.prefix { $0 != 0x0A }, as: UTF8.self)
         let fields = line.split(separator: " ")
@@ -45,8 +47,8 @@ struct LoadSensor: ~Copyable {
         return Sample(at: now, foreground: busy - own, all: ticks.reduce(0, &+))
     }
 
-    /// This process's share of the busy ticks: all its system time, plus the user time of threads
-    /// that are not niced.
+    /// The CPU ticks to subtract from the machine's load as this process's own: all its system
+    /// time, plus the user time of threads that are not niced.
     private func ownForeground() -> Int {
         let folder = root + "/proc/self/task"
         var ticks = 0

@@ -1,12 +1,13 @@
 import Platform
 
-/// Sensors that change slowly: power, temperature, network, user. Impossible values are skipped.
+/// Reads the idle detection inputs that change slowly: power, temperature, metered connection and
+/// user activity. Impossible values are skipped.
 struct MachineSensors {
     let root: String
-    /// The interfaces that the owner has marked as metered.
+    /// The network interfaces that the machine's owner has marked as metered.
     let meteredInterfaces: [String]
 
-    /// A value and the file it was read from.
+    /// A sensor's value and the file it was read from.
     struct Reading<Value> {
         var value: Value
         var source: String
@@ -29,7 +30,7 @@ struct MachineSensors {
         var isFull: Reading<Bool>?
     }
 
-    /// Mains and batteries, from `/sys/class/power_supply`.
+    /// Reads the state of mains power and batteries from `/sys/class/power_supply`.
     func power() -> Power {
         let folder = root + "/sys/class/power_supply"
         var power = Power()
@@ -100,7 +101,7 @@ struct MachineSensors {
 
     // MARK: temperature
 
-    /// The hottest zone of `/sys/class/thermal`.
+    /// The temperature in degrees Celsius of the hottest thermal zone in `/sys/class/thermal`.
     func hottestZone() -> Reading<Int>? {
         let folder = root + "/sys/class/thermal"
         var hottest: Reading<Int>?

@@ -9,20 +9,25 @@ public struct PresenceSettings: Sendable {
     public var policy: PresencePolicy
     /// The network interfaces to treat as metered, in addition to cellular modems.
     public var meteredInterfaces: [String]
-    /// A file with a vehicle's signals, read again when it changes.
+    /// The path of a file with a vehicle's signals, such as its speed, for idle detection. It is
+    /// read again when it changes.
     public var signalFile: String?
-    /// A prefix for `/proc`, `/sys` and `/dev`; empty on a real machine.
+    /// A path prefix for the `/proc`, `/sys` and `/dev` files that sensors read, so that tests can
+    /// fake them; empty on a real machine.
     public var root: String
     /// The machine's power draw at full load, used if it has no energy counters.
     public var watts: Double?
-    /// The number of compute threads.
+    /// The number of the node's compute threads, which defines full load when energy use is
+    /// estimated.
     public var threadCount = 1
     /// A group whose members may pause the node and query its status, like its owner.
     public var group: UserGroup?
-    /// The GPU sensor, if the node uses a GPU.
+    /// The sensor through which idle detection sees other programs' GPU use; nil if the node uses
+    /// no GPU.
     public var card: (any GPUSensor)?
 
-    /// The highest load from other programs at which the node still works.
+    /// The highest CPU or GPU load from other programs, in percent, at which the node still works
+    /// for others.
     public var loadPercentMaximum: Int? { policy.foreignLoadPercentMaximum }
 
     public init(
@@ -48,10 +53,12 @@ public struct PresenceSensors: ~Copyable {
     private var processorPercent: Int?
     private var card: GPUReading?
     public private(set) var signals = Signals()
-    /// A vehicle's signals, from the signal file or the control socket.
+    /// The signals, such as speed and battery level, of the vehicle that the node runs in, read
+    /// from the signal file or the control socket.
     public package(set) var vehicle = VehicleSignals()
 
-    /// Readings that change slowly. They are taken less often, because some drivers are slow.
+    /// The idle detection inputs that change slowly: power, temperature, metered connection and
+    /// user activity. They are read less often, because some drivers are slow.
     private struct SlowReadings {
         var power = MachineSensors.Power()
         var zone: MachineSensors.Reading<Int>?
@@ -67,7 +74,8 @@ public struct PresenceSensors: ~Copyable {
         load = LoadSensor(root: settings.root)
     }
 
-    /// Reads the sensors.
+    /// Reads the machine's load, power, temperature, network and user activity sensors for idle
+    /// detection.
     ///
     /// - Parameter trafficByteCount: the bytes that the node has sent and received today.
     public mutating func read(at now: Instant, wall: WallTime, trafficByteCount: UInt64) -> Signals
@@ -95,7 +103,7 @@ public struct PresenceSensors: ~Copyable {
         return signals
     }
 
-    /// Reads the signal file if it has changed; only its end if it is long.
+    /// Reads the file of vehicle signals if it has changed; only its end if it is long.
     private mutating func readSignalFile() {
         guard let path = settings.signalFile, let stamp = Files.stamp(path),
             stamp != signalFileStamp
@@ -114,7 +122,8 @@ public struct PresenceSensors: ~Copyable {
 
     // MARK: display
 
-    /// Every signal with its value and source; `-` if there is none.
+    /// Every input to idle detection, with its value and source formatted for display; `-` stands
+    /// for a missing value.
     public var readings: [SignalReading] {
         let fromVehicle = "vehicle"
         func reading(_ name: String, _ value: String?, _ source: String?) -> SignalReading {

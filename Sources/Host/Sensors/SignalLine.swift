@@ -5,7 +5,8 @@ import Primitives
 /// Parses signals from a vehicle's broker: `name value` lines, or JSON in the Kuksa and VISS
 /// formats. Other lines are counted and dropped.
 public enum SignalLine {
-    /// Adds the signals of one line to `vehicle`.
+    /// Parses one line of text or JSON from a vehicle's signal broker, and records its signals,
+    /// such as speed, in `vehicle`.
     public static func read(_ bytes: [UInt8], into vehicle: inout VehicleSignals) {
         guard bytes.count <= Limits.signalLineByteCount,
             let line = String(validating: bytes, as: UTF8.self)
@@ -27,7 +28,8 @@ public enum SignalLine {
         }
     }
 
-    /// Parses `Vehicle.Speed 30.0`, `Vehicle.Speed: 30.0` or `Vehicle.Speed=30.0`.
+    /// Parses a vehicle signal in plain text: `Vehicle.Speed 30.0`, `Vehicle.Speed: 30.0` or
+    /// `Vehicle.Speed=30.0`.
     private static func plain(_ text: Substring, into vehicle: inout VehicleSignals) {
         let name = text.prefix { !$0.isWhitespace && $0 != ":" && $0 != "=" }
         var rest = text.dropFirst(name.count).trimmingSpaces
@@ -42,7 +44,8 @@ public enum SignalLine {
         vehicle.take(String(name), .text(String(rest)))
     }
 
-    /// Extracts the signals in a JSON value. Returns false if there are none.
+    /// Records the vehicle signals, such as speed, found in a JSON value in the Kuksa or VISS
+    /// format. Returns false if there are none.
     private static func walk(
         _ value: JSONValue, depth: Int, into vehicle: inout VehicleSignals
     ) -> Bool {
@@ -72,7 +75,8 @@ public enum SignalLine {
         return found
     }
 
-    /// Converts a scalar, or the value of a timestamped data point.
+    /// Converts a JSON scalar, or a timestamped data point that wraps one, into the value of a
+    /// vehicle signal.
     private static func scalar(_ value: JSONValue) -> VehicleValue? {
         switch value {
         case .bool(let flag): .bool(flag)

@@ -1,4 +1,5 @@
-/// One signal's name, value and source, formatted for display.
+/// One input to idle detection, such as CPU load or battery level, with its name, value and source
+/// formatted for display.
 public struct SignalReading: Hashable, Sendable {
     public var name: String
     public var value: String

@@ -2,14 +2,14 @@ public import Identity
 public import Platform
 public import Primitives
 
-/// A fleet's signing key and member list, kept by its administrator.
+/// The signing key and member list of a fleet (a members-only swarm), kept by its administrator.
 public struct Roster: Sendable {
     /// A node that has been issued a certificate for the fleet.
     public struct Member: Sendable {
         public var id: NodeID
         public var name: String
         public var region: String
-        /// When the member's last certificate expires, in seconds since 1970.
+        /// When the fleet member's last certificate expires, in seconds since 1970.
         public var until: UInt64
         public var isRevoked = false
 
@@ -20,7 +20,7 @@ public struct Roster: Sendable {
 
     public let name: String
     public let keys: NodeKeys
-    /// The sequence number of the latest revocation list.
+    /// The sequence number of the fleet's latest certificate revocation list.
     public var sequence: UInt64 = 0
     public var members: [Member] = []
 
@@ -32,20 +32,20 @@ public struct Roster: Sendable {
     public var fleet: Fleet { Fleet(key: keys.signingKey) }
 }
 
-/// Fleet storage: `fleet/roster` on the machine with the fleet's key, and `revoked` on every
-/// member.
+/// The fleet files in a data directory: `fleet/roster`, with the fleet's key and member list, on
+/// the administrator's machine, and the revocation list `revoked` on every member.
 extension DataDirectory {
     private static let rosterVersion: UInt8 = 1
 
     public var rosterPath: String { path + "/fleet/roster" }
 
-    /// Takes the lock that guards a read-modify-write of the roster.
+    /// Takes the lock that guards a read-modify-write of the fleet's member list.
     public func lockRoster() throws(DataError) -> DataLock {
         try DataDirectory(path + "/fleet").lock(
             otherwise: "Another command is modifying the fleet. Try again.")
     }
 
-    /// Reads the roster; nil if no fleet was created in this directory.
+    /// Reads the fleet's key and member list; nil if no fleet was created in this data directory.
     public func roster() throws(DataError) -> Roster? {
         guard Files.byteCount(rosterPath) != nil else { return nil }
         var reader = ByteReader(try FileBytes.read(rosterPath, limit: Limits.fleetFileByteCount))
@@ -92,7 +92,8 @@ extension DataDirectory {
         }
     }
 
-    /// The most recently saved revocation list. The caller must verify its signer.
+    /// The fleet's most recently saved certificate revocation list. The caller must verify its
+    /// signer.
     public func revocations() -> Revocations? {
         try? Revocations(decoding: FileBytes.read(path + "/revoked"))
     }

@@ -9,12 +9,14 @@ extension DataDirectory {
     private var reputationPath: String { path + "/reputation" }
     public var evidencePath: String { path + "/evidence" }
 
-    /// The saved reputations. If the file is unreadable, every peer counts as new and is checked.
+    /// Reads the saved reputations of peers. If the file is unreadable, every peer counts as new,
+    /// so its results are checked.
     public func reputation() -> Reputation {
         (try? Reputation(decoding: FileBytes.read(reputationPath))) ?? Reputation()
     }
 
-    /// Saves the reputations, merged with those that other processes have saved in the meantime.
+    /// Saves the reputations of peers, merged with those that other processes have saved in the
+    /// meantime.
     public func keep(_ reputation: Reputation) throws(DataError) {
         var merged = reputation
         merged.merge(self.reputation())
@@ -25,8 +27,8 @@ extension DataDirectory {
         }
     }
 
-    /// Saves evidence, one file per dishonest node, and returns the path. The file is private,
-    /// because the prompt and response can be recovered from it.
+    /// Saves the proof that a node signed a wrong result, one file per node, and returns the path.
+    /// The file is private, because the prompt and response can be recovered from it.
     @discardableResult
     public func keep(_ evidence: Evidence) throws(DataError) -> String {
         guard Files.list(evidencePath).count < Limits.evidenceCount else {

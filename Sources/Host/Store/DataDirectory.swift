@@ -23,8 +23,9 @@ public struct DataDirectory: Sendable {
     public let path: String
     private let reservation: NumberedFolder.Reservation?
 
-    /// Creates the directory (mode 0700) if it does not exist. In a path such as `/data/node-#`,
-    /// the `#` stands for a number: see NumberedFolder.
+    /// Opens a node's data directory, creating it (mode 0700) if it does not exist. In a path such
+    /// as `/data/node-#`, the `#` stands for a number that gives each node its own directory: see
+    /// `NumberedFolder`.
     public init(_ path: String) throws(DataError) {
         guard !path.isEmpty else {
             throw DataError(
@@ -50,8 +51,9 @@ public struct DataDirectory: Sendable {
         }
     }
 
-    /// `BORED_DATA`, or else `.bored` in the home directory. The home directory comes from `HOME`,
-    /// or from the user database if a service manager leaves that unset. Empty if there is none.
+    /// The default data directory: `BORED_DATA`, or else `.bored` in the home directory. The home
+    /// directory comes from `HOME`, or from the user database if a service manager leaves that
+    /// unset. Empty if there is none.
     public static func defaultPath(environment: (String) -> String?) -> String {
         if let path = environment("BORED_DATA"), !path.isEmpty { return path }
         if let home = environment("HOME"), !home.isEmpty { return home + "/.bored" }
@@ -71,7 +73,8 @@ public struct DataLock: ~Copyable, Sendable {
 }
 
 extension DataDirectory {
-    /// Locks the directory for this process. Throws `sentence` if another process has the lock.
+    /// Locks the data directory for this process. If another process has the lock, throws an error
+    /// with `sentence` as its message.
     public func lock(otherwise sentence: String? = nil) throws(DataError) -> DataLock {
         if let lock = reservation?.take() { return DataLock(lock) }
         // `runningNode` of another process may hold the lock for microseconds.
@@ -100,7 +103,8 @@ extension DataDirectory {
         return try DataDirectory(DataDirectory(file("prompters")).file(name))
     }
 
-    /// Whether a name is valid: 1 to 64 ASCII letters, digits, `-` and `_`.
+    /// Whether a name is valid for a client identity (`bored prompt --as NAME`): 1 to 64 ASCII
+    /// letters, digits, `-` and `_`.
     public static func isIdentityName(_ name: String) -> Bool {
         (1...Limits.clientNameByteCount).contains(name.utf8.count)
             && name.utf8.allSatisfy { byte in
@@ -178,7 +182,8 @@ enum KeyFile {
         return writer.bytes
     }
 
-    /// Decodes the keys, or throws a clause that says what is wrong with the file.
+    /// Decodes a node's secret keys from its key file, or throws an error that says what is wrong
+    /// with the file.
     static func decode(_ bytes: [UInt8]) throws(DataError) -> NodeKeys {
         guard bytes.starts(with: magic), bytes.count > magic.count else {
             throw DataError("it is not a key file")
@@ -246,10 +251,12 @@ extension DataDirectory {
 /// slowly than the clock, so a restarted node's records are newer than its earlier ones. The file
 /// `sequence` keeps that true if the clock is set back.
 extension DataDirectory {
-    /// How many numbers are reserved until the next `noteSequence`. A node uses two a minute.
+    /// How many sequence numbers for signed records are reserved on disk beyond the current one, to
+    /// last until the next save. A node uses two a minute.
     private static let marginMilliseconds: UInt64 = 120_000
 
-    /// The first sequence number of a node that starts now.
+    /// The first sequence number for the signed records of a node that starts now: the wall clock's
+    /// milliseconds, or higher if an earlier run reserved those numbers.
     public func firstSequence(wallMilliseconds: UInt64) -> UInt64 {
         let limit = 32
         guard let bytes = try? Files.read(file("sequence"), limit: limit),
@@ -258,7 +265,8 @@ extension DataDirectory {
         return max(wallMilliseconds, noted + 1)
     }
 
-    /// Records that sequence numbers up to this one, plus a margin, are used.
+    /// Saves on disk that the node's signed records have used sequence numbers up to this one, plus
+    /// a margin, so that a restarted node continues above them.
     public func noteSequence(_ sequence: UInt64) throws(DataError) {
         let text = String(sequence + Self.marginMilliseconds)
         do {
@@ -291,8 +299,9 @@ public struct RunningNode: Hashable, Sendable {
         self.models = models
     }
 
-    /// The node as one line of JSON. Other containers on this machine cannot reach it over
-    /// loopback, so the line also names its network namespace and an external address.
+    /// The running node's address, process ID, swarm and models as one line of JSON, for
+    /// `node.json`. Other containers on this machine cannot reach the node over loopback, so the
+    /// line also names its network namespace and an external address.
     public var json: String {
         let outside = reachableAddresses(of: address).filter { !$0.isLoopback }
         return "{\"address\":\(JSONText.quoted(address.description)),\"pid\":\(processID),"
@@ -316,13 +325,14 @@ public struct RunningNode: Hashable, Sendable {
             id: NodeID(id), models: value["models"]?.array?.compactMap(\.string) ?? [])
     }
 
-    /// Names the network namespace of this process (namespaces(7)).
+    /// The symbolic link whose target identifies this process's network namespace (namespaces(7)).
     private static let networkLink = "/proc/self/ns/net"
 }
 
 extension DataDirectory {
-    /// Writes `node.json`; only the lock holder may. If the disk is full, the node runs without the
-    /// file, and other commands must be given its address.
+    /// Writes `node.json`, which tells other commands how to reach the running node. Only the
+    /// holder of the data directory's lock may call this. If the disk is full, the node runs
+    /// without the file, and other commands must be given its address.
     public func announce(_ node: RunningNode, holding lock: borrowing DataLock) throws(DataError) {
         do {
             try Files.write(Array(node.json.utf8), to: file("node.json"), isDurable: false)
@@ -331,13 +341,15 @@ extension DataDirectory {
         }
     }
 
-    /// Removes `node.json`.
+    /// Removes `node.json` from the data directory, so that other commands no longer find a running
+    /// node there.
     public func withdraw(holding lock: borrowing DataLock) {
         // A leftover file is recognized as stale, because no process holds the lock.
         try? Files.remove(file("node.json"))
     }
 
-    /// The node that is running on this directory, even in another container; nil if there is none.
+    /// How to reach the node that is running on this data directory, even in another container; nil
+    /// if there is none.
     public func runningNode() -> RunningNode? {
         guard let bytes = try? Files.read(file("node.json"), limit: 4_096),
             let node = RunningNode(json: bytes), let lock = try? File(file("lock"), O_RDWR),
@@ -350,7 +362,8 @@ extension DataDirectory {
 // MARK: the owner's pause and the day's traffic
 
 extension DataDirectory {
-    /// Pauses the node of this directory, whether it runs now or starts later.
+    /// Saves a pause (`bored pause`) in the data directory, which stops its node from working for
+    /// others whether it runs now or starts later.
     ///
     /// - Parameter end: seconds since 1970; nil for a pause until `resume`.
     public func pause(until end: UInt64?) throws(DataError) {
@@ -369,8 +382,9 @@ extension DataDirectory {
         }
     }
 
-    /// The pause in effect at this wall-clock time. An unreadable file counts as an indefinite
-    /// pause, since someone asked for one.
+    /// The owner's pause of the node (`bored pause`) that is in effect at this wall-clock time; nil
+    /// if there is none. An unreadable pause file counts as an indefinite pause, since someone
+    /// asked for one.
     public func pause(at wallSeconds: UInt64) -> Pause? {
         guard let bytes = try? Files.read(file("pause"), limit: 64) else {
             return Files.byteCount(file("pause")) == nil ? nil : .untilResumed
@@ -383,7 +397,7 @@ extension DataDirectory {
             ? .secondsLeft(Int(min(end - wallSeconds, 1 << 40))) : nil
     }
 
-    /// The saved traffic in bytes for the given local day.
+    /// The saved count of network bytes that the node sent and received on the given local day.
     package func traffic(onDay day: Int) -> UInt64 {
         guard let bytes = try? Files.read(file("traffic"), limit: 64) else { return 0 }
         let words = String(decoding: bytes, as: UTF8.self).split { $0.isWhitespace }
@@ -391,7 +405,7 @@ extension DataDirectory {
         return count
     }
 
-    /// Saves the traffic in bytes for the given local day.
+    /// Saves the count of network bytes that the node has sent and received on the given local day.
     package func keep(traffic count: UInt64, onDay day: Int) throws(SystemError) {
         try Files.write(
             Array("\(day) \(count)\n".utf8), to: file("traffic"), mode: 0o600, isDurable: false)

@@ -3,22 +3,23 @@ import Platform
 
 /// Diagnostic facts about a data directory's file system and key file. Contains no paths.
 public struct DataDirectoryStatus: Hashable, Sendable {
-    /// The condition of the node's key file.
+    /// Whether a node's secret key file is absent, valid, readable by other users or unusable.
     public enum Key: Hashable, Sendable {
         case absent
         case good
-        /// The file is readable by other users.
+        /// The node's secret key file is readable by other users.
         case exposed
         case unusable
     }
 
     public var key: Key
-    /// Whether the file system enforces per-file permissions.
+    /// Whether the data directory's file system enforces per-file permissions.
     public var keepsPermissions: Bool
-    /// Whether the file system supports locks, which also exclude processes on other machines.
+    /// Whether the data directory's file system supports file locks, which also exclude processes
+    /// on other machines.
     public var hasLocks: Bool
     public var isWritable: Bool
-    /// The free space on the disk; nil if unknown.
+    /// The free bytes on the data directory's disk; nil if unknown.
     public var freeByteCount: UInt64?
     public var wholeByteCount: UInt64?
 
@@ -36,7 +37,8 @@ public struct DataDirectoryStatus: Hashable, Sendable {
 }
 
 extension DataDirectory {
-    /// Probes the directory by creating and removing a small file in it.
+    /// Diagnoses the data directory's key file, permissions, locking and free space, by creating
+    /// and removing a small file in it.
     public func condition() -> DataDirectoryStatus {
         let probe = file("doctor.\(getpid())")
         defer { try? Files.remove(probe) }
@@ -67,7 +69,8 @@ extension DataDirectory {
 
 /// Describes the operating system and architecture without identifying the machine or its owner.
 public enum MachineDescription {
-    /// For example, `Debian GNU/Linux 12 (bookworm), Linux 6.1, x86_64`.
+    /// The machine's distribution, kernel version and architecture, such as `Debian GNU/Linux 12
+    /// (bookworm), Linux 6.1, x86_64`.
     public static var text: String {
         var parts: [String] = []
         let release = Files.text("/etc/os-release")?.split(separator: "\n") ?? []

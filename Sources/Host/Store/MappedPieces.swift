@@ -50,8 +50,9 @@ extension ModelStore {
         for entry in manifest.pieces { place(of: entry)?.files.forgetCheck(entry.root) }
     }
 
-    /// The index of the first chunk that does not match its stored hash. If no hashes are stored,
-    /// saves the computed ones, provided that they match the piece's root.
+    /// Verifies a model piece's bytes, and returns the index of the first chunk that does not match
+    /// its stored hash, or nil. If no hashes are stored, saves the computed ones, provided that
+    /// they match the piece's root hash.
     private func firstBadChunk(
         of entry: PieceEntry, _ weights: WeightBytes
     ) throws(SystemError) -> Int? {

@@ -8,12 +8,13 @@ import Wire
 extension ModelFiles {
     /// The name and fingerprint of the file or directory that a model was imported from.
     public struct Source: Hashable, Sendable {
-        /// The file name without `.gguf`, or the directory name.
+        /// The name of the file (without `.gguf`) or directory that a model was imported from.
         public let name: String
-        /// A fingerprint that changes when any of the source files does.
+        /// A hash of the names, sizes and modification times of the files that a model was imported
+        /// from.
         fileprivate let mark: Digest
 
-        /// Describes the model files at a path; nil if there are none.
+        /// Records the name and fingerprint of the model files at a path; nil if there are none.
         public init?(_ path: String) {
             let path = path.hasSuffix(".safetensors") ? Files.parent(of: path) : path
             let parts = ModelFiles.parts(of: path)
@@ -56,15 +57,16 @@ extension ModelFiles {
 }
 
 extension EmbeddedModel {
-    /// Whether a name typed by the user refers to the embedded model.
+    /// Whether a model name typed by the user refers to the small model built into the executable.
     public static func isMeant(by typed: String) -> Bool {
         ModelName.find(typed, among: [name]) != nil
     }
 }
 
 extension ModelStore {
-    /// Marks a model as manually imported and records its source. Versions that only test whether
-    /// the marker file exists ignore its contents.
+    /// Marks a stored model as manually imported, and records in the marker file which files it
+    /// came from. Versions of the program that only test whether the marker exists ignore its
+    /// contents.
     func markKept(_ digest: Digest, _ source: ModelFiles.Source?) throws(DataError) {
         try markKept(digest)
         guard let source else { return }
@@ -83,7 +85,8 @@ extension ModelStore {
         return ModelFiles.Source(text: String(decoding: bytes, as: UTF8.self))
     }
 
-    /// The models imported from a file or directory of this name, with or without the extension.
+    /// The stored models that were imported from a file or directory of the given name, with or
+    /// without `.gguf`.
     public func models(fromFile name: String) -> [StoredModel] {
         let (ending, name) = (".gguf", String(name.trimmingSpaces))
         let plain = name.lowercased().hasSuffix(ending) ? String(name.dropLast(ending.count)) : name
@@ -100,7 +103,8 @@ extension ModelStore {
         return ModelName.find(typed, among: names) ?? String(typed.trimmingSpaces)
     }
 
-    /// The model imported from exactly these files, unless they have changed since.
+    /// The stored model that was imported from the given source files; nil if there is none or the
+    /// files have changed since.
     public func model(from source: ModelFiles.Source) -> StoredModel? {
         models().first { $0.isReadable && $0.hasAllPieces && self.source(of: $0) == source }
     }
@@ -109,7 +113,8 @@ extension ModelStore {
 // MARK: valid model names
 
 extension ModelStore {
-    /// Whether a name can be used on the command line: it must not look like an option or a path.
+    /// Whether a model name can be used on the command line: it must not look like an option or a
+    /// path.
     public static func isUsableName(_ name: String) -> Bool {
         (1...Limits.modelNameByteCount).contains(name.utf8.count) && plain(name) == name
             && !name.contains("/") && !name.hasPrefix("-") && !name.hasPrefix(".")
@@ -133,7 +138,8 @@ extension ModelStore {
                 text.unicodeScalars.filter { $0.properties.generalCategory != .control }))
     }
 
-    /// Truncates text to `Limits.modelNameByteCount` bytes of UTF-8 at a character boundary.
+    /// Truncates a model's name or license to the length limit for model names, in bytes of UTF-8,
+    /// at a character boundary.
     static func cut(_ text: String) -> String {
         var text = text
         while text.utf8.count > Limits.modelNameByteCount { text.removeLast() }

@@ -10,11 +10,11 @@ public import Wire
 /// A model in the store, with which of its pieces are on disk.
 public struct StoredModel: Sendable {
     public let signed: SignedManifest
-    /// Whether each piece is on disk, in manifest order.
+    /// Whether each of a stored model's pieces is complete on disk, in manifest order.
     public let isComplete: [Bool]
     /// Whether the model was imported manually, in which case its pieces are never evicted.
     public let isKept: Bool
-    /// When the manifest was stored, in seconds since 1970.
+    /// When the model's manifest was written to the store, in seconds since 1970.
     public let storedAt: Int
 
     public var manifest: ModelManifest { signed.manifest }
@@ -30,37 +30,42 @@ public struct StoredModel: Sendable {
 /// written. The store is thread-safe. Nothing is cached, so `bored model` and a running node see
 /// the same files.
 public final class ModelStore: Sendable {
-    /// The result of storing a chunk.
+    /// The result of storing a chunk of a model piece that was fetched from a peer.
     public enum ChunkVerdict: Hashable, Sendable {
         case stored
-        /// The chunk was the last one missing, and the piece is now complete.
+        /// The stored chunk was the last one missing from its model piece, which is now complete.
         case completed
-        /// The chunk was already stored.
+        /// The received chunk of a model piece was already on disk.
         case known
-        /// The hash does not match the chunk list: the sender is dishonest or the data is corrupt.
+        /// The received chunk does not match its entry in the model piece's list of chunk hashes:
+        /// the sender is dishonest or the data is corrupt.
         case mismatched
-        /// The piece has no chunk list yet.
+        /// The received chunk cannot be verified: the model piece's chunk hashes are not known yet,
+        /// or the chunk index is out of range.
         case unexpected
     }
 
     let path: String
     let files: PieceFiles
-    /// A second, read-only store whose models are also available.
+    /// A second, read-only model store whose models are available through this one.
     private let lender: ModelStore?
     private var manifestsPath: String { path + "/manifests" }
-    /// The path of the marker file for a manually imported model.
+    /// The path of the file that marks a stored model as manually imported, which protects it from
+    /// eviction.
     private func keptMark(_ digest: Digest) -> String { manifestsPath + "/\(digest).kept" }
-    /// The path of the marker file for an embedded model, which holds a hash of the embedded file.
+    /// The path of the file that marks a stored model as the one built into the executable. It
+    /// holds a hash of the built-in GGUF file.
     private func programMark(_ digest: Digest) -> String { manifestsPath + "/\(digest).program" }
 
-    /// A partial piece behind a lock, shared by the threads that read and write it.
+    /// A partly fetched model piece behind a lock, shared by the threads that read and write its
+    /// chunks.
     final class Part: Sendable {
         let piece: Mutex<PartialPiece>
         init(_ piece: consuming PartialPiece) { self.piece = Mutex(piece) }
     }
     let parts = Mutex<OrderedTable<Digest, Part>>(OrderedTable())
 
-    /// Opens the store at `path`. Directories are created on the first write.
+    /// Opens the model store at `path`. Its directories are created on the first write.
     public init(path: String, lender: ModelStore? = nil) {
         self.path = path
         files = PieceFiles(path: path + "/pieces")
@@ -73,7 +78,7 @@ public final class ModelStore: Sendable {
 
     // MARK: models
 
-    /// Every model with a readable manifest, in the order of their digests.
+    /// Every stored model with a readable manifest, sorted by digest.
     public func models() -> [StoredModel] {
         let own = Files.list(manifestsPath).compactMap { name in
             Bytes32(hexadecimal: name).flatMap { ownModel(Digest($0)) }
@@ -85,7 +90,7 @@ public final class ModelStore: Sendable {
         return (own + lent).sorted { $0.manifest.digest < $1.manifest.digest }
     }
 
-    /// The model of this digest, or nil.
+    /// Looks up a stored model by its digest; nil if the store has no valid manifest for it.
     public func model(_ digest: Digest) -> StoredModel? {
         ownModel(digest) ?? lender?.model(digest)
     }
@@ -105,8 +110,9 @@ public final class ModelStore: Sendable {
             storedAt: Files.stamp(path)?.seconds ?? 0)
     }
 
-    /// The models that match a typed name, preferring those that this version can read. If none
-    /// does, the models whose digest starts with the text (at least eight digits).
+    /// The stored models that match a name typed by the user, preferring those that this version of
+    /// the program can read. If no name matches, the models whose digest starts with the text (at
+    /// least eight digits).
     public func models(matching text: String) -> [StoredModel] {
         let all = models()
         let named = ModelName.find(text, among: all) { $0.manifest.name }
@@ -143,7 +149,8 @@ public final class ModelStore: Sendable {
         _ = consume lock
     }
 
-    /// Removes unreferenced pieces: all of them, or only those among `roots`.
+    /// Removes the pieces that no stored model's manifest lists: all of them, or only those whose
+    /// hashes are among `roots`.
     func removeUnused(among roots: [Digest]? = nil) throws(DataError) {
         var wanted = OrderedTable<Digest, Bool>()
         for model in models() {
@@ -155,14 +162,15 @@ public final class ModelStore: Sendable {
         }
     }
 
-    /// Marks a model as manually imported.
+    /// Marks a stored model as manually imported, so that its pieces are never evicted.
     func markKept(_ digest: Digest) throws(DataError) {
         try attempt { () throws(SystemError) in
             try Files.write([], to: keptMark(digest), isDurable: false)
         }
     }
 
-    /// Marks a model as embedded, recording the hash of the embedded file.
+    /// Marks a stored model as the one built into the executable, recording a hash of the built-in
+    /// GGUF file to detect a new version.
     func markFromProgram(_ digest: Digest, file: Digest) throws(DataError) {
         try attempt { () throws(SystemError) in
             try Files.write(
@@ -170,7 +178,8 @@ public final class ModelStore: Sendable {
         }
     }
 
-    /// The hash of the embedded file that a model came from; nil for any other model.
+    /// The hash of the executable's built-in GGUF file that a stored model was imported from; nil
+    /// for any other model.
     func programFile(_ digest: Digest) -> Digest? {
         guard let bytes = try? Files.read(programMark(digest), limit: 64),
             let raw = Bytes32(hexadecimal: String(decoding: bytes, as: UTF8.self))
@@ -180,7 +189,8 @@ public final class ModelStore: Sendable {
 
     // MARK: locks and errors
 
-    /// The lock for importing and removing models.
+    /// Takes the model store's exclusive lock for importing or removing a model. Throws if it is
+    /// already held.
     func lockForChange() throws(DataError) -> FileLock {
         let file = try attempt { () throws(SystemError) in
             try Files.makeDirectory(path)
@@ -193,7 +203,7 @@ public final class ModelStore: Sendable {
         return lock
     }
 
-    /// Runs a file operation and converts its error into a user-facing sentence.
+    /// Runs a file operation on the model store and converts its error into a user-facing sentence.
     func attempt<Value: ~Copyable>(_ step: () throws(SystemError) -> Value) throws(DataError)
         -> Value
     {
@@ -208,7 +218,7 @@ public final class ModelStore: Sendable {
 
 /// Storing and reading pieces chunk by chunk. Every stored chunk is verified against its hash.
 extension ModelStore {
-    /// Removes a piece and its chunk list.
+    /// Removes a model piece and its list of chunk hashes from the store.
     public func remove(_ entry: PieceEntry) throws(DataError) {
         parts.withLock { _ = $0.remove(entry.root) }
         try attempt { () throws(SystemError) in try files.remove(entry.root) }
@@ -216,7 +226,8 @@ extension ModelStore {
 
     public func isComplete(_ entry: PieceEntry) -> Bool { place(of: entry) != nil }
 
-    /// The store that has the complete piece, this one or its lender; nil if neither has it.
+    /// The model store that has a complete copy of a piece: this one or its read-only fallback
+    /// store; nil if neither has it.
     func place(of entry: PieceEntry) -> ModelStore? {
         files.isComplete(entry) ? self : lender?.place(of: entry)
     }
@@ -226,8 +237,8 @@ extension ModelStore {
         (try? files.chunkDigests(of: entry)) ?? nil
     }
 
-    /// Prepares to receive a piece's chunks. Returns false if the hashes do not match its root.
-    /// Chunks fetched by an earlier run are kept.
+    /// Prepares the store to receive a model piece's chunks from peers. Returns false if the given
+    /// chunk hashes do not match the piece's root hash. Chunks fetched by an earlier run are kept.
     ///
     /// Throws if the disk has no room for the piece. The hashes are then discarded, and
     /// `chunkDigests(of:)` returns nil.
@@ -269,8 +280,8 @@ extension ModelStore {
         return Int(clamping: room.free) >= needed + Int(clamping: room.whole / 100)
     }
 
-    /// Gives a piece its final name. The bytes must reach the disk before the name that says they
-    /// are complete.
+    /// Syncs a fully fetched model piece and renames its file to the final name. The bytes must
+    /// reach the disk before the name that says they are complete.
     private func finish(_ piece: inout PartialPiece) throws(SystemError) {
         try piece.synchronize()
         let root = piece.entry.root
@@ -278,14 +289,16 @@ extension ModelStore {
         files.noteChecked(root)
     }
 
-    /// The missing chunks; all of them while the chunk list is unknown.
+    /// The indices of a model piece's chunks that are not on disk yet; all of them while the
+    /// piece's chunk hashes are unknown.
     public func missingChunks(of entry: PieceEntry) throws(DataError) -> [Int] {
         if files.isComplete(entry) { return [] }
         guard let part = try part(of: entry) else { return Array(0..<entry.chunkCount) }
         return part.piece.withLock { $0.missingChunks }
     }
 
-    /// Stores a chunk if its hash is the one in the chunk list.
+    /// Stores a received chunk of a model piece, provided that it matches the piece's list of chunk
+    /// hashes.
     public func store(_ bytes: [UInt8], chunk index: Int, of entry: PieceEntry) throws(DataError)
         -> ChunkVerdict
     {
@@ -307,7 +320,8 @@ extension ModelStore {
         return verdict
     }
 
-    /// Reads a chunk; nil if it is not on disk. The receiver verifies its hash.
+    /// Reads a chunk of a model piece to send to a peer, which verifies its hash; nil if the chunk
+    /// is not on disk.
     public func readChunk(_ index: Int, of entry: PieceEntry) throws(DataError) -> [UInt8]? {
         guard (0..<entry.chunkCount).contains(index) else { return nil }
         if let place = place(of: entry) {
@@ -324,7 +338,8 @@ extension ModelStore {
         }
     }
 
-    /// The partial piece, opened on first use; nil if its chunk list is unknown.
+    /// The state of a partly fetched model piece, whose file is opened on first use; nil if the
+    /// piece's chunk hashes are unknown.
     private func part(of entry: PieceEntry) throws(DataError) -> Part? {
         if let part = parts.withLock({ $0[entry.root] }) { return part }
         return try attempt { () throws(SystemError) -> Part? in

@@ -10,20 +10,22 @@ import Synchronization
 /// same container find their node and a restarted node finds its keys.
 struct NumberedFolder: Sendable {
     let path: String
-    /// Keeps other nodes out of the directory until this node locks it.
+    /// Keeps other nodes out of the newly chosen data directory until this node locks it.
     let reservation: Reservation?
 
-    /// Holds a directory's lock from its selection until the node takes the lock over.
+    /// Holds the lock on a numbered data directory from the moment it is chosen until the starting
+    /// node takes the lock over.
     final class Reservation: Sendable {
         private let lock: Mutex<FileLock?>
 
         fileprivate init(_ lock: consuming FileLock) { self.lock = Mutex(lock) }
 
-        /// Hands over the lock; nil after the first call.
+        /// Hands over the lock on the reserved data directory; nil after the first call.
         func take() -> FileLock? { lock.withLock { $0.take() } }
     }
 
-    /// Resolves a pattern that ends in `-#`; nil for any other path, or if a directory has that
+    /// Resolves a data directory pattern such as `/data/node-#` to this host's numbered directory,
+    /// or to the first free one. Nil if the path does not end in `-#`, or if a directory has that
     /// literal name.
     init?(_ pattern: String) throws(DataError) {
         guard pattern.hasSuffix("-#"), !Files.isDirectory(pattern) else { return nil }

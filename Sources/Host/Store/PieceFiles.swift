@@ -25,7 +25,7 @@ struct PieceFiles: Sendable {
         Files.byteCount(complete(entry.root)) == Int(entry.byteCount)
     }
 
-    /// The stored chunk hashes, if they match the root.
+    /// Reads a model piece's chunk hashes from disk; nil unless they match the piece's root hash.
     func chunkDigests(of entry: PieceEntry) throws(SystemError) -> [Digest]? {
         let byteCount = entry.chunkCount * 32
         guard let bytes = try Files.read(chunks(entry.root), limit: byteCount),
@@ -44,7 +44,7 @@ struct PieceFiles: Sendable {
             chunkDigests.flatMap(\.bytes), to: chunks(entry.root), isDurable: isDurable)
     }
 
-    /// Reads chunk `index` from an open file of `entry`.
+    /// Reads one chunk of a model piece from the piece's open file.
     static func readChunk(_ index: Int, of entry: PieceEntry, from file: borrowing File)
         throws(SystemError) -> [UInt8]
     {
@@ -52,7 +52,8 @@ struct PieceFiles: Sendable {
             at: index * Limits.chunkByteCount, count: entry.byteCount(ofChunk: index))
     }
 
-    /// Removes every file of a piece.
+    /// Removes all files of a model piece: its complete or partial data, chunk hashes and
+    /// verification marker.
     func remove(_ root: Digest) throws(SystemError) {
         try Files.remove(part(root))
         try Files.remove(complete(root))
@@ -62,7 +63,7 @@ struct PieceFiles: Sendable {
         for path in [complete(root), chunks(root)] { try Files.remove(path + ".new") }
     }
 
-    /// The roots of all pieces, in order.
+    /// The root hashes of all model pieces that have files in the store, sorted.
     func roots() -> [Digest] {
         var roots: [Digest] = []
         for name in Files.list(path) {
@@ -78,13 +79,14 @@ struct PieceFiles: Sendable {
 
     private func mark(_ root: Digest) -> String { complete(root) + ".checked" }
 
-    /// Whether the file is unchanged since its hashes were last verified.
+    /// Whether a model piece's file is unchanged since its hashes were last verified.
     func isChecked(_ root: Digest, _ file: borrowing File) throws(SystemError) -> Bool {
         let version = Array(try file.version.utf8)
         return (try? Files.read(mark(root), limit: 256)) == version
     }
 
-    /// Records that the file has been verified. If that fails, it is verified again next time.
+    /// Records that a model piece's file has passed hash verification. If the record cannot be
+    /// written, the piece is verified again on its next use.
     func noteChecked(_ root: Digest, _ file: borrowing File) {
         guard let version = try? file.version else { return }
         try? Files.write(Array(version.utf8), to: mark(root), isDurable: false)
@@ -92,14 +94,16 @@ struct PieceFiles: Sendable {
 
     func forgetCheck(_ root: Digest) { try? Files.remove(mark(root)) }
 
-    /// Records that a complete piece was verified while it was written.
+    /// Records that a complete model piece had its hashes verified while it was written, so that
+    /// loading it need not hash it again.
     func noteChecked(_ root: Digest) {
         if let file = try? File(complete(root), O_RDONLY) { noteChecked(root, file) }
     }
 }
 
 extension File {
-    /// A fingerprint that changes whenever the file is modified or copied.
+    /// A fingerprint of a file's inode, size and timestamps, which changes whenever the file is
+    /// modified or copied.
     fileprivate var version: String {
         get throws(SystemError) {
             var status = stat()
@@ -120,7 +124,8 @@ struct PartialPiece: ~Copyable, Sendable {
     private var isPresent: [Bool]
     private(set) var missingCount: Int
 
-    /// Opens or creates the `.part` file, and hashes the chunks already in it.
+    /// Opens or creates the `.part` file of a piece being fetched, and hashes its contents to find
+    /// which chunks an earlier run already stored.
     init(_ entry: PieceEntry, chunkDigests: [Digest], in files: PieceFiles) throws(SystemError) {
         let file = try File(files.part(entry.root), O_RDWR | O_CREAT)
         let isOld = try file.byteCount > 0
@@ -144,7 +149,7 @@ struct PartialPiece: ~Copyable, Sendable {
         try PieceFiles.readChunk(index, of: entry, from: file)
     }
 
-    /// Writes a chunk whose hash was checked.
+    /// Writes a chunk into a partly fetched piece's file. The caller has verified the chunk's hash.
     mutating func write(_ bytes: [UInt8], chunk index: Int) throws(SystemError) {
         try file.write(bytes, at: index * Limits.chunkByteCount)
         isPresent[index] = true
@@ -153,6 +158,6 @@ struct PartialPiece: ~Copyable, Sendable {
 
     func synchronize() throws(SystemError) { try file.synchronize() }
 
-    /// The disk space that the file has yet to allocate.
+    /// The disk space in bytes that a partly fetched piece's sparse file has yet to allocate.
     var unwrittenByteCount: Int { max(0, Int(entry.byteCount) - file.allocatedByteCount) }
 }

@@ -8,14 +8,15 @@ public import Primitives
 ///
 /// systemd reads the file as root, so it is kept where only root can write.
 public struct ServedModels: Sendable {
-    /// The service's configuration directory.
+    /// The configuration directory of the installed systemd service.
     public static let folder = "/etc/bored"
     private static let path = folder + "/models.env"
     private static let variable = "BORED_MODELS="
 
     public private(set) var digests: [Digest]
 
-    /// Reads the list from the file; empty if the file does not exist.
+    /// Reads the list of models that the installed service serves from `models.env`; empty if the
+    /// file does not exist.
     public init() {
         let text = Files.text(Self.path) ?? ""
         digests =
@@ -26,7 +27,8 @@ public struct ServedModels: Sendable {
             }
     }
 
-    /// Moves a model to the front, dropping the oldest if the list exceeds what a node may serve.
+    /// Puts a model first in the installed service's list of served models and saves the list,
+    /// dropping the oldest model if there are more than a node may serve.
     public mutating func add(_ digest: Digest) throws(DataError) {
         digests = Array(([digest] + digests.filter { $0 != digest }).prefix(Limits.modelsPerNode))
         try save()

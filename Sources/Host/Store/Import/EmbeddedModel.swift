@@ -8,12 +8,13 @@ import Wire
 
 /// The small model embedded in the executable, so that a first prompt needs no download.
 public enum EmbeddedModel {
-    /// How long to wait for a concurrent import or removal before reporting an error.
+    /// How long importing the built-in model waits for another process's model import or removal
+    /// before it reports an error.
     static let embeddedImportPatience = Interval.seconds(60)
 
     public static let name = "boredling"
 
-    /// The bytes of the embedded GGUF file.
+    /// The bytes of the built-in model's GGUF file, which is embedded in the executable.
     public static var region: Region {
         let count = Int(bored_model_byte_count())
         // The bytes are constant data in the executable and live as long as the process.
@@ -21,7 +22,8 @@ public enum EmbeddedModel {
             owner: Owner(), bytes: UnsafeRawBufferPointer(start: bored_model_bytes(), count: count))
     }
 
-    /// An empty owner for the region, whose static bytes never need to be freed.
+    /// An empty object that acts as the memory owner of the built-in model's bytes, which are
+    /// static and never freed.
     private final class Owner: Sendable {}
 
     /// Imports the built-in model unless the store has it. Replaces the embedded model of another
@@ -53,8 +55,8 @@ public enum EmbeddedModel {
         }
     }
 
-    /// The models of this name that came with another version of the program; nil if no import is
-    /// needed.
+    /// The stored copies of the built-in model that came with another version of the program, to be
+    /// replaced; nil if the store already has the current copy or a user's model of that name.
     private static func removableVersions(in store: ModelStore, _ file: Digest) -> [StoredModel]? {
         let named = store.models(matching: name).filter { $0.hasAllPieces && $0.isReadable }
         let older = named.filter { model in
@@ -63,15 +65,15 @@ public enum EmbeddedModel {
         return older.count < named.count ? nil : older
     }
 
-    /// A hash that identifies the version of the embedded file. It covers only the last bytes,
-    /// which are weights and differ between training runs. Hashing the whole file would add some
-    /// milliseconds to every command.
+    /// A hash that identifies the version of the built-in model's GGUF file. It covers only the
+    /// last bytes, which are weights and differ between training runs. Hashing the whole file would
+    /// add some milliseconds to every command.
     private static var fileMark: Digest {
         let count = region.byteCount
         return Digest.of(region.bytes(in: max(0, count - (1 << 16))..<count), for: .chunk)
     }
 
-    /// Parses the embedded GGUF file.
+    /// Opens the built-in model's GGUF file, which is embedded in the executable, as a checkpoint.
     public static func checkpoint() throws(DataError) -> Checkpoint {
         do { return try GGUF.open(NamedRegion(name: "\(name).gguf", region: region)) } catch {
             throw DataError("Cannot read the built-in model. \(error)")

@@ -32,7 +32,8 @@ extension ModelStore {
 }
 
 extension JSONLine {
-    /// Encodes the settings, as in `{"temperature":0.6,"top_k":20}`.
+    /// Encodes a model's recommended sampling settings as JSON, as in
+    /// `{"temperature":0.6,"top_k":20}`.
     public init(_ advice: SamplingDefaults) {
         self.init()
         for (name, value) in advice.values {

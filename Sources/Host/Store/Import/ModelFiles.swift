@@ -3,7 +3,7 @@ public import Platform
 import Primitives
 import Wire
 
-/// Opens model files by their path.
+/// Finds and opens a model's GGUF, safetensors or tokenizer files, given a path.
 public enum ModelFiles {
     /// Whether a file or directory exists at this path.
     public static func isThere(_ path: String) -> Bool {
@@ -37,7 +37,8 @@ public enum ModelFiles {
         }
     }
 
-    /// Describes the error, with a hint based on the other files at the path.
+    /// Describes why a checkpoint failed to open, with a hint based on the other files found at its
+    /// path.
     private static func explained(_ error: CheckpointError, at path: String) -> String {
         let isFolder = Files.isDirectory(path)
         switch error {
@@ -53,7 +54,7 @@ public enum ModelFiles {
 
     private static func isGGUF(_ name: String) -> Bool { name.lowercased().hasSuffix(".gguf") }
 
-    /// The file names in a directory, excluding sidecar metadata files.
+    /// The file names in a model directory, excluding sidecar metadata files.
     private static func modelFiles(in folder: String) -> [String] {
         Files.list(folder).filter { !$0.hasPrefix(SafetensorsDirectory.companionStart) }
     }

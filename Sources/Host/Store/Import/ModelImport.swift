@@ -8,14 +8,14 @@ import Tokenizers
 public import Transformers
 public import Wire
 
-/// The progress of an import.
+/// The progress of a model import, in pieces, tensors and bytes.
 public struct ImportProgress: Hashable, Sendable {
     public var pieceCount: Int
     public var finishedPieceCount: Int
-    /// The number of tensors in finished pieces, and in all pieces.
+    /// How many tensors a model import has finished converting, and how many there are in all.
     public var finishedTensorCount: Int
     public var tensorCount: Int
-    /// The bytes written so far, and the total.
+    /// How many bytes a model import has written so far, and how many it will write in all.
     public var byteCount: UInt64
     public var totalByteCount: UInt64
 }
@@ -70,7 +70,7 @@ extension ModelStore {
         }
     }
 
-    /// Converts a checkpoint into pieces in memory.
+    /// Converts a checkpoint into model pieces in memory, without writing them to the store.
     public static func pieces(of checkpoint: Checkpoint) throws(DataError) -> [[UInt8]] {
         let builder = try builder(of: checkpoint)
         var pieces: [[UInt8]] = []
@@ -93,7 +93,8 @@ extension ModelStore {
         }
     }
 
-    /// The manifest that an import of these pieces would make.
+    /// Builds the manifest that importing a checkpoint would produce, given its already converted
+    /// pieces.
     public static func manifest(
         of checkpoint: Checkpoint, name: String? = nil, pieces: [[UInt8]]
     ) throws(DataError) -> ModelManifest {
@@ -110,12 +111,16 @@ extension ModelStore {
 /// if the two turn out to be identical.
 private struct Namesakes {
     private let name: String
-    /// The conflicting model that the error names.
+    /// The first stored model that has the same name as the one being imported. A name conflict
+    /// error cites it.
     private let first: ModelManifest?
-    /// The stored models that match the imported one so far.
+    /// The stored models that have the imported model's name and match all of it that has been
+    /// converted so far.
     private var alike: [ModelManifest]
 
-    /// `planned` is the manifest before conversion: complete except for the piece hashes.
+    /// Finds the stored models that have the same name as one about to be imported.
+    ///
+    /// - Parameter planned: the new model's manifest, complete except for the piece hashes.
     init(of planned: ModelManifest, in models: [StoredModel]) {
         name = planned.name
         let all = models.map(\.manifest).filter { $0.name == planned.name }
@@ -133,8 +138,8 @@ private struct Namesakes {
         try requireOne()
     }
 
-    /// Throws if the name is taken and the imported model matches none of the models with that
-    /// name.
+    /// Throws if the name of the model being imported is taken and no stored model of that name is
+    /// identical to it.
     func requireOne() throws(DataError) {
         guard let first, alike.isEmpty else { return }
         throw DataError(
@@ -207,7 +212,7 @@ extension ModelStore {
         }
     }
 
-    /// Runs an import step and converts its error into a user-facing sentence.
+    /// Runs one step of a model import and converts its error into a user-facing sentence.
     private static func explained<Result>(
         _ step: () throws(ModelError) -> Result
     ) throws(DataError) -> Result {
@@ -216,7 +221,7 @@ extension ModelStore {
         }
     }
 
-    /// Describes an error for users, as a clause without a final period.
+    /// Describes a model import or loading error for users, as a clause without a final period.
     public static func sentence(of error: any Error) -> String {
         let words =
             switch error as? ModelError {
@@ -255,8 +260,9 @@ extension ModelStore {
         return manifest
     }
 
-    /// Writes the next piece, reporting its size so far after every block but the last. Whether the
-    /// store already has the piece is known only at the end, from its hash.
+    /// Writes the next piece of a model import to the store, reporting the bytes written after
+    /// every block but the last. Whether the store already has the piece is known only at the end,
+    /// from its hash.
     private func keepNext(
         of maker: PieceMaker, isDurable: Bool, tell: (Int) -> Void
     ) throws(DataError) -> (entry: PieceEntry, isNew: Bool) {
@@ -292,7 +298,8 @@ extension ModelStore {
 }
 
 extension ImportProgress {
-    /// The progress at the start of an import.
+    /// Creates the initial progress of a model import: the totals are known and nothing is
+    /// finished.
     fileprivate init(_ builder: PieceBuilder) {
         let layouts = (0..<builder.pieceCount).map { builder.layout(of: $0) }
         pieceCount = layouts.count
@@ -305,6 +312,6 @@ extension ImportProgress {
 }
 
 extension PieceLayout {
-    /// The number of sections that hold tensors.
+    /// The number of tensors in a model piece, excluding raw byte sections such as the tokenizer.
     fileprivate var tensorCount: Int { sections.count { $0.format != .bytes } }
 }

@@ -9,15 +9,17 @@ import Wire
 /// A model's shape, layout and metadata, read without loading its weights.
 public struct ModelOutline: Sendable {
     public let shape: ModelShape
-    /// The layout of the embedding and output head, followed by that of each layer.
+    /// The tensor layout of each of a model's pieces: first the piece with the embedding and output
+    /// head, then one per layer.
     public let layouts: [PieceLayout]
-    /// The size of the MTP layer; 0 if the model has none.
+    /// The size in bytes of the model's multi-token prediction (MTP) layer; 0 if it has none.
     public let mtpByteCount: Int
     /// The license named in the model's files, or empty.
     public let license: String
     public let advisedSampling: SamplingDefaults
 
-    /// Outlines a stored model. Missing pieces are assumed to be Float16.
+    /// Reads a stored model's shape, tensor layout and metadata without loading its weights. Pieces
+    /// that are not on disk are assumed to be Float16.
     public init(_ model: StoredModel, store: ModelStore) throws(DataError) {
         do {
             let shape = try ModelShape(decoding: model.manifest.shape)
@@ -46,7 +48,8 @@ public struct ModelOutline: Sendable {
         advisedSampling = store.advisedSampling(of: model.manifest.digest)
     }
 
-    /// Outlines a checkpoint as it would be after import. Throws if it cannot be imported.
+    /// Reads the shape, tensor layout and metadata that a checkpoint would have after import,
+    /// without converting it. Throws if it cannot be imported.
     public init(_ checkpoint: Checkpoint) throws(DataError) {
         let builder = try ModelStore.builder(of: checkpoint)
         shape = builder.shape
@@ -57,14 +60,15 @@ public struct ModelOutline: Sendable {
         advisedSampling = SamplingDefaults(checkpoint)
     }
 
-    /// The number of parameters. A tied output head counts once.
+    /// The model's parameter count. An output head tied to the embedding counts once.
     public var parameterCount: Int {
         layouts.flatMap(\.sections).reduce(0) { sum, section in
             section.role == .tokenizer ? sum : sum + section.rowCount * section.columnCount
         }
     }
 
-    /// The formats of the matrices, the most common one first: `F16`, `Q4_K and Q6_K`.
+    /// The quantization formats of a model's weight matrices, the most common first, such as `F16`
+    /// or `Q4_K and Q6_K`.
     public var quantisation: String {
         var counts = OrderedTable<String, Int>()
         for section in layouts.flatMap(\.sections) {

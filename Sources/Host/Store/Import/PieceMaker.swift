@@ -9,12 +9,14 @@ import Wire
 /// block is written to disk, others are hashed and the next is converted. Blocks go to the hashing
 /// threads round-robin; each has one block in progress and at most one queued on either side.
 final class PieceMaker: Sendable {
-    /// The next bytes of a piece: a full block, except for the last one.
+    /// One block of a model piece on its way through the import pipeline. Only a piece's last block
+    /// may be partly filled.
     struct Part: Sendable {
         let block: Block
         let byteCount: Int
         let isLast: Bool
-        /// The hashes of the block's chunks, once computed.
+        /// The hashes of the chunks in this block of a model piece; empty until a hashing thread
+        /// has computed them.
         var chunkDigests: [Digest] = []
 
         fileprivate var hashed: Part {
@@ -24,7 +26,7 @@ final class PieceMaker: Sendable {
         }
     }
 
-    /// Input and output of one hashing thread.
+    /// The input and output channels of one thread that hashes blocks during a model import.
     private struct Lane: Sendable {
         let made = SingleSlotChannel<Result<Part, ModelError>>()
         let hashed = SingleSlotChannel<Result<Part, ModelError>>()
@@ -46,7 +48,8 @@ final class PieceMaker: Sendable {
     private let threads: [PlainThread]
     private let takenCount = Atomic(0)
 
-    /// Starts the threads, which begin with the first piece.
+    /// Starts the threads that convert and hash a model's pieces for an import, beginning with the
+    /// first piece.
     init(_ builder: PieceBuilder) throws(SystemError) {
         let (lanes, pool) = ((0..<Limits.importHashThreadCount).map { _ in Lane() }, pool)
         var threads: [PlainThread] = []
@@ -67,8 +70,9 @@ final class PieceMaker: Sendable {
         self.threads = threads
     }
 
-    /// Returns the next part. Throws if the model has values that a piece cannot represent. Must be
-    /// called from one thread, at most once per part, and not after an error or `finish`.
+    /// Waits for the next converted and hashed block of a model import. Throws if the model has
+    /// values that a piece cannot represent. Must be called from one thread, at most once per
+    /// block, and not after an error or `finish`.
     func next() throws(ModelError) -> Part {
         let (turn, _) = takenCount.wrappingAdd(1, ordering: .relaxed)
         guard let part = lanes[turn % lanes.count].hashed.take() else {
@@ -77,24 +81,26 @@ final class PieceMaker: Sendable {
         return try part.get()
     }
 
-    /// Returns a written block to the pool.
+    /// Returns a block buffer to the model import's pool for reuse, once its contents are written
+    /// to disk.
     func reuse(_ block: Block) { pool.put(block) }
 
-    /// Stops the threads. Called once.
+    /// Stops the model import's converting and hashing threads and waits for them. Called once.
     func finish() {
         for lane in lanes { lane.close() }
         for thread in threads { thread.join() }
     }
 }
 
-/// The converting thread's state. Fills blocks and hands them to the hashing threads round-robin.
+/// The state of the thread that converts weights during a model import. It fills fixed-size blocks
+/// and hands them to the hashing threads round-robin.
 private struct BlockFiller: Sendable {
     private let lanes: [SingleSlotChannel<Result<PieceMaker.Part, ModelError>>]
     private let pool: BlockPool
     private var block: Block?
     private var byteCount = 0
     private var partCount = 0
-    /// Bytes of the current piece that are still to come.
+    /// How many bytes of the model piece being converted are still to come.
     private var leftByteCount = 0
     private var isClosed = false
 
@@ -146,7 +152,7 @@ private struct BlockFiller: Sendable {
     }
 }
 
-/// A free list of blocks for reuse.
+/// A free list of the block buffers that a model import reuses.
 private final class BlockPool: Sendable {
     private let free = Mutex<[Block]>([])
 
@@ -157,7 +163,8 @@ private final class BlockPool: Sendable {
 /// A channel of capacity one between two threads: the sender waits for room, the receiver for an
 /// element.
 final class SingleSlotChannel<Element: Sendable>: Sendable {
-    /// The channel's state: the pending element and whether the channel is closed.
+    /// The state of a single-slot channel between threads: the pending element and whether the
+    /// channel is closed.
     private struct Slot {
         var element: Element?
         var isClosed = false
@@ -166,7 +173,8 @@ final class SingleSlotChannel<Element: Sendable>: Sendable {
     private let slot = Mutex(Slot())
     private let changes = EventCount()
 
-    /// Waits until the slot is empty; false if the channel is closed.
+    /// Blocks a sending thread until the channel's single slot is empty; returns false if the
+    /// channel is closed.
     func waitForRoom() -> Bool {
         while true {
             let seen = changes.value
@@ -182,7 +190,8 @@ final class SingleSlotChannel<Element: Sendable>: Sendable {
         changes.advance()
     }
 
-    /// Waits for an element; nil if the channel is closed.
+    /// Blocks a receiving thread until the channel has an element, and removes it; nil if the
+    /// channel is closed.
     func take() -> Element? {
         while true {
             let seen = changes.value
@@ -203,7 +212,8 @@ final class SingleSlotChannel<Element: Sendable>: Sendable {
 }
 
 extension PieceEntry {
-    /// The entry of a piece and the digests of its chunks.
+    /// Hashes a model piece's bytes, and returns its manifest entry (size and root hash) and the
+    /// hash of each chunk.
     static func digests(of bytes: [UInt8]) -> (entry: PieceEntry, digests: [Digest]) {
         let digests = chunkDigests(of: bytes.span)
         let entry = PieceEntry(byteCount: UInt64(bytes.count), root: root(of: digests))
