@@ -94,7 +94,8 @@ struct DocumentCheck {
         return anchors
     }
 
-    /// Checks references to docs in any file, including comments.
+    /// Checks that every path to a page under `docs/` that a file mentions, even in a comment,
+    /// exists.
     private func checkNames(_ path: String) -> [Finding] {
         var findings: [Finding] = []
         // The training scripts cite the docs as they were when the embedded model was trained.
@@ -120,7 +121,8 @@ struct DocumentCheck {
 
     // MARK: commands
 
-    /// Checks each command in one line of shell code.
+    /// Checks that the `bored` commands and options, make targets and scripts in one line of a
+    /// document's shell example exist.
     private func checkCommand(_ line: String) -> [String] {
         let bare = line.prefix { $0 != "#" }
         return bare.split(whereSeparator: { "|;&".contains($0) }).flatMap { part in

@@ -1,6 +1,7 @@
 import Foundation
 
-/// A problem and its location. A warning is printed but does not fail the check.
+/// A problem that the `bored-tidy` linter found, with its file and line. A warning is printed but
+/// does not fail the check.
 struct Finding: Comparable, CustomStringConvertible {
     var path: String
     var line: Int
@@ -14,12 +15,13 @@ struct Finding: Comparable, CustomStringConvertible {
     }
 }
 
-/// A forbidden pattern, and the reason for forbidding it.
+/// A lint rule: a forbidden regular expression, and the reason for forbidding it.
 struct Rule {
     private let expression: NSRegularExpression
     let reason: String
 
-    /// Traps on an invalid pattern, since all patterns are literals in this program.
+    /// Compiles a lint rule's regular expression. Traps if it is invalid, since all patterns are
+    /// literals in this program.
     init(_ pattern: String, _ reason: String) {
         guard let expression = try? NSRegularExpression(pattern: pattern) else {
             fatalError("not a regular expression: \(pattern)")
@@ -28,7 +30,7 @@ struct Rule {
         self.reason = reason
     }
 
-    /// The first part of `text` that breaks the rule, or nil.
+    /// The first part of `text` that matches the lint rule's forbidden pattern, or nil.
     func violation(in text: String) -> String? {
         let whole = NSRange(location: 0, length: text.utf16.count)
         guard let match = expression.firstMatch(in: text, range: whole),

@@ -26,12 +26,14 @@ private let bannedSymbols = [
         "the machine"),
 ]
 
-/// A rule that matches any of the space-separated symbol names exactly.
+/// Builds a lint rule that bans each of the space-separated linker symbols from a sans-I/O core, by
+/// exact name.
 private func symbols(_ reason: String, _ names: String) -> Rule {
     Rule("^(" + names.split(separator: " ").joined(separator: "|") + ")$", reason)
 }
 
-/// Checks the undefined symbols of each core's object files in a release build directory.
+/// Checks that the sans-I/O cores do no I/O, by looking for banned undefined symbols in their
+/// object files in a release build directory.
 func checkPurity(_ folder: String) -> [Finding] {
     var findings: [Finding] = []
     let tool = ["/usr/bin/nm", "/usr/bin/llvm-nm"].first {

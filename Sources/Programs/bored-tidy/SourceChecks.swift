@@ -37,8 +37,8 @@ func checkFunctions(_ source: Source) -> [Finding] {
     return findings
 }
 
-/// The line that closes the first brace opened at or after `start`; nil if the declaration has no
-/// body.
+/// Finds the last line of the function declared at line `start`, by matching its braces; nil if the
+/// declaration has no body.
 private func closingLine(from start: Int, in code: [String]) -> Int? {
     var braces = 0
     var parentheses = 0
@@ -69,7 +69,8 @@ let cores: Set<String> = [
     "Checkpoints", "Templates", "Tokenizers", "Transformers", "Grammars", "Gateway",
 ]
 
-/// Constructs that cores must not use, each with its alternative.
+/// The Swift constructs that the sans-I/O cores must not use, such as clocks and tasks, each with
+/// its alternative.
 private let bannedInCores = [
     Rule(#"\b(ContinuousClock|SuspendingClock|Date|Duration)\b"#, "time is an argument (Instant)"),
     Rule(#"\bUUID\b|\bSystemRandomNumberGenerator\b"#, "chance is an argument (SeededRandom)"),
@@ -92,7 +93,8 @@ private let bannedEverywhere = [
     Rule(#"-Ounchecked"#, "checks stay on"),
 ]
 
-/// Reports banned constructs in a source file.
+/// Reports the banned constructs in a Swift file, such as `try!` anywhere or a clock in a sans-I/O
+/// core.
 func checkWords(_ source: Source) -> [Finding] {
     guard source.isSwift, source.module != "bored-tidy" else { return [] }
     var rules = bannedEverywhere
@@ -108,7 +110,7 @@ func checkWords(_ source: Source) -> [Finding] {
     return findings
 }
 
-/// The modules that may import each C module.
+/// For each C module, the Swift modules that are allowed to import it.
 private let wrappers: [String: Set<String>] = [
     "CSodium": ["Identity", "Tokenizers"], "CLZ4": ["Wire"], "CPCRE2": ["Tokenizers"],
     "CKernels": ["Tensors"], "CModel": ["Store"],
@@ -118,7 +120,8 @@ private let wrappers: [String: Set<String>] = [
     "CQRCode": ["Commands"],
 ]
 
-/// Checks that only its wrappers import a C module, and that C symbols start with `bored_`.
+/// Checks that each C module is imported only by the Swift modules allowed to wrap it, and that C
+/// symbols start with `bored_`.
 func checkImports(_ source: Source) -> [Finding] {
     var findings: [Finding] = []
     for (index, line) in source.code.enumerated() {

@@ -1,6 +1,6 @@
 import Foundation
 
-/// The files of the repository, grouped by the checks that apply to them.
+/// The files of the repository, grouped by the lint checks that apply to them.
 struct Tree {
     let root: String
     let paths: [String]
@@ -23,10 +23,11 @@ struct Tree {
         self.paths = paths.sorted()
     }
 
-    /// Directories of generated or binary files.
+    /// The names of the directories that the linter skips, because they hold generated or binary
+    /// files.
     private static let skipped: Set<String> = [".git", ".venv", "work", "__pycache__", "Vectors"]
 
-    /// Swift and C files.
+    /// The paths of the repository's Swift and C source files.
     var sources: [String] {
         paths.filter { path in
             ["swift", "c", "h"].contains(Self.ending(path))
@@ -35,7 +36,7 @@ struct Tree {
 
     var documents: [String] { paths.filter { Self.ending($0) == "md" } }
 
-    /// All source files, scripts and documents.
+    /// The paths of all source files, scripts and documents that the linter searches as plain text.
     var texts: [String] {
         let endings = ["swift", "c", "h", "md", "sh", "py", "yml", "Makefile", "Dockerfile", "run"]
         return paths.filter { path in
@@ -54,15 +55,15 @@ struct Tree {
         FileManager.default.fileExists(atPath: root + "/" + path)
     }
 
-    /// The file extension, or the whole file name if it has none.
+    /// The extension of the file at a path, or the whole file name if it has none.
     private static func ending(_ path: String) -> String {
         let name = path.split(separator: "/").last.map(String.init) ?? path
         return name.split(separator: ".").last.map(String.init) ?? name
     }
 }
 
-/// A source file, with a copy in which comments, string literals and backticked names are blanked.
-/// Checks search that copy for words and braces.
+/// A source file to lint, with a copy in which comments, string literals and backticked names are
+/// blanked. Checks search that copy for words and braces.
 struct Source {
     let path: String
     let lines: [Substring]
@@ -76,7 +77,8 @@ struct Source {
             String.init)
     }
 
-    /// The module that the file belongs to, or nil outside of Sources.
+    /// The name of the Swift module that a source file belongs to; nil for a file outside
+    /// `Sources`.
     var module: String? {
         let parts = path.split(separator: "/")
         return parts.count > 3 && parts[0] == "Sources" ? String(parts[2]) : nil
@@ -85,7 +87,8 @@ struct Source {
     var isSwift: Bool { path.hasSuffix(".swift") }
 }
 
-/// Replaces everything that is not code by spaces; line breaks stay.
+/// Replaces a source file's comments, string literals and backticked names with spaces, keeping
+/// line breaks, so that lint checks see only code.
 private struct Blanker {
     private let text: [Character]
     private var index = 0
@@ -116,7 +119,8 @@ private struct Blanker {
         }
     }
 
-    /// Copies code up to the parenthesis that closes an interpolation, or to the end of the file.
+    /// Copies source code with its comments and literals blanked, up to the parenthesis that closes
+    /// a string interpolation or to the end of the file.
     private mutating func code(until end: Character?) {
         var depth = 0
         while index < text.count {

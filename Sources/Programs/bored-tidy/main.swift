@@ -27,10 +27,11 @@ print(
             ? "nothing to say" : "\(errorCount) errors, \(findings.count - errorCount) warnings"))
 exit(errorCount == 0 ? 0 : 1)
 
-/// The command-line options. An unknown option ends the program.
+/// The command-line options of the `bored-tidy` linter. An unknown option ends the program.
 struct Options {
     var root = "."
-    /// A built `bored`: its subcommands and options are compared with the documents.
+    /// The path of a built `bored` executable, against whose subcommands and options the examples
+    /// in the docs are checked.
     var binary: String?
     /// A release build directory, whose object files are checked for I/O in the cores.
     var objects: String?

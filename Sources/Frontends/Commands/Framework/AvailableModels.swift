@@ -22,7 +22,8 @@ enum AvailableModels {
         return Set(names).filter(\.isPlain).sorted()
     }
 
-    /// The models held by the local node and its neighbors.
+    /// The names of the models held by this machine's running node and its neighbors, for shell
+    /// completion.
     private static func namesInMesh(_ path: String) throws -> [String] {
         let end = SystemClock.now() + patience
         // A lookup must not create a directory. A path containing `#` stands for several.

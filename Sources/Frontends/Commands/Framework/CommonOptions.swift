@@ -9,7 +9,8 @@ import Store
 import Tensors
 import Transformers
 
-/// Options shared by several commands.
+/// Definitions of the command-line options that several commands share, such as `--json` and
+/// `--data`.
 extension OptionSpecification {
     static let json = OptionSpecification("json", .flag, "print one JSON object per line")
     static let config = OptionSpecification(
@@ -39,7 +40,8 @@ extension OptionSpecification {
         "how long to wait for busy nodes and missing layers; if not set, a node that goes silent "
             + "mid-response gets 40 seconds", standard: "15")
 
-    /// Concatenates option lists. A long `+` chain of literals takes seconds to type-check.
+    /// Concatenates lists of command-line options. A long `+` chain of literals would take seconds
+    /// to type-check.
     static func joined(_ parts: [OptionSpecification]...) -> [OptionSpecification] {
         parts.flatMap { $0 }
     }
@@ -47,7 +49,8 @@ extension OptionSpecification {
 
 /// The sampling options of every command that generates text.
 enum SamplingOptions {
-    /// The options, with the command's defaults.
+    /// The command-line options for sampling, such as `--top-k`, with the given defaults for
+    /// temperature and top-p.
     static func all(temperature: String, topP: String) -> [OptionSpecification] {
         [
             .init(
@@ -92,7 +95,8 @@ extension OptionSpecification {
 }
 
 extension Settings {
-    /// The value of `--logprobs`.
+    /// How many top candidates' log probabilities to report for each token, from `--logprobs`; nil
+    /// if it is not set.
     func likelihoodCount() throws -> Int? {
         try integer("logprobs", in: 0...Limits.likelihoodCount)
     }
@@ -111,8 +115,8 @@ extension Settings {
         return wishes
     }
 
-    /// The sampling settings. Options that the user did not set take the model's recommended
-    /// values.
+    /// Builds the sampler's settings from the command's options. Those that the user did not set
+    /// take the model's recommended values.
     func sampling(
         seed: UInt64, advised: SamplingDefaults = SamplingDefaults()
     ) throws -> SamplingSettings {
@@ -157,7 +161,8 @@ extension Settings {
 }
 
 extension LogProbabilities {
-    /// `{"id":1,"logprob":-0.5,"top":[...]}`
+    /// A token's log probability and its top candidates as JSON:
+    /// `{"id":1,"logprob":-0.5,"top":[...]}`.
     var object: JSONLine {
         func entry(_ entry: Entry) -> JSONLine {
             var line = JSONLine()
@@ -171,7 +176,8 @@ extension LogProbabilities {
     }
 }
 
-/// Accessors for the options shared by several commands.
+/// Reads and validates the command-line options that several commands share, such as `--data` and
+/// `--threads`.
 extension Settings {
     var wantsJSON: Bool { flag("json") }
 
@@ -266,7 +272,8 @@ extension Settings {
 }
 
 extension ResolveError {
-    /// An error message with the cause and a remedy.
+    /// The user's error message for a peer's host name that could not be resolved, with the cause
+    /// and a remedy.
     var sentence: String {
         switch self {
         case .malformed: "\(self)."

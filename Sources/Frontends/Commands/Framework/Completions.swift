@@ -1,6 +1,6 @@
 /// Generates shell completion scripts from the same specifications as the help text.
 public enum Completions {
-    /// A shell for which completions can be generated.
+    /// A shell for which `bored` can generate a tab completion script.
     public enum Shell: String, CaseIterable, Sendable {
         case bash, zsh, fish
     }
@@ -13,7 +13,8 @@ public enum Completions {
         }
     }
 
-    /// The words that can follow `bored`, or a group such as `bored model`, with their summaries.
+    /// The subcommand names to offer as completions after `bored`, or after a group such as `bored
+    /// model`, with their summaries.
     private static func words(
         after group: String?, of commands: [CommandSpecification]
     ) -> [(name: String, summary: String)] {
@@ -30,7 +31,7 @@ public enum Completions {
         return words
     }
 
-    /// The first words of two-word commands, such as `model`.
+    /// The names of the CLI's command groups, such as `model` in `bored model list`.
     private static func groups(of commands: [CommandSpecification]) -> [String] {
         words(after: nil, of: commands).map(\.name)
             .filter { !words(after: $0, of: commands).isEmpty }
@@ -44,7 +45,8 @@ public enum Completions {
         ["model", "draft"].contains(option.name)
     }
 
-    /// The kind of positional argument that a command takes.
+    /// What shell completion offers for a command's positional argument: model names, files or
+    /// both.
     private enum Operand {
         case model, modelOrFile, file
     }
@@ -55,7 +57,8 @@ public enum Completions {
         return isModel ? .model : .file
     }
 
-    /// The shell command that prints the model names, one per line.
+    /// The shell command that completion scripts run to list the available model names, one per
+    /// line.
     private static let models = "bored help --model-names 2> /dev/null"
 
     /// Single-quotes a string for bash and zsh. Fish escapes a quote as `\'` instead.
@@ -65,7 +68,8 @@ public enum Completions {
 
     // MARK: bash
 
-    /// Bash splits words at colons and equals signs, and replaces only the last part.
+    /// The fixed start of the bash completion script. It rejoins words, because bash splits them at
+    /// colons and equals signs and replaces only the last part.
     private static let bashStart = #"""
         # bash completion for bored: bored help --completions bash
         # Completes model names, ignoring case. Names may contain spaces and colons.

@@ -1,6 +1,7 @@
 /// Formats help text to the terminal's width, or to 80 columns without a terminal.
 public enum Help {
-    /// Longer lines are hard to read, even on a wide terminal.
+    /// The maximum width of help text in columns. Longer lines are hard to read, even on a wide
+    /// terminal.
     private static let longestLine = 100
 
     private static var width: Int {
@@ -36,7 +37,8 @@ public enum Help {
         lines.flatMap { TextLines.wrap($0, width: width) }.joined(separator: "\n") + "\n"
     }
 
-    /// Joins notes into paragraphs. Examples and exit codes start a paragraph of their own.
+    /// Joins the lines of a command's help notes into paragraphs. Examples and exit codes start a
+    /// paragraph of their own.
     static func paragraphs(_ notes: [String]) -> [String] {
         notes.reduce(into: []) { paragraphs, line in
             let standsAlone = ["exit codes:", "example:"].contains { line.hasPrefix($0) }
@@ -59,7 +61,8 @@ public enum Help {
         throw UsageError("Unknown command '\(name)'\(hint)")
     }
 
-    /// Lays out two columns, word-wrapping the right one.
+    /// Lays out help text in two columns, such as options and their descriptions, word-wrapping the
+    /// right one.
     static func table(_ rows: [(String, String)]) -> [String] {
         let longest = rows.map { $0.0.count }.max() ?? 0
         let column = min(32, longest + 4, width / 2)

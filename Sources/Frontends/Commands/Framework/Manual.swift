@@ -30,7 +30,8 @@ public enum Manual {
         return lines.joined(separator: "\n") + "\n"
     }
 
-    /// The page for one command, such as bored-prompt(1), which `man bored prompt` also finds.
+    /// Generates the man page for one command, such as bored-prompt(1), which `man bored prompt`
+    /// also finds.
     public static func page(
         of command: CommandSpecification, among commands: [CommandSpecification]
     ) -> String {
@@ -61,7 +62,8 @@ public enum Manual {
         return lines.joined(separator: "\n") + "\n"
     }
 
-    /// Writes the main page and one page per command: `bored.1`, `bored-prompt.1` and so on.
+    /// Writes the man pages to a directory: `bored.1`, and one per command, such as
+    /// `bored-prompt.1`.
     static func write(_ commands: [CommandSpecification], into folder: String) throws {
         let pages =
             [("bored", page(of: commands))]

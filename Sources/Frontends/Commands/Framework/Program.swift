@@ -15,15 +15,16 @@ struct CommandError: Error, CustomStringConvertible {
 
 /// A subcommand of `bored`.
 protocol Command: SendableMetatype {
-    /// The source of the command's help text, man page and completions.
+    /// The CLI command's name, operands and options, from which its parser, help text, man page and
+    /// completions are derived.
     static var specification: CommandSpecification { get }
-    /// Runs the command and returns the exit code.
+    /// Runs the CLI command with its parsed options, and returns the process's exit code.
     static func run(_ settings: Settings) throws -> Int32
 }
 
 /// The CLI entry point, which dispatches the arguments to a command.
 public enum Program {
-    /// All commands, in the order that the help lists them.
+    /// All subcommands of `bored`, in the order that `bored --help` lists them.
     static let commands: [any Command.Type] = [
         DemoCommand.self, PromptCommand.self, ChatCommand.self, BatchCommand.self,
         ServeCommand.self, PageCommand.self, NodeCommand.self, InviteCommand.self,
@@ -63,7 +64,8 @@ public enum Program {
         return run(Array(CommandLine.arguments.dropFirst()), commit: commit)
     }
 
-    /// Runs one command and returns the exit code.
+    /// Runs the `bored` subcommand that the arguments name, prints any error, and returns the exit
+    /// code.
     public static func run(_ arguments: [String], commit: String = "") -> Int32 {
         defer { Console.flush() }
         do {

@@ -10,12 +10,15 @@ public struct Settings: Sendable {
     public let operands: [String]
     public let wantsHelp: Bool
     private let values: [String: [String]]
-    /// The options set explicitly, by any source.
+    /// The names of the options that the user set explicitly, on the command line, in the
+    /// environment or in the config file.
     private let setNames: Set<String>
-    /// The options set on the command line.
+    /// The names of the options that were given on the command line, as opposed to the environment
+    /// or the config file.
     let typedNames: Set<String>
 
-    /// Merges the sources. `readFile` returns a file's contents, or nil if it cannot be read.
+    /// Resolves a command's options from its arguments, the environment, the config file and the
+    /// defaults. `readFile` returns a file's contents, or nil if it cannot be read.
     public init(
         _ command: CommandSpecification, arguments: [String],
         environment: (String) -> String?, readFile: (String) -> [UInt8]?
@@ -52,13 +55,15 @@ public struct Settings: Sendable {
 
     // MARK: Accessors
 
-    /// Whether the option was set explicitly. If not, it has its default value, if any.
+    /// Whether the user set an option explicitly, on the command line, in the environment or in the
+    /// config file. If not, it has its default value, if any.
     public func isSet(_ name: String) -> Bool { setNames.contains(name) }
     public func flag(_ name: String) -> Bool { values[name]?.last == "true" }
     public func string(_ name: String) -> String? { values[name]?.last }
     public func list(_ name: String) -> [String] { values[name] ?? [] }
 
-    /// An integer in `range`, or nil if the option is not set.
+    /// Parses a command-line option's value as an integer, and throws unless it is in `range`. Nil
+    /// if the option is not set.
     public func integer(_ name: String, in range: ClosedRange<Int>) throws(UsageError) -> Int? {
         guard let text = string(name) else { return nil }
         guard let value = Int(text), range.contains(value) else {
@@ -67,7 +72,8 @@ public struct Settings: Sendable {
         return value
     }
 
-    /// A number in `range`, or nil if the option is not set.
+    /// Parses a command-line option's value as a number, and throws unless it is in `range`. Nil if
+    /// the option is not set.
     public func number(_ name: String, in range: ClosedRange<Double>) throws(UsageError) -> Double?
     {
         guard let text = string(name) else { return nil }
@@ -77,7 +83,8 @@ public struct Settings: Sendable {
         return value
     }
 
-    /// A number greater than `lower` and at most `upper`, or nil if the option is not set.
+    /// Parses a command-line option's value as a number, and throws unless it is greater than
+    /// `lower` and at most `upper`. Nil if the option is not set.
     public func number(_ name: String, above lower: Double, upTo upper: Double)
         throws(UsageError) -> Double?
     {
@@ -88,7 +95,8 @@ public struct Settings: Sendable {
         return value
     }
 
-    /// A seed, which can be any unsigned 64-bit integer.
+    /// Parses a command-line option's value as a random seed, which can be any unsigned 64-bit
+    /// integer.
     public func seed(_ name: String) throws(UsageError) -> UInt64? {
         guard let text = string(name) else { return nil }
         guard let value = UInt64(text) else {
@@ -97,7 +105,8 @@ public struct Settings: Sendable {
         return value
     }
 
-    /// A size in bytes, such as `512`, `300M`, `2G` or `1.5GiB`. Units are powers of 1024.
+    /// Parses a command-line option's value as a size in bytes, such as `512`, `300M`, `2G` or
+    /// `1.5GiB`. Units are powers of 1024.
     public func byteCount(_ name: String) throws(UsageError) -> Int? {
         guard let text = string(name) else { return nil }
         guard let count = Self.byteCount(of: text) else {
@@ -106,7 +115,8 @@ public struct Settings: Sendable {
         return count
     }
 
-    /// Parses a size, using `usualUnit` if the text has no unit. Returns nil for invalid text.
+    /// Parses a size such as `2G` into bytes, using `usualUnit` if the text has no unit. Returns
+    /// nil for invalid text.
     static func byteCount(of text: String, usualUnit: String = "") -> Int? {
         let digits = text.prefix { $0.isNumber || $0 == "." }
         let units = ["", "k", "m", "g", "t"]
@@ -119,7 +129,8 @@ public struct Settings: Sendable {
         return Int(amount * Double(1 << (10 * power)))
     }
 
-    /// An `ADDR:PORT` to bind. A bare port means all addresses.
+    /// Parses a command-line option's value as an `ADDR:PORT` to bind a socket to. A bare port
+    /// means all addresses.
     public func address(_ name: String) throws(UsageError) -> PeerAddress? {
         guard let text = string(name) else { return nil }
         guard let address = PeerAddress(text) else {
@@ -193,25 +204,27 @@ public struct Settings: Sendable {
     }
 }
 
-/// The kind of argument that an option takes.
+/// The kind of argument that a command-line option takes: none, one value, or a list.
 public enum OptionKind: Hashable, Sendable {
-    /// No argument.
+    /// A command-line option that takes no argument, such as `--json`.
     case flag
-    /// One value. The associated string names it in the help, such as `ADDR:PORT`.
+    /// A command-line option that takes one value. The associated string names the value in the
+    /// help, such as `ADDR:PORT`.
     case value(String)
-    /// One value per occurrence; the option can be repeated.
+    /// A command-line option that can be repeated, with one value each time, such as `--peer`.
     case list(String)
 }
 
 /// Describes one option of a command, for the parser, help, man pages and completions.
 public struct OptionSpecification: Hashable, Sendable {
-    /// The name without leading dashes, such as `max-tokens`.
+    /// The command-line option's name without leading dashes, such as `max-tokens`.
     public var name: String
     public var kind: OptionKind
     public var help: String
-    /// The default value, shown in the help.
+    /// The command-line option's default value, which the help also shows.
     public var standard: String?
-    /// The plural of a list option's name, if adding an s is wrong.
+    /// The plural of a repeatable option's name, used for its environment variable, if adding an s
+    /// would be wrong.
     public var plural: String?
 
     public init(
@@ -225,7 +238,8 @@ public struct OptionSpecification: Hashable, Sendable {
         self.standard = standard
     }
 
-    /// The environment variable, such as `BORED_MAX_TOKENS`. Lists use the plural: `BORED_PEERS`.
+    /// The environment variable that sets this command-line option, such as `BORED_MAX_TOKENS`.
+    /// Repeatable options use the plural: `BORED_PEERS`.
     public var environmentName: String {
         let isList = if case .list = kind { true } else { false }
         let word = isList ? plural ?? name + "s" : name
@@ -237,11 +251,12 @@ public struct OptionSpecification: Hashable, Sendable {
 public struct CommandSpecification: Hashable, Sendable {
     public var name: String
     public var summary: String
-    /// The operands as shown in the usage line, such as `TEXT` or `PATH`. Empty if there are none.
+    /// The command's positional arguments as shown in its usage line, such as `TEXT` or `PATH`.
+    /// Empty if there are none.
     public var operands: String
     public var operandCount: ClosedRange<Int>
     public var options: [OptionSpecification]
-    /// Text shown below the options in the help, such as examples and exit codes.
+    /// Text shown below the options in a command's help, such as examples and exit codes.
     public var notes: [String]
 
     public init(
@@ -355,7 +370,8 @@ public struct ParsedArguments: Hashable, Sendable {
 }
 
 extension OptionSpecification {
-    /// The name of the option's value in the help.
+    /// The name that the help shows for a command-line option's value, such as `FILE`; empty for a
+    /// flag.
     var form: String {
         switch kind {
         case .flag: ""
@@ -364,7 +380,8 @@ extension OptionSpecification {
     }
 }
 
-/// The closest word in `known`, or nil if more than a third of that word would have to change.
+/// Suggests a correction for a mistyped command or option: the closest word in `known`, or nil if
+/// more than a third of that word would have to change.
 public func nearest(to typed: String, among known: [String]) -> String? {
     let best = known.map { ($0, editDistance(typed, $0)) }.min { $0.1 < $1.1 }
     guard let (word, distance) = best, distance <= max(1, word.count / 3) else { return nil }

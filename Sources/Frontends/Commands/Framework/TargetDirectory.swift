@@ -18,13 +18,16 @@ extension OptionSpecification {
 struct TargetDirectory {
     let path: String
     let isOfService: Bool
-    /// The directory's owner, if this process runs as root and root is not the owner.
+    /// The user who owns the data directory, to act as when this process runs as root; nil if the
+    /// process is not root or root is the owner.
     private let owner: UserAccount?
     private let caller = UserAccount.caller(environment: environmentValue)
 
     /// Whether an installed service has a data directory on this machine.
     static var isServiceHere: Bool { UserAccount.owner(of: ControlClient.service.path) != nil }
 
+    /// Selects the data directory that a model command works on, from `--service` or `--data`.
+    ///
     /// - Parameter isForChanges: Whether the command adds or removes a model. Only root may change
     ///   the service's models.
     init(_ settings: Settings, isForChanges: Bool = false) throws {
@@ -44,7 +47,8 @@ struct TargetDirectory {
         if isOfService, isForChanges, !isRoot { throw Self.needsRoot }
     }
 
-    /// Runs `body` on the directory, acting as the directory's owner.
+    /// Runs `body` on the data directory. Root switches to the directory's owner, so that new files
+    /// belong to that user.
     func change<Value>(_ body: (DataDirectory) throws -> Value) throws -> Value {
         guard let owner else { return try body(try DataDirectory(path)) }
         return try owner.act { try body(try DataDirectory(path)) }
@@ -57,7 +61,7 @@ struct TargetDirectory {
         return value
     }
 
-    /// The stored models. Read-only access to the directory is enough.
+    /// Lists the models stored in the data directory. Read-only access to the directory is enough.
     func models() throws -> [StoredModel] {
         // The C strings outlive the calls.
         let isReadable = unsafe access(path, R_OK | X_OK) == 0
@@ -102,7 +106,8 @@ struct TargetDirectory {
                 + "sudo:\n  \(commandForRoot)")
     }
 
-    /// The current command line under `sudo`, preserving the variables that sudo would drop.
+    /// This process's command line prefixed with `sudo`, for the user to run. It preserves the
+    /// Hugging Face and proxy variables that sudo would drop.
     private static var commandForRoot: String {
         let names = ["HF_ENDPOINT", "HF_TOKEN", "HF_HOME", "HF_HUB_CACHE", "https_proxy"]
             .filter { environmentValue($0)?.isEmpty == false }
@@ -120,7 +125,8 @@ struct TargetDirectory {
 // MARK: Served models
 
 extension TargetDirectory {
-    /// Makes the service's node serve a model, now and after restarts, and tells the user.
+    /// Makes the installed service's node serve a model, now and after restarts, and tells the
+    /// user.
     func serve(_ model: ModelManifest) throws {
         // The gateway computes embeddings itself.
         guard (try? ModelShape(decoding: model.shape))?.isEncoder != true else { return }
@@ -139,7 +145,7 @@ extension TargetDirectory {
                     + "bored-node")
     }
 
-    /// Makes the service stop serving a model that is about to be removed.
+    /// Makes the installed service's node stop serving a model that is about to be removed.
     func stopServing(_ digest: Digest) throws {
         var served = ServedModels()
         guard isOfService, served.digests.contains(digest) else { return }
@@ -149,7 +155,8 @@ extension TargetDirectory {
 
     private static let settingsPath = ServedModels.folder + "/node.env"
 
-    /// Whether the administrator has set `BORED_MODELS` for the service.
+    /// Whether the administrator has set `BORED_MODELS` in the installed service's `node.env`,
+    /// which overrides the models added with `--service`.
     private static var isChosenByHand: Bool {
         guard let bytes = try? FileBytes.read(settingsPath) else { return false }
         return String(decoding: bytes, as: UTF8.self).split(separator: "\n").contains { line in
@@ -157,7 +164,8 @@ extension TargetDirectory {
         }
     }
 
-    /// Restarts the service's node if it is running. Returns false if it is not, or on failure.
+    /// Restarts the `bored-node` systemd service if it is running. Returns false if it is not, or
+    /// on failure.
     private static func restartNode() -> Bool {
         // The C string outlives the call.
         guard unsafe access("/run/systemd/system", F_OK) == 0 else { return false }

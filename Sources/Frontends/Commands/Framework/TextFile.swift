@@ -6,23 +6,26 @@ import Primitives
 /// An incremental decoder for text files. It accepts UTF-8 or UTF-16, with or without a byte order
 /// mark (BOM), and produces UTF-8 without a BOM.
 struct TextReader {
-    /// The encodings that the reader can detect.
+    /// The text encodings that can be detected in a user's input file: UTF-8, and UTF-16 in either
+    /// byte order.
     private enum Encoding: Sendable {
         case utf8
         case utf16(isHighFirst: Bool)
     }
 
-    /// Nil until detected from the first bytes.
+    /// The input file's text encoding; nil until it is detected from the first bytes.
     private var encoding: Encoding?
-    /// An incomplete sequence that the next chunk will complete.
+    /// The bytes of an incomplete character or byte order mark at the end of the last input chunk,
+    /// which the next chunk will complete.
     private var pending: [UInt8] = []
 
-    /// Whether the input is UTF-16.
+    /// Whether the text being decoded was detected as UTF-16.
     var isUTF16: Bool { if case .utf16? = encoding { true } else { false } }
 
     mutating func read(_ part: [UInt8]) -> [UInt8] { take(part, isAtEnd: false) }
 
-    /// Flushes the bytes still pending at the end of the input.
+    /// Ends the decoding of a text file, and returns as UTF-8 any bytes that were held back as
+    /// incomplete.
     mutating func finish() -> [UInt8] { take([], isAtEnd: true) }
 
     private mutating func take(_ part: [UInt8], isAtEnd: Bool) -> [UInt8] {
@@ -54,7 +57,8 @@ struct TextReader {
         return Array(String(decoding: units, as: UTF16.self).utf8)
     }
 
-    /// Almost all text starts with an ASCII character, which has one zero byte in UTF-16.
+    /// Guesses the encoding of text that has no byte order mark. Almost all text starts with an
+    /// ASCII character, which has one zero byte in UTF-16.
     private static func unmarkedEncoding(of bytes: [UInt8]) -> Encoding {
         guard bytes.count > 1, (bytes[0] == 0) != (bytes[1] == 0) else { return .utf8 }
         return .utf16(isHighFirst: bytes[0] == 0)
@@ -83,6 +87,9 @@ enum TextFile {
         try json(Array(read(path).utf8), of: path == "-" ? "Standard input" : path)
     }
 
+    /// Decodes a file's bytes as UTF-8 or UTF-16 text. Throws a message for the user if they are
+    /// not valid text.
+    ///
     /// - Parameter name: The subject that starts an error message.
     static func text(_ bytes: [UInt8], of name: String) throws(CommandError) -> String {
         var reader = TextReader()
@@ -98,7 +105,8 @@ enum TextFile {
         return text
     }
 
-    /// Decodes text like `text(_:of:)`, then parses it as JSON.
+    /// Decodes a file's bytes as UTF-8 or UTF-16 and parses them as JSON. A syntax error names its
+    /// line and column.
     static func json(_ bytes: [UInt8], of name: String) throws(CommandError) -> JSONValue {
         let text = Array(try text(bytes, of: name).utf8)
         do throws(JSONError) { return try JSONValue(parsing: text) } catch {

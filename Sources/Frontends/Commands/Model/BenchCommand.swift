@@ -69,7 +69,8 @@ enum BenchCommand: Command {
         }
     }
 
-    /// The named model, or a random-weight model of the shape from `--shape`.
+    /// Loads the model to benchmark: the one named on the command line, or a random-weight model of
+    /// the shape from `--shape`.
     private static func model(_ settings: Settings) throws -> (String, LocalModel) {
         if let shape = settings.string("shape") {
             guard settings.operands.isEmpty else {
@@ -129,7 +130,7 @@ enum BenchShape: String, CaseIterable {
 
 /// This machine's memory bandwidth and peak compute, measured with the threads that a model uses.
 struct MachineLimits {
-    /// The buffer for bandwidth probes, which is larger than any CPU cache.
+    /// The buffer that is read to measure memory bandwidth, which is larger than any CPU cache.
     let memory: WeightBytes
     let readBytesPerSecond: Double
     let operationsPerSecond: Double
@@ -161,7 +162,8 @@ struct MachineLimits {
         byteOperationsPerSecond = peak(true)
     }
 
-    /// Reads the probe buffer once and returns the bandwidth in bytes per second.
+    /// Measures memory bandwidth in bytes per second, by reading a large buffer once on all
+    /// threads.
     static func readProbe(_ memory: WeightBytes, _ kernels: Kernels, _ pool: ThreadPool) -> Double {
         let partSize = 2 << 20
         let start = SystemClock.now()
@@ -179,14 +181,17 @@ struct ModelBench {
     let pool: ThreadPool
     let limits: MachineLimits
 
-    /// One measurement, with the fraction of the hardware limit that it reached.
+    /// One benchmark result in tokens per second, with the fraction of the hardware limit that it
+    /// reached.
     struct Result {
         var test: String
         var tokensPerSecond: Double
         var share: Double
-        /// The limit's name in JSON output.
+        /// The name in JSON output of the hardware limit, compute or memory bandwidth, that a
+        /// benchmark result is compared with.
         var limit: String
-        /// The limit's name in text output.
+        /// The name in text output of the hardware limit, compute or memory bandwidth, that a
+        /// benchmark result is compared with.
         var limitLabel: String
     }
 
@@ -205,9 +210,10 @@ struct ModelBench {
         costs.reduce(0) { $0 + Double($1.mixingWork + $1.outputWork) }
     }
 
-    /// The number of Float32 multiplications that involve no weights, for a prompt of `count`
-    /// tokens. Each position is multiplied with the keys and values up to that position, or with a
-    /// recurrent state. The last layer computes only the last position.
+    /// Counts the Float32 multiplications in attention and recurrent layers that involve no
+    /// weights, for a prompt of `count` tokens. Each position is multiplied with the keys and
+    /// values up to that position, or with a recurrent state. The last layer computes only the last
+    /// position.
     private func mixingWork(_ count: Int) -> Double {
         let (shape, attention) = (model.shape, model.shape.attention)
         return (0..<shape.layerCount).reduce(0) { sum, layer in
@@ -227,7 +233,8 @@ struct ModelBench {
         }
     }
 
-    /// The fastest of several prefills of `count` tokens, including the last token's logits.
+    /// Benchmarks the prefill of `count` tokens, including the last token's logits, and reports the
+    /// fastest of several runs.
     func prefill(_ count: Int) -> Result {
         let rowCount = min(count, Limits.rowsPerStep)
         var best = Double.infinity
@@ -258,12 +265,13 @@ struct ModelBench {
             limitLabel: isBytes ? "peak int8 compute" : "peak compute")
     }
 
-    /// The number of tokens that each request prefills before the first measured step.
+    /// The number of tokens that each request of the decode benchmark prefills before the first
+    /// measured step.
     private static let promptRowCount = 16
 
-    /// Decodes `requestCount` concurrent requests, one token each per step, with a bandwidth probe
-    /// between steps, and reports medians. The limit is the slower of memory reads and compute. A
-    /// nil `requestCount` measures a single request.
+    /// Benchmarks the decoding of `requestCount` concurrent requests, one token each per step, and
+    /// reports medians. Memory bandwidth is measured between steps, and the hardware limit is the
+    /// slower of memory reads and compute. A nil `requestCount` measures a single request.
     func decode(_ count: Int, requestCount: Int? = nil) -> Result {
         let (shape, isAlone) = (model.shape, requestCount == nil)
         let requestCount = requestCount ?? 1
@@ -319,7 +327,7 @@ struct ModelBench {
         Double(model.shape.hiddenSize * model.shape.vocabularySize)
     }
 
-    /// Arbitrary valid token IDs, which vary with `first`.
+    /// Generates `count` arbitrary valid token IDs as benchmark input. They vary with `first`.
     private func ids(_ first: Int, _ count: Int) -> ArraySlice<Int> {
         ArraySlice((first..<first + count).map { $0 * 7_919 % model.shape.vocabularySize })
     }

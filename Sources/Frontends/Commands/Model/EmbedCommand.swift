@@ -49,7 +49,8 @@ enum EmbedCommand: Command {
 }
 
 extension ModelSource {
-    /// Loads the whole model as an encoder. Throws if it is not an encoder.
+    /// Loads a whole model into this process to compute text embeddings. Throws if it is not an
+    /// encoder model.
     fileprivate func encoder(_ kernels: Kernels) throws -> Encoder {
         do {
             switch self {

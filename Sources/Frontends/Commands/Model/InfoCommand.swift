@@ -144,7 +144,8 @@ private func mtpLayer(_ outline: ModelOutline) -> String {
     outline.mtpByteCount > 0 ? size(UInt64(outline.mtpByteCount)) : "none"
 }
 
-/// For example `4096 tokens; 3 of 6 layers use a sliding window of 1024`.
+/// Describes a model's context length, as in `4096 tokens; 3 of 6 layers use a sliding window of
+/// 1024`.
 private func context(_ shape: ModelShape) -> String {
     let count = shape.attention.windowedLayers.count { $0 }
     guard count > 0, let window = shape.attention.window else {
@@ -166,7 +167,8 @@ private func feedForward(_ shape: ModelShape) -> String {
 }
 
 extension ModelSource {
-    /// Throws if this program cannot run the model.
+    /// Reads a model's shape and metadata without loading its weights. Throws if this program
+    /// cannot run the model.
     fileprivate func outline() throws -> ModelOutline {
         switch self {
         case .stored(let model, let store): try ModelOutline(model, store: store)

@@ -75,7 +75,8 @@ enum ImportCommand: Command {
         return 0
     }
 
-    /// Describes how an import converted the matrices of one type.
+    /// A sentence that tells the user how a model import converted the weight matrices of one data
+    /// type, and whether it rounded them.
     private static func sentence(_ conversion: Conversion) -> String {
         let (from, to) = (conversion.from.rawValue, conversion.to.rawValue)
         let count = "\(conversion.tensorCount) \(from) matrices"
@@ -122,7 +123,7 @@ extension ModelStore {
         }
     }
 
-    /// For example `1.2 MiB of 3.4 MiB, 2 s left`.
+    /// Formats a model import's progress, as in `1.2 MiB of 3.4 MiB, 2 s left`.
     private static func bytes(_ progress: ImportProgress, after seconds: Double) -> String {
         let rest = Double(progress.totalByteCount - progress.byteCount)
         let left = rest * seconds / Double(max(1, progress.byteCount))

@@ -57,7 +57,7 @@ enum GetCommand: Command {
         return code
     }
 
-    /// Whether `word` can only be a local path.
+    /// Whether the argument of `bored model get` can only be a local path, not a model to download.
     private static func isFile(_ word: String) -> Bool {
         ["/", "./", "../", "~/"].contains { word.hasPrefix($0) } || word == "." || word == ".."
             || word.split(separator: "/").count < 2 && ModelFiles.isThere(word)
@@ -137,7 +137,8 @@ private enum Interruption {
         }
     }
 
-    /// Restores the signals' default action, which terminates the process.
+    /// Restores the default action of SIGINT and SIGTERM after a download, so that they terminate
+    /// the process again.
     static func ignore() { for number in [SIGINT, SIGTERM] { _ = signal(number, SIG_DFL) } }
 }
 
@@ -171,10 +172,10 @@ private final class DownloadDisplay {
         }
     }
 
-    /// Clears the progress bar.
+    /// Erases the download's progress bar from the terminal.
     func finish() { bar.clear() }
 
-    /// For example `1.7 of 4.1 GiB, 84.1 MiB/s, 29 s left`.
+    /// Formats a download's progress, as in `1.7 GiB of 4.1 GiB, 84.1 MiB/s, 29 s left`.
     private static func words(_ progress: DownloadProgress) -> String {
         var text = sizeText(progress.byteCount) + " of " + sizeText(progress.totalByteCount)
         if progress.step == .checking { return text + " verified" }

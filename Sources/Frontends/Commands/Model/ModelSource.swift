@@ -9,13 +9,14 @@ import Tokenizers
 import Transformers
 import Wire
 
-/// The model named by a SOURCE operand: either a stored model or files at a path.
+/// The model that a command's SOURCE argument names: either a stored model or files at a path.
 ///
-/// An operand that contains a slash or ends in `.gguf`, `.json` or `.model` is a path. Any other is
-/// looked up in the store first, then in the current directory.
+/// An argument that contains a slash or ends in `.gguf`, `.json` or `.model` is a path. Any other
+/// is looked up in the store first, then in the current directory.
 enum ModelSource {
     case stored(StoredModel, ModelStore)
-    /// A GGUF file (possibly vocabulary-only), a Hugging Face directory, or tokenizer files.
+    /// A model read directly from files rather than the store: a GGUF file (possibly
+    /// vocabulary-only), a Hugging Face directory, or tokenizer files.
     case checkpoint(Checkpoint, name: String)
 
     static func open(_ word: String, _ settings: Settings) throws -> ModelSource {
@@ -39,17 +40,18 @@ enum ModelSource {
         return .checkpoint(try ModelFiles.open(word), name: word)
     }
 
-    /// Whether `word` can only be a path, not a model name.
+    /// Whether a command-line argument can only be a file path, not the name of a stored model.
     static func isPath(_ word: String) -> Bool {
         word.contains("/") || word == "." || word == ".."
             || [".gguf", ".json", ".model"].contains { word.hasSuffix($0) }
     }
 
-    /// The help note for commands that take a SOURCE.
+    /// The sentence of help text that explains a command's SOURCE argument, which names a model.
     static let note =
         "SOURCE is a stored model, a GGUF file or a safetensors directory. No node is needed."
 
-    /// The options of commands that read text. See `Settings.text`.
+    /// The `--text` and `--file` options, through which commands such as `bored embed` take their
+    /// input text.
     static let textOptions: [OptionSpecification] = [
         .init("text", .value("TEXT"), "input text"),
         .init("file", .value("FILE"), "read the input text from FILE; - for standard input"),
@@ -62,7 +64,8 @@ enum ModelSource {
         }
     }
 
-    /// Loads the tokenizer's data.
+    /// Reads a model's tokenizer data, such as its vocabulary, from the store or from the model's
+    /// files.
     func tokenizerModel() throws -> TokenizerModel {
         switch self {
         case .stored(let model, let store):
@@ -72,7 +75,8 @@ enum ModelSource {
         }
     }
 
-    /// Loads the whole model. Throws if the store has only some of its pieces.
+    /// Loads all of a model's weights to run in this process. Throws if the store has only some of
+    /// its pieces.
     func localModel() throws -> LocalModel {
         switch self {
         case .stored(let model, let store):
@@ -104,8 +108,9 @@ extension ModelStore {
         return found.first
     }
 
-    /// Normalizes the value of `--model` for `model(named:)` and for peers. A name resolves to its
-    /// exact spelling. A path resolves to the model's digest, and is imported first if necessary.
+    /// Normalizes the value of `--model` so that the store and peers can look it up. A model name
+    /// resolves to its exact spelling. A path resolves to the model's digest, and is imported first
+    /// if necessary.
     func nameOfModel(_ word: String, keys: NodeKeys) throws -> String {
         let isName =
             try !ModelSource.isPath(word)
@@ -131,7 +136,8 @@ struct OfflineModel {
     let pool: ThreadPool
     let activations: ActivationFormat
 
-    /// Loads the model named by the command's first operand.
+    /// Loads the model named by the command's first positional argument into this process, with the
+    /// kernels and threads that the options select.
     init(_ settings: Settings) throws {
         activations = try settings.activations()
         let source = try ModelSource.open(settings.operands[0], settings)
@@ -147,7 +153,8 @@ struct OfflineModel {
         }
     }
 
-    /// Calls `tell` with the logits of each position that `wants` returns true for, in order.
+    /// Runs a token sequence through a local model, and calls `tell` with the logits of each
+    /// position that `wants` selects, in order.
     func eachLogits(
         of ids: ArraySlice<Int>, wants: (Int) -> Bool, tell: (_ position: Int, [Float]) -> Void
     ) {
@@ -192,7 +199,8 @@ extension Settings {
         return ids
     }
 
-    /// The text from `--text` or `--file`; `-` means standard input.
+    /// The command's input text, from `--text` or from the file that `--file` names; `-` means
+    /// standard input.
     func text() throws -> String {
         if let text = string("text") {
             guard string("file") == nil else {

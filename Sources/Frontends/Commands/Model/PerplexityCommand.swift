@@ -58,14 +58,15 @@ enum PerplexityCommand: Command {
         return 0
     }
 
-    /// -ln of the softmax of `logits` at `id`, in Float64.
+    /// A token's negative log-likelihood under the softmax of `logits`, computed in Float64.
     private static func surprise(_ id: Int, _ logits: [Float]) -> Double {
         let highest = Double(logits.max() ?? 0)
         let sum = logits.reduce(0.0) { $0 + exp(Double($1) - highest) }
         return log(sum) + highest - Double(logits[id])
     }
 
-    /// Splits the tokens into windows, each starting with the BOS token if the model uses one.
+    /// Splits a long text's tokens into windows to score separately for perplexity, each starting
+    /// with the BOS token if the model uses one.
     private static func windows(
         of ids: [Int], _ tokenizer: Tokenizer, _ length: Int
     ) -> [ArraySlice<Int>] {
@@ -81,7 +82,7 @@ enum PerplexityCommand: Command {
         }
     }
 
-    /// Prints the progress of a long text every few seconds.
+    /// Prints the progress of a long perplexity measurement every few seconds.
     private struct Progress {
         let tokenCount: Int
         private let start = SystemClock.now()

@@ -4,7 +4,7 @@ import Platform
 import Templates
 import Tokenizers
 
-/// `bored model tokenize`: prints a text's token IDs and their pieces.
+/// `bored model tokenize`: splits a text into tokens, and prints each one's ID and string.
 enum TokenizeCommand: Command {
     static let specification = CommandSpecification(
         "model tokenize", "split a text into tokens", operands: "SOURCE", operandCount: 1...1,

@@ -76,7 +76,8 @@ enum SimulateCommand: Command {
         return world
     }
 
-    /// The command line that reproduces this run, with only the relevant options.
+    /// The `bored simulate` command line that reproduces one simulation run, with its seed and only
+    /// the relevant options.
     static func repeatCommand(_ settings: Settings, seed: UInt64) -> String {
         let home = SimulateHomeCommand.options.map(\.name)
         let isHome = settings.string("like") != nil

@@ -8,7 +8,7 @@ import Platform
 public enum Console {
     private static let queue = OutputQueue()
 
-    /// Writes text without a trailing newline and without buffering.
+    /// Writes text to standard output right away, without adding a newline.
     public static func out(_ text: String) { queue.write(text, to: STDOUT_FILENO) }
     public static func line(_ text: String) { out(text + "\n") }
 
@@ -23,18 +23,19 @@ public enum Console {
         queue.write(text + "\n", to: STDERR_FILENO)
     }
 
-    /// Writes a sentence, word-wrapped on a terminal and as one line to a file or a pipe.
+    /// Writes a sentence to standard output, word-wrapped on a terminal and as one line to a file
+    /// or a pipe.
     static func sentence(_ text: String, indent: Int = 0) {
         let width = Terminal.columnCount() ?? .max
         for part in TextLines.wrap(text, width: width, indent: indent) { line(part) }
     }
 
-    /// Prints the error that ends the command.
+    /// Prints the error that ends a CLI command to standard error, prefixed with `bored:`.
     static func fail(_ error: any Error) {
         note(Terminal.styled("bored:", .fault, on: STDERR_FILENO) + " \(error)")
     }
 
-    /// Waits until all queued output has been written.
+    /// Waits until everything queued for standard output and standard error has been written.
     static func flush() { queue.flush() }
 
     /// Whether standard output is a terminal that interprets ANSI escape codes.
@@ -50,8 +51,8 @@ public enum Console {
         return line.text
     }
 
-    /// The reason that output could not be written, such as a full disk. Nil if there was no error
-    /// or if the reader closed the pipe.
+    /// The reason that standard output could not be written, such as a full disk. Nil if there was
+    /// no error or if the reader closed the pipe.
     static var failure: String? {
         switch queue.errorCode {
         case 0, EPIPE: nil

@@ -1,13 +1,15 @@
 import CEdit
 import Primitives
 
-/// The result of reading a line: text, an interruption or the end of input.
+/// The result of reading a line of the user's input: text, an interruption or the end of input.
 enum TypedLine: Hashable {
-    /// The text without its final newline. It may contain other newlines.
+    /// A line of text that the user entered, without its final newline. It may contain other
+    /// newlines.
     case text(String)
-    /// Ctrl-C, and whether the line was empty at the time.
+    /// The user pressed Ctrl-C while typing a line. The value says whether the line was empty at
+    /// the time.
     case interrupted(wasEmpty: Bool)
-    /// Ctrl-D, or the end of the input.
+    /// The user pressed Ctrl-D, or standard input has ended.
     case end
     case terminated
 }
@@ -18,7 +20,8 @@ final class LineEditor {
     // Freed in deinit, and used only by the thread that created it.
     private let editor: UnsafeMutablePointer<bored_editor>
 
-    /// Returns nil if libedit is not installed. Only one editor can exist at a time.
+    /// Creates the terminal's line editor; nil if libedit is not installed. Only one editor can
+    /// exist at a time.
     init?(signals: SignalPipe) {
         let editor = unsafe bored_editor_open(
             signals.output, CInt(Limits.typedCharacterCount), CInt(Limits.historyLineCount))
@@ -28,7 +31,7 @@ final class LineEditor {
 
     deinit { unsafe bored_editor_close(editor) }
 
-    /// Shows the prompt and waits for a line.
+    /// Shows an input prompt on the terminal and waits for the user to enter a line.
     func read(_ prompt: String) -> TypedLine {
         var (count, outcome): (CInt, CInt) = (0, 0)
         var prompt = Self.wide(prompt)
@@ -46,7 +49,7 @@ final class LineEditor {
         }
     }
 
-    /// Adds a line to the history.
+    /// Adds a line to the terminal line editor's input history.
     func remember(_ line: String) {
         // The array outlives the call, which copies it.
         unsafe bored_editor_remember(editor, Self.wide(line))

@@ -11,7 +11,8 @@ public struct ProgressBar {
         Terminal.takesCodes(STDERR_FILENO)
     }
 
-    /// Draws the completed fraction, from 0 to 1, and a label. Redraws are rate-limited.
+    /// Draws the terminal progress bar with the completed fraction, from 0 to 1, and a label.
+    /// Redraws are rate-limited.
     mutating func show(_ share: Double, _ words: String) {
         let now = SystemClock.now()
         if let shownAt, now.since(shownAt) < .milliseconds(100), share < 1 { return }
@@ -19,15 +20,15 @@ public struct ProgressBar {
         Self.write("\r" + Self.line(share, words, width: Self.width) + "\u{1B}[K")
     }
 
-    /// Erases the bar if it is shown.
+    /// Erases the progress bar from the terminal if it is shown.
     mutating func clear() {
         guard shownAt != nil else { return }
         shownAt = nil
         Self.write("\r\u{1B}[K")
     }
 
-    /// Formats `[#####.....]  50 %  words`, truncated to `width` because a wrapped line cannot be
-    /// erased.
+    /// Formats a progress bar as `[#####.....]  50 %  label`, truncated to `width` because a
+    /// wrapped line cannot be erased.
     public static func line(_ share: Double, _ words: String, width: Int) -> String {
         let count = 20
         let share = min(max(share, 0), 1)
@@ -44,7 +45,8 @@ public struct ProgressBar {
         Terminal.columnCount(of: STDERR_FILENO) ?? Terminal.usualColumnCount
     }
 
-    /// Ignores short writes, because the next redraw replaces the line.
+    /// Writes the progress bar's text directly to standard error. Ignores short writes, because the
+    /// next redraw replaces the line.
     private static func write(_ text: String) {
         let bytes = Array(text.utf8)
         // The count is the array's size.

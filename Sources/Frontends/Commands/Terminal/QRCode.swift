@@ -5,7 +5,7 @@ struct QRCode {
     private let width: Int
     private let modules: [Bool]
 
-    /// Returns nil if the text is too long or libqrencode is not installed.
+    /// Encodes text as a QR code; nil if the text is too long or libqrencode is not installed.
     init?(_ text: String) {
         let limit = Int(bored_qr_code_width_limit)
         var modules = [UInt8](repeating: 0, count: limit * limit)
@@ -15,14 +15,15 @@ struct QRCode {
         self.modules = modules.prefix(width * width).map { $0 != 0 }
     }
 
-    /// The quiet zone that scanners require (ISO/IEC 18004).
+    /// The width of the blank border (quiet zone) that scanners require around a QR code, in
+    /// modules (ISO/IEC 18004).
     private static let margin = 4
 
-    /// The width in terminal columns.
+    /// The width of the drawn QR code in terminal columns, including its border.
     var columnCount: Int { width + 2 * Self.margin }
 
-    /// The terminal lines, each with two rows of the code, in black on white whatever the color
-    /// scheme.
+    /// The QR code as lines of terminal text, each with two rows of the code, in black on white
+    /// whatever the color scheme.
     var lines: [String] {
         func isDark(_ row: Int, _ column: Int) -> Bool {
             (0..<width).contains(row) && (0..<width).contains(column)

@@ -5,9 +5,9 @@ import Primitives
 /// Writes a model's response to standard output. On a terminal, it also shows the reasoning,
 /// dimmed, and wraps at word boundaries.
 struct ResponseDisplay {
-    /// The response so far, excluding reasoning.
+    /// The text of the model's response that has been printed so far, excluding its reasoning.
     private(set) var text = ""
-    /// The most recently printed chunk.
+    /// The most recently printed chunk of the model's streamed response or reasoning.
     private(set) var last = ""
     private var lines = WordLines()
     private let isTerminal = isatty(STDOUT_FILENO) == 1
@@ -39,18 +39,21 @@ struct ResponseDisplay {
 /// Word-wraps streaming text. Chunks can end anywhere and are shown immediately; a word that turns
 /// out to cross the margin is erased and rewritten on the next line.
 public struct WordLines {
-    /// The cursor's column.
+    /// The terminal column that the cursor is in while streamed text is word-wrapped.
     private var column = 0
-    /// The text written since the last possible line break.
+    /// The word being streamed to the terminal, which moves to the next line if it crosses the
+    /// right margin.
     private var word = String.UnicodeScalarView()
     private var wordWidth = 0
     private var last: Unicode.Scalar = " "
-    /// Whether the line is full, so a break is due unless the text supplies one.
+    /// Whether the terminal's current line is full, so that a line break must come before more text
+    /// is printed.
     private var isFull = false
 
     public init() {}
 
-    /// Returns the output for the next chunk, for a terminal `columnCount` columns wide.
+    /// Word-wraps the next chunk of streamed text for a terminal `columnCount` columns wide, and
+    /// returns the characters and escape codes to print.
     public mutating func add(_ text: String, columnCount: Int) -> String {
         // Leave the last column empty, because terminals disagree on where the cursor goes after
         // it.
@@ -107,8 +110,9 @@ public struct WordLines {
         wordWidth += width
     }
 
-    /// Chinese and Japanese have no spaces, so a line can break between any two characters, except
-    /// before a comma or a closing bracket.
+    /// Whether word wrapping may break the line before a character where there is no space. Chinese
+    /// and Japanese have no spaces, so a line can break between any two characters, except before a
+    /// comma or a closing bracket.
     private func mayEndLine(before scalar: Unicode.Scalar, _ width: Int) -> Bool {
         guard width > 0, last != "\u{200D}", width == 2 || TextWidth.of(last) == 2 else {
             return false

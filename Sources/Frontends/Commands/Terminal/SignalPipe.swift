@@ -6,7 +6,8 @@ import Synchronization
 /// A self-pipe that delivers each signal as one byte holding its number, so a command can poll for
 /// signals along with other descriptors without losing any.
 final class SignalPipe: Sendable {
-    /// The read end, which becomes readable when a signal arrives.
+    /// The read end of the self-pipe for Unix signals, which becomes readable when a signal
+    /// arrives.
     let output: CInt
     private let input: CInt
 
@@ -29,7 +30,8 @@ final class SignalPipe: Sendable {
         close(output)
     }
 
-    /// Installs the signal handlers, replacing any installed since the last call.
+    /// Installs the handlers that write Unix signals to the self-pipe, replacing any other handlers
+    /// installed since the last call.
     func claim() {
         var action = sigaction()
         unsafe action.__sigaction_handler.sa_handler = { number in
@@ -57,8 +59,8 @@ final class SignalPipe: Sendable {
         unsafe pthread_sigmask(SIG_UNBLOCK, &wanted, nil)
     }
 
-    /// Waits for the doorbell or a signal for up to `milliseconds`, or forever if -1. Returns the
-    /// last SIGINT, SIGTERM or SIGHUP received.
+    /// Waits for a Unix signal or a wakeup from another thread, for up to `milliseconds`, or
+    /// forever if -1. Returns the last SIGINT, SIGTERM or SIGHUP received.
     func wait(orFor doorbell: Doorbell, milliseconds: Int32 = -1) -> CInt? {
         var wanted = [
             pollfd(fd: doorbell.descriptor, events: Int16(POLLIN), revents: 0),
@@ -80,5 +82,6 @@ final class SignalPipe: Sendable {
     }
 }
 
-/// The pipe's write end. It is global because a signal handler cannot capture context.
+/// The write end of the self-pipe for Unix signals. It is global because a signal handler cannot
+/// capture context.
 private let signalInput = Atomic<CInt>(-1)

@@ -20,13 +20,15 @@ enum Terminal {
         isatty(descriptor) == 1 && !["", "dumb"].contains(environmentValue("TERM") ?? "")
     }
 
-    /// The role of a piece of text, with its ANSI color code as the raw value.
+    /// The role of a piece of terminal output, such as an error or a warning, with its ANSI color
+    /// code as the raw value.
     enum Style: String {
-        /// An error, or a condition that prevents a response.
+        /// The terminal color (bold red) for an error, or for a condition that prevents a response.
         case fault = "1;31"
         case warning = "33"
         case good = "32"
-        /// The user's input, as distinct from the model's response.
+        /// The terminal color (bold cyan) that sets the user's input apart from the model's
+        /// response.
         case question = "1;36"
     }
 
@@ -38,7 +40,8 @@ enum Terminal {
         return begin + text + end
     }
 
-    /// The escape codes that turn a style on and off. Both are empty if colors are disabled.
+    /// The ANSI escape codes that turn a terminal color on and off. Both are empty if colors are
+    /// disabled.
     static func codes(
         _ style: Style, on descriptor: CInt = STDOUT_FILENO
     ) -> (begin: String, end: String) {
@@ -98,8 +101,8 @@ enum TextLines {
     }
 }
 
-/// Aligns rows in columns two spaces apart. If the terminal is too narrow, cells in the widest
-/// columns wrap, but each element of the result is still one row.
+/// Formats a table for the terminal, with columns two spaces apart. If the terminal is too narrow,
+/// cells in the widest columns wrap, but each element of the result is still one row.
 func columns(_ rows: [[String]], width: Int? = Terminal.columnCount()) -> [String] {
     guard let first = rows.first else { return [] }
     func widest(_ measure: (String) -> Int) -> [Int] {

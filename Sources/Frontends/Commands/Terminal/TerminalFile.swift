@@ -17,7 +17,8 @@ final class TerminalFile {
 
     deinit { close(descriptor) }
 
-    /// Returns false if another process holds the lock, and true if the file system has no locks.
+    /// Tries to lock the file exclusively. Returns false if another process holds the lock, and
+    /// true if the file system has no locks.
     func lock() -> Bool { flock(descriptor, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK }
 
     var isRegular: Bool { status.st_mode & S_IFMT == S_IFREG }
@@ -30,7 +31,7 @@ final class TerminalFile {
         return status
     }
 
-    /// Reads up to `count` bytes at `offset`. Returns no bytes at the end of the file.
+    /// Reads up to `count` bytes of the file at `offset`. Returns no bytes at the end of the file.
     func read(at offset: Int, count: Int) throws(SystemError) -> [UInt8] {
         var bytes = [UInt8](repeating: 0, count: count)
         while true {
@@ -41,7 +42,7 @@ final class TerminalFile {
         }
     }
 
-    /// Writes all of `text` at the current position, or at the end with `O_APPEND`.
+    /// Writes all of `text` to the file at its current position, or at its end with `O_APPEND`.
     func write(_ text: String) throws(SystemError) {
         var rest = Array(text.utf8)[...]
         while !rest.isEmpty {
@@ -62,7 +63,7 @@ final class TerminalFile {
         }
     }
 
-    /// Flushes the file to disk.
+    /// Flushes the file's written data to disk (fsync), ignoring errors.
     func synchronize() { fsync(descriptor) }
 
     /// Replaces a file atomically: readers see either the old contents or the new.

@@ -12,8 +12,8 @@ struct TerminalLines {
 
     init(signals: SignalPipe) { self.signals = signals }
 
-    /// Waits for a line. Invalid UTF-8 throws if it comes from a file or a pipe, and becomes U+FFFD
-    /// if it was typed.
+    /// Waits for the next line of standard input. Invalid UTF-8 throws if it comes from a file or a
+    /// pipe, and becomes U+FFFD if it was typed.
     mutating func read() throws(CommandError) -> TypedLine {
         while true {
             if let end = bytes.firstIndex(of: UInt8(ascii: "\n")) {
@@ -29,7 +29,8 @@ struct TerminalLines {
         }
     }
 
-    /// Reads the available input. Returns an event only if a signal interrupted the wait.
+    /// Waits for more bytes on standard input and buffers them. Returns nil, unless a signal such
+    /// as Ctrl-C interrupted the wait.
     private mutating func fill() throws(CommandError) -> TypedLine? {
         var wanted = [
             pollfd(fd: STDIN_FILENO, events: Int16(POLLIN), revents: 0),
