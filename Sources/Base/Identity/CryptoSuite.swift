@@ -5,7 +5,7 @@ public import Primitives
 public struct Signature: Hashable, Sendable {
     public var bytes: [UInt8]
 
-    /// Traps unless `bytes` has exactly 64 elements.
+    /// Wraps the bytes of an Ed25519 signature. Traps unless there are exactly 64.
     public init(_ bytes: [UInt8]) {
         precondition(bytes.count == 64)
         self.bytes = bytes

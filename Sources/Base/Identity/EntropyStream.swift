@@ -1,7 +1,7 @@
 public import Primitives
 
-/// A cryptographic random generator driven by a 32-byte seed, which keeps cores deterministic. The
-/// shell takes the seed from the operating system, and the simulator from its own generator.
+/// A cryptographic random generator driven by a 32-byte seed, which keeps cores deterministic. A
+/// real node takes the seed from the operating system, and the simulator from its own generator.
 ///
 /// Each draw returns `BLAKE2b-256(seed, 1)` and replaces the seed with `BLAKE2b-256(seed, 0)` (fast
 /// key erasure), so a later leak of the state does not reveal earlier output.

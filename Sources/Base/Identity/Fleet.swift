@@ -9,7 +9,8 @@ public struct Fleet: Hashable, Sendable {
 
     public init(key: PublicKey) { self.key = key }
 
-    /// Returns nil if the swarm name is not a fleet's.
+    /// Parses a fleet's swarm name: `fleet:` followed by the fleet's public key in hexadecimal.
+    /// Returns nil for any other name.
     public init?(swarm name: String) {
         guard name.hasPrefix(Self.prefix),
             let bytes = Bytes32(hexadecimal: name.dropFirst(Self.prefix.count))
@@ -28,9 +29,10 @@ public struct Certificate: Hashable, Sendable {
     private static let purpose = Array("bored member".utf8)
 
     public let member: NodeID
-    /// The member's region, or empty if the fleet assigned none.
+    /// The region that a fleet's certificate assigns to its member, or empty if there is none.
     public let region: String
-    /// The expiry time in Unix seconds. The certificate is invalid from this second on.
+    /// The expiry time of a fleet membership certificate, in Unix seconds. The certificate is
+    /// invalid from this second on.
     public let until: UInt64
     public let encoded: [UInt8]
 
@@ -110,7 +112,7 @@ public struct FleetAdmission: Sendable {
     public let pass: [UInt8]
     public private(set) var revocations: Revocations?
     private var revoked: Set<NodeID> = []
-    /// The current time in Unix seconds.
+    /// The current time in Unix seconds, against which fleet certificates are checked for expiry.
     public var calendarSeconds: UInt64
     private let suite: CryptoSuite
 
@@ -127,7 +129,8 @@ public struct FleetAdmission: Sendable {
         pass = writer.bytes
     }
 
-    /// Returns the certificate in `pass` if the pass admits `bearer`, and nil otherwise.
+    /// Verifies the fleet credentials (`pass`) that the peer `bearer` presented in its handshake.
+    /// Returns their membership certificate if they admit that peer, and nil otherwise.
     public func admits(_ pass: [UInt8], of bearer: NodeID) -> Certificate? {
         var reader = ByteReader(pass)
         guard pass.count == Self.passByteCount,
@@ -142,13 +145,13 @@ public struct FleetAdmission: Sendable {
         return certificate
     }
 
-    /// Whether a certificate is neither expired nor revoked.
+    /// Whether a fleet membership certificate is neither expired nor revoked.
     public func holds(_ certificate: Certificate) -> Bool {
         calendarSeconds < certificate.until && !revoked.contains(certificate.member)
     }
 
-    /// Adopts a revocation list if the fleet signed it and it is newer than the current one.
-    /// Returns whether the list was adopted.
+    /// Adopts a list of revoked fleet members if the fleet signed it and it is newer than the
+    /// current one. Returns whether the list was adopted.
     @discardableResult
     public mutating func take(_ list: Revocations) -> Bool {
         guard list.sequence > revocations?.sequence ?? 0, list.isOf(fleet, suite: suite) else {

@@ -17,7 +17,8 @@ public enum HashPurpose: Int, Sendable, CaseIterable {
     case handshakeMAC
     case cookieKey
     case entropy
-    /// A request's activations up to a given position, for the prefix cache.
+    /// The hash domain for a request's activations up to a given position, whose digest is a key in
+    /// the prefix cache.
     case prefix
     case simulated
 
@@ -41,7 +42,8 @@ public enum HashPurpose: Int, Sendable, CaseIterable {
         }
     }
 
-    /// Precomputed, because a node hashes every record that it reads.
+    /// The zero-padded BLAKE2b personalization string of each hash purpose. They are precomputed
+    /// because a node hashes every record that it reads.
     private static let personalisations = allCases.map { purpose in
         let name = Array(purpose.name.utf8)
         return name + Array(repeating: 0, count: 16 - name.count)
@@ -88,7 +90,8 @@ extension Digest {
     }
 }
 
-/// A hasher that computes many digests for one purpose without allocating.
+/// A BLAKE2b hasher that computes many digests without allocating, for solving a node ID's proof of
+/// work.
 struct RepeatedHash {
     private var output = [UInt8](repeating: 0, count: 32)
     private let salt = [UInt8](repeating: 0, count: 16)
@@ -99,7 +102,8 @@ struct RepeatedHash {
         personalisation = purpose.personalisation
     }
 
-    /// Returns the number of leading zero bits in `Digest.of(input)`, up to 64.
+    /// Hashes `input` for a proof-of-work attempt, and returns the digest's number of leading zero
+    /// bits, up to 64.
     mutating func leadingZeroBitCount(of input: [UInt8]) -> Int {
         // Each buffer is passed with its length.
         let status = unsafe crypto_generichash_blake2b_salt_personal(

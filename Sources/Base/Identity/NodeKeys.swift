@@ -6,16 +6,18 @@ public struct NodeKeys: Sendable {
     public let suite: CryptoSuite
     /// The seed of the Ed25519 key, which signs data for third parties to verify.
     public let signingSeed: Bytes32
-    /// The X25519 secret for handshakes. It is separate so that no key is used in two schemes.
+    /// A node's X25519 secret for handshakes. It is separate from the signing key so that no key is
+    /// used in two schemes.
     public let agreementSecret: Bytes32
-    /// The proof-of-work nonce, which makes new IDs cost some computation.
+    /// The nonce that solves the proof of work for a node's ID, which makes new IDs cost some
+    /// computation.
     public let puzzleNonce: UInt64
     public let signingKey: PublicKey
     public let agreementKey: PublicKey
     public let id: NodeID
 
-    /// Restores keys from stored secrets. This does not verify that `puzzleNonce` is a valid proof
-    /// of work. If it is not, peers reject the node's record.
+    /// Restores a node's keys from stored secrets. This does not verify that `puzzleNonce` is a
+    /// valid proof of work. If it is not, peers reject the node's record.
     public init(
         signingSeed: Bytes32, agreementSecret: Bytes32, puzzleNonce: UInt64,
         suite: CryptoSuite = .sodium
@@ -35,7 +37,8 @@ public struct NodeKeys: Sendable {
         self.init(signingSeed: seed, agreementSecret: .zero, puzzleNonce: 0, suite: suite)
     }
 
-    /// Generates keys from 64 bytes of entropy, with a proof of work of `puzzleBitCount` bits.
+    /// Generates a node's keys from 64 bytes of entropy, and solves a proof of work of
+    /// `puzzleBitCount` bits for its ID.
     public static func make(
         entropy: [UInt8], puzzleBitCount: Int = Limits.puzzleBitCount, suite: CryptoSuite = .sodium
     ) -> NodeKeys {
@@ -80,7 +83,8 @@ public enum Puzzle {
         NodeID(Digest.of(work(key, nonce: nonce).bytes, for: .nodeID).raw)
     }
 
-    /// Returns the smallest valid nonce, which takes 2^bitCount hashes on average.
+    /// Returns the smallest nonce that solves the node ID proof of work for a public key, which
+    /// takes 2^bitCount hashes on average.
     public static func solve(_ key: PublicKey, bitCount: Int) -> UInt64 {
         // Reuse the buffers and change only the nonce. Allocating on every attempt makes startup
         // ten times slower.
@@ -102,7 +106,7 @@ public enum Puzzle {
 public struct SwarmKey: Hashable, Sendable {
     public let digest: Digest
 
-    /// Derives the key from a swarm's name. The name may be public, so the key separates swarms but
-    /// provides no security.
+    /// Derives the key that identifies a swarm by hashing its name. The name may be public, so the
+    /// key separates swarms but provides no security.
     public init(name: String) { digest = Digest.of(Array(name.utf8), for: .swarm) }
 }

@@ -10,17 +10,19 @@ public struct RecordFlags: OptionSet, Hashable, Sendable {
     /// The node is an ephemeral client that exists for one prompt or query. It holds no layers and
     /// is not added to peers' tables.
     public static let transient = RecordFlags(rawValue: 1 << 1)
-    /// The node supports the slow-link extensions. See the section on versioning in Protocol.md.
+    /// A node record flag: the node supports the protocol extensions for slow links, such as
+    /// reduced-precision activations. See the section on versioning in Protocol.md.
     public static let linkAware = RecordFlags(rawValue: 1 << 6)
-    /// The node assumes that quiet neighbors are alive, and probes them before concluding
-    /// otherwise.
+    /// A node record flag: the node assumes that quiet gossip neighbors are alive, and probes them
+    /// before concluding otherwise.
     public static let patient = RecordFlags(rawValue: 1 << 7)
 }
 
-/// The arithmetic rules that a node implements. Nodes with different schemes are never combined in
-/// one chain.
+/// The arithmetic rules that a node implements to compute bit-identical results. Nodes with
+/// different rules are never combined in one chain.
 public enum ArithmeticScheme: UInt8, Sendable {
-    /// The scheme that Protocol.md specifies as exact-1.
+    /// The deterministic arithmetic that Protocol.md specifies as exact-1, with which every node
+    /// computes the same bits.
     case exact1 = 1
 }
 
@@ -38,17 +40,19 @@ public struct NodeRecord: Hashable, Sendable {
     public let signingKey: PublicKey
     public let agreementKey: PublicKey
     public let puzzleNonce: UInt64
-    /// The self-reported region: at most eight ASCII bytes, or empty if the owner set none.
+    /// The region that a node reports for itself: at most eight ASCII bytes, or empty if its owner
+    /// set none.
     public let region: String
     public let addresses: [PeerAddress]
-    /// How peers can reach the node. Nil for older nodes, which neither report this nor accept
-    /// relayed connections.
+    /// How peers can reach the node: its NAT type and home relays. Nil for older nodes, which
+    /// neither report this nor accept relayed connections.
     public let reach: Reach?
-    /// The measured uplink, or nil until it is measured. Present only if `reach` is.
+    /// The uplink rate and packet loss that a node reports in its record, or nil until it has
+    /// measured them. Present only if the record also has a reachability field.
     public let uplink: UplinkClaim?
-    /// The node ID, derived from the signing key and the nonce.
+    /// The node ID, derived from the node's public signing key and its proof-of-work nonce.
     public let id: NodeID
-    /// The whole record in wire format, including the signature.
+    /// The whole node record in wire format, including the signature.
     public let encoded: [UInt8]
 
     public var isTransient: Bool { flags.contains(.transient) }
@@ -60,13 +64,13 @@ public struct NodeRecord: Hashable, Sendable {
     public var isPatient: Bool { flags.contains(.patient) }
     public var isLinkAware: Bool { flags.contains(.linkAware) }
 
-    /// Whether the node produces the same bits as this node for requests in the given activation
-    /// format.
+    /// Whether the peer that a node record describes computes the same bits as this node for
+    /// requests in the given activation format.
     public func computes(_ activations: ActivationFormat) -> Bool {
         scheme == ArithmeticScheme.exact1.rawValue && (activations == .f32 || isLinkAware)
     }
 
-    /// Creates and signs a record for this node.
+    /// Creates and signs the record in which a node announces its keys and addresses to peers.
     public init(
         keys: NodeKeys, sequence: UInt64, addresses: [PeerAddress], flags: RecordFlags = [],
         region: String = "", reach: Reach? = nil, uplink: UplinkClaim? = nil
@@ -100,7 +104,7 @@ public struct NodeRecord: Hashable, Sendable {
         encoded = writer.bytes
     }
 
-    /// Decodes a record without verifying its signature. Use `isAuthentic` for that.
+    /// Decodes a node record without verifying its signature. Use `isAuthentic` for that.
     public init(decoding bytes: [UInt8]) throws(WireError) {
         guard bytes.count <= Limits.recordByteCount else { throw .overLimit }
         var reader = ByteReader(bytes)
@@ -125,7 +129,7 @@ public struct NodeRecord: Hashable, Sendable {
         encoded = bytes
     }
 
-    /// Whether the signature is valid and the node ID has the required proof of work.
+    /// Whether a node record's signature is valid and its node ID has the required proof of work.
     public func isAuthentic(suite: CryptoSuite, puzzleBitCount: Int) -> Bool {
         let signature = Signature(Array(encoded.suffix(64)))
         return Puzzle.isSolved(signingKey, nonce: puzzleNonce, bitCount: puzzleBitCount)
@@ -134,7 +138,7 @@ public struct NodeRecord: Hashable, Sendable {
 }
 
 extension ByteReader {
-    /// Reads a length-prefixed record without verifying its signature.
+    /// Reads a length-prefixed node record without verifying its signature.
     public mutating func readRecord() throws(WireError) -> NodeRecord {
         try NodeRecord(decoding: try readBlob(limit: Limits.recordByteCount))
     }

@@ -6,17 +6,20 @@ public struct Reach: Hashable, Sendable {
     /// The kind of NAT or firewall in front of a node, for one IP version.
     public enum Access: UInt8, Sendable {
         case unknown = 0
-        /// Publicly reachable: unsolicited packets arrive.
+        /// The node is publicly reachable: unsolicited packets arrive.
         case open = 1
-        /// Cone NAT: only replies arrive, and all peers see the same address.
+        /// The node is behind a cone NAT: only replies arrive, and all peers see the same address.
         case steady = 2
-        /// Symmetric NAT: only replies arrive, and each peer sees a different address.
+        /// The node is behind a symmetric NAT: only replies arrive, and each peer sees a different
+        /// address.
         case hard = 3
     }
 
-    /// A home relay: a peer that opens relay circuits to the node.
+    /// A home relay: a peer that a node behind NAT stays connected to, and that opens relay
+    /// circuits so that others can reach the node.
     public struct Anchor: Hashable, Sendable {
-        /// The first eight bytes of the relay's node ID.
+        /// The first eight bytes of a home relay's node ID, which identify the relay in a node
+        /// record.
         public var idPrefix: UInt64
         public var address: PeerAddress
 
@@ -54,7 +57,7 @@ public struct Reach: Hashable, Sendable {
         self.anchors = anchors
     }
 
-    /// Whether the node is publicly reachable.
+    /// Whether the node is publicly reachable over IPv4 or IPv6.
     public var isOpen: Bool { ipv4 == .open || ipv6 == .open }
 
     /// Whether a new peer needs a relay circuit to reach the node.
@@ -62,7 +65,8 @@ public struct Reach: Hashable, Sendable {
         !isOpen && (!anchors.isEmpty || ipv4 != .unknown || ipv6 != .unknown)
     }
 
-    /// Returns nil if the field is empty or malformed. Data added by later versions is ignored.
+    /// Decodes the reachability field of a node record. Returns nil if the field is empty or
+    /// malformed. Data added by later versions is ignored.
     init?(from reader: inout ByteReader) {
         guard let first = try? reader.readUInt8(),
             let ipv4 = Access(rawValue: first & 3), let ipv6 = Access(rawValue: first >> 2 & 3),

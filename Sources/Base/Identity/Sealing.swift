@@ -4,7 +4,8 @@ internal import CSodium
 public final class SealingKey: Equatable, Sendable {
     let bytes: [UInt8]
 
-    /// Traps unless `bytes` has exactly 32 elements. A uniquely referenced array is not copied.
+    /// Creates a ChaCha20-Poly1305 key. Traps unless `bytes` has exactly 32 elements. A uniquely
+    /// referenced array is not copied.
     public init(_ bytes: consuming [UInt8]) {
         precondition(Sodium.isReady && bytes.count == 32)
         // Ensure that this key is the only owner of the storage.

@@ -15,11 +15,12 @@ public struct UplinkClaim: Hashable, Sendable {
     }
 
     public var bytesPerSecond: Int { (8 + Int(rateCode % 8)) << Int(rateCode / 8) }
-    /// End-to-end loss over all paths that use the uplink, or nil if there was too little traffic
-    /// to measure it.
+    /// A node's end-to-end packet loss over all paths that use its uplink, in parts per million, or
+    /// nil if there was too little traffic to measure it.
     public var lossPerMillion: Int? { lossCode == 0 ? nil : (Int(lossCode) - 1) * 1_000 }
 
-    /// Returns nil if the record's extension ends before these two bytes.
+    /// Decodes the two bytes of a node record that give its uplink rate and packet loss. Returns
+    /// nil if the record's extension field ends before them.
     init?(from reader: inout ByteReader) {
         guard let rate = try? reader.readUInt8(), let loss = try? reader.readUInt8() else {
             return nil

@@ -2,7 +2,7 @@ import Primitives
 
 /// A JSON syntax error and its position.
 public struct JSONError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// The offset of the first invalid byte.
+    /// The offset of the first invalid byte in a JSON document.
     public var offset: Int
     public var expected: String
     public var found: String
@@ -25,8 +25,8 @@ extension JSONValue {
         self = try parser.document()
     }
 
-    /// Returns the document as UTF-8 without a byte order mark, and the length of the mark. Error
-    /// offsets in a UTF-16 document refer to its UTF-8 form.
+    /// Converts a JSON document to UTF-8 without a byte order mark, and also returns the length of
+    /// the mark. Error offsets in a UTF-16 document refer to its UTF-8 form.
     private static func utf8(_ bytes: [UInt8]) throws(JSONError)
         -> (text: [UInt8], markByteCount: Int)
     {
@@ -53,7 +53,8 @@ extension JSONValue {
 /// A recursive-descent parser for one JSON document.
 private struct JSONParser {
     let bytes: [UInt8]
-    /// An offset added to the positions in errors.
+    /// The length of the byte order mark that was stripped from a JSON document, which is added to
+    /// the positions in syntax errors.
     let offset: Int
     let refusesRepeatedNames: Bool
     var index = 0
@@ -186,8 +187,8 @@ private struct JSONParser {
         }
     }
 
-    /// Returns the index of the next quotation mark, backslash or control character, or the end of
-    /// the input.
+    /// Scans a JSON string literal, and returns the index of the next quotation mark, backslash or
+    /// control character, or the end of the input.
     private func endOfPlainText(from start: Int) -> Int {
         let bytes = bytes.span
         var index = start

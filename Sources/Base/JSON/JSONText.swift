@@ -28,14 +28,15 @@ public enum JSONText {
         return result + "\""
     }
 
-    /// Returns the shortest representation that round-trips, or `null` if the number is not finite.
+    /// Formats a number as the shortest JSON text that round-trips, or as `null` if it is not
+    /// finite.
     public static func number(_ value: some BinaryFloatingPoint & CustomStringConvertible) -> String
     {
         value.isFinite ? value.description : "null"
     }
 
-    /// Serializes a value on one line. `isSpaced` adds a space after commas and colons, as Python
-    /// does, because most JSON in models' training data looks like that.
+    /// Serializes a JSON value on one line. `isSpaced` adds a space after commas and colons, as
+    /// Python does, because most JSON in models' training data looks like that.
     public static func of(_ value: JSONValue, isSpaced: Bool = false) -> String {
         let (comma, colon) = isSpaced ? (", ", ": ") : (",", ":")
         func text(_ value: JSONValue) -> String { of(value, isSpaced: isSpaced) }

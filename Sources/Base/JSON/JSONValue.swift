@@ -33,7 +33,7 @@ public enum JSONValue: Hashable, Sendable {
         }
     }
 
-    /// A short description of the value, for error messages.
+    /// A short description of a JSON value for error messages, such as `an array of 3 values`.
     public var kind: String {
         switch self {
         case .null: "null"
@@ -51,24 +51,26 @@ public enum JSONValue: Hashable, Sendable {
 public struct JSONObject: Hashable, Sendable {
     public private(set) var keys: [String] = []
     public private(set) var values: [JSONValue] = []
-    /// An index from key to position, built once there are too many keys for a linear search.
+    /// A hash index from a JSON object's keys to their positions, built once there are too many
+    /// keys for a linear search.
     private var positions: [[UInt8]: Int] = [:]
 
-    /// Up to this many keys, a linear search is faster than hashing. Most objects are this small.
+    /// The number of keys in a JSON object up to which a linear search is faster than hashing. Most
+    /// objects are this small.
     private static let smallCount = 8
 
     public init() {}
 
     public subscript(key: String) -> JSONValue? { position(of: key).map { values[$0] } }
 
-    /// Compares keys by their bytes. Swift treats canonically equivalent strings as equal, but they
-    /// can be distinct tokens in a vocabulary.
+    /// Finds a key's index in a JSON object, comparing keys by their bytes. Swift treats
+    /// canonically equivalent strings as equal, but they can be distinct tokens in a vocabulary.
     private func position(of key: String) -> Int? {
         guard positions.isEmpty else { return positions[Array(key.utf8)] }
         return keys.firstIndex { $0 == key && $0.utf8.elementsEqual(key.utf8) }
     }
 
-    /// Adds a member. Returns false and changes nothing if the key already exists.
+    /// Adds a member to a JSON object. Returns false and changes nothing if the key already exists.
     @discardableResult
     public mutating func add(_ value: JSONValue, for key: String) -> Bool {
         guard position(of: key) == nil else { return false }
@@ -82,7 +84,7 @@ public struct JSONObject: Hashable, Sendable {
         return true
     }
 
-    /// Adds a member, or replaces its value if the key already exists.
+    /// Adds a member to a JSON object, or replaces its value if the key already exists.
     public mutating func set(_ value: JSONValue, for key: String) {
         if let position = position(of: key) {
             values[position] = value

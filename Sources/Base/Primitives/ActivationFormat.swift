@@ -3,16 +3,16 @@
 /// The stream is rounded after every layer, not only between stages, so the output does not depend
 /// on how the layers are split. The raw value is what goes on the wire.
 public enum ActivationFormat: UInt8, Sendable, CaseIterable {
-    /// No rounding.
+    /// Activations stay in Float32, with no rounding between layers.
     case f32 = 0
     case bf16 = 1
-    /// 8-bit integers in blocks of 32, each block with a bfloat16 scale.
+    /// Activations are rounded to 8-bit integers in blocks of 32, each block with a bfloat16 scale.
     case q8 = 2
 
-    /// The number of values in a `q8` block.
+    /// The number of values that share one scale in the `q8` activation format.
     public static let blockSize = 32
 
-    /// The name used in command-line options and JSON.
+    /// The activation format's name in command-line options and JSON.
     public var name: String {
         switch self {
         case .f32: "f32"

@@ -1,5 +1,6 @@
 extension [UInt8] {
-    /// Copies `bytes` over the elements from `start` on. Traps if they do not fit.
+    /// Overwrites part of a byte array with `bytes`, from index `start` on. Traps if they do not
+    /// fit.
     public mutating func overwrite(from start: Int, with bytes: Span<UInt8>) {
         // The range is checked once here; a loop over the bytes would check each one.
         unsafe withUnsafeMutableBufferPointer { target in

@@ -1,16 +1,17 @@
 /// An error in decoding bytes from the network. Callers count it and drop the input.
 public enum WireError: Error, Hashable, Sendable {
-    /// The input ended in the middle of a field.
+    /// A decoding error: the message ended in the middle of a field.
     case truncated
-    /// A field has a value that the format forbids.
+    /// A decoding error: a field has a value that the wire format forbids.
     case invalid
-    /// A count or a length is over its limit.
+    /// A decoding error: a count or a length in the message is over its limit.
     case overLimit
-    /// Extra bytes follow the last field.
+    /// A decoding error: extra bytes follow the message's last field.
     case trailing
 }
 
-/// Reads fields in wire order. Integers are little-endian; every read is bounds-checked.
+/// Decodes the fields of a network message in order. Integers are little-endian, and every read is
+/// bounds-checked.
 public struct ByteReader: Sendable {
     private let bytes: [UInt8]
     public private(set) var index: Int
@@ -27,7 +28,7 @@ public struct ByteReader: Sendable {
     public var remaining: Int { end - index }
     public var isAtEnd: Bool { index == end }
 
-    /// Throws `.trailing` unless everything was read.
+    /// Ends the decoding of a message. Throws `.trailing` if any of its bytes are unread.
     public func finish() throws(WireError) { guard isAtEnd else { throw .trailing } }
 
     public mutating func readUInt8() throws(WireError) -> UInt8 {
@@ -51,7 +52,8 @@ public struct ByteReader: Sendable {
         return value
     }
 
-    /// An unsigned LEB128 number of at most ten bytes, in its shortest form.
+    /// Reads a varint: an unsigned LEB128 number of at most ten bytes, which must be in its
+    /// shortest form.
     public mutating func readVarint() throws(WireError) -> UInt64 {
         var value: UInt64 = 0
         for shift in stride(from: 0, through: 63, by: 7) {
@@ -97,7 +99,8 @@ public struct ByteReader: Sendable {
         return Array(bytes[index..<end])
     }
 
-    /// Returns the bytes read since `start`, such as those that a signature covers.
+    /// Returns the bytes of a message that were decoded since offset `start`, such as those that a
+    /// signature covers.
     public func bytesRead(from start: Int) -> [UInt8] { Array(bytes[start..<index]) }
 
     public mutating func read32<Value: Bytes32Value>(_ type: Value.Type) throws(WireError) -> Value

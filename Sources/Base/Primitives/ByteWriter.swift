@@ -1,4 +1,5 @@
-/// Writes fields in wire order: the mirror of `ByteReader`.
+/// Serializes the fields of a network message into bytes, with little-endian integers. It is the
+/// counterpart of `ByteReader`.
 public struct ByteWriter: Sendable {
     public private(set) var bytes: [UInt8]
 

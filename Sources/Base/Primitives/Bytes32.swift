@@ -18,7 +18,8 @@ public struct Bytes32: Hashable, Comparable, Sendable {
 
     public static let zero = Bytes32(first: 0, second: 0, third: 0, fourth: 0)
 
-    /// Traps unless `bytes` has exactly 32 elements.
+    /// Creates a 32-byte value, such as an ID or digest. Traps unless `bytes` has exactly 32
+    /// elements.
     @inlinable
     public init(_ bytes: some Collection<UInt8>) {
         precondition(bytes.count == 32)
@@ -32,7 +33,7 @@ public struct Bytes32: Hashable, Comparable, Sendable {
         }
     }
 
-    /// Draws 32 bytes from a generator, for tests, lookup targets and simulated keys.
+    /// Draws 32 pseudorandom bytes, for tests, DHT lookup targets and simulated keys.
     public init(random: inout SeededRandom) {
         self.init(
             first: random.next(), second: random.next(), third: random.next(), fourth: random.next()
@@ -66,7 +67,7 @@ public struct Bytes32: Hashable, Comparable, Sendable {
             third: left.third ^ right.third, fourth: left.fourth ^ right.fourth)
     }
 
-    /// The number of leading zero bits, from 0 to 256.
+    /// The number of leading zero bits in a 32-byte value, from 0 to 256.
     public var leadingZeroBitCount: Int {
         if first != 0 { return first.leadingZeroBitCount }
         if second != 0 { return 64 + second.leadingZeroBitCount }
@@ -74,10 +75,10 @@ public struct Bytes32: Hashable, Comparable, Sendable {
         return 192 + fourth.leadingZeroBitCount
     }
 
-    /// The value as 64 lowercase hexadecimal digits.
+    /// The 32-byte value as 64 lowercase hexadecimal digits.
     public var hexadecimal: String { Primitives.hexadecimal(bytes) }
 
-    /// Parses exactly 64 hexadecimal digits.
+    /// Parses a 32-byte value from exactly 64 hexadecimal digits.
     public init?(hexadecimal text: some StringProtocol) {
         guard let bytes = Primitives.bytes(hexadecimal: text), bytes.count == 32 else { return nil }
         self.init(bytes)

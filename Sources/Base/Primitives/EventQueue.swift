@@ -2,7 +2,8 @@
 ///
 /// The heap moves only small entries, while the events stay in their slots.
 public struct EventQueue<Event> {
-    /// A heap entry: an event's ordering key and its slot.
+    /// A heap entry of the simulation's event queue: an event's time and insertion number, and the
+    /// array index at which the event is stored.
     @usableFromInline
     struct Entry: Comparable {
         @usableFromInline var instant: Instant
@@ -30,7 +31,7 @@ public struct EventQueue<Event> {
 
     @inlinable public var count: Int { entries.count }
 
-    /// Schedules an event. O(log n).
+    /// Schedules a simulation event for the given virtual time. O(log n).
     @inlinable
     public mutating func add(_ event: Event, at instant: Instant) {
         var slot = events.count
@@ -44,7 +45,7 @@ public struct EventQueue<Event> {
         sequence += 1
     }
 
-    /// Removes and returns the earliest event that is due by `limit`. O(log n).
+    /// Removes and returns the earliest simulation event that is due by `limit`. O(log n).
     @inlinable
     public mutating func next(before limit: Instant) -> (Instant, Event)? {
         guard let first = entries.first, first.instant <= limit else { return nil }

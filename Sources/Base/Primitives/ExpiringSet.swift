@@ -6,7 +6,8 @@ public struct ExpiringSet<Member: Comparable & Sendable>: Sendable {
 
     public init(limit: Int) { self.limit = limit }
 
-    /// The number of members, including expired ones until `removeExpired` is called.
+    /// The number of members in the expiring set, including expired ones until `removeExpired` is
+    /// called.
     public var count: Int { deadlines.count }
 
     public func contains(_ member: Member, at now: Instant) -> Bool {
@@ -14,12 +15,13 @@ public struct ExpiringSet<Member: Comparable & Sendable>: Sendable {
         return now < deadline
     }
 
-    /// Returns the unexpired members in sorted order.
+    /// Returns the set's unexpired members in sorted order.
     public func members(at now: Instant) -> [Member] {
         deadlines.keys.filter { contains($0, at: now) }
     }
 
-    /// Adds a member, or updates its expiry time.
+    /// Adds a member to the set until `deadline`, or updates its expiry time if it is already
+    /// present.
     public mutating func insert(_ member: Member, until deadline: Instant) {
         if !deadlines.contains(member), deadlines.count >= limit {
             var first = 0
@@ -30,11 +32,11 @@ public struct ExpiringSet<Member: Comparable & Sendable>: Sendable {
         deadlines[member] = deadline
     }
 
-    /// Removes a member and returns whether it was present.
+    /// Removes a member from the set before it expires, and returns whether it was present.
     @discardableResult
     public mutating func remove(_ member: Member) -> Bool { deadlines.remove(member) != nil }
 
-    /// Removes the expired members and returns them in sorted order.
+    /// Removes the set's expired members and returns them in sorted order.
     @discardableResult
     public mutating func removeExpired(at now: Instant) -> [Member] {
         let expired = deadlines.keys.filter { !contains($0, at: now) }

@@ -6,10 +6,10 @@ public struct Heap<Element: Comparable> {
 
     @inlinable public var count: Int { elements.count }
     @inlinable public var isEmpty: Bool { elements.isEmpty }
-    /// The smallest element.
+    /// The heap's smallest element, or nil if it is empty.
     @inlinable public var first: Element? { elements.first }
 
-    /// Inserts an element. O(log n).
+    /// Inserts an element into the min-heap. O(log n).
     @inlinable
     public mutating func insert(_ element: Element) {
         var place = elements.count
@@ -23,7 +23,7 @@ public struct Heap<Element: Comparable> {
         elements[place] = element
     }
 
-    /// Removes and returns the smallest element. O(log n).
+    /// Removes and returns the heap's smallest element. O(log n).
     @inlinable
     public mutating func popFirst() -> Element? {
         guard let first = elements.first, let last = elements.popLast() else { return nil }
@@ -31,7 +31,7 @@ public struct Heap<Element: Comparable> {
         return first
     }
 
-    /// Replaces the root with `element` and sifts it down.
+    /// Replaces the heap's root with `element` and sifts it down to restore heap order.
     @inlinable
     mutating func sink(_ element: Element) {
         var place = 0

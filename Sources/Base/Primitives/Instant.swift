@@ -9,7 +9,8 @@ public struct Instant: Hashable, Comparable, Sendable {
     public init(nanoseconds: UInt64) { self.nanoseconds = nanoseconds }
 
     public static let origin = Instant(nanoseconds: 0)
-    /// Later than any time that a clock can report.
+    /// An instant later than any that a clock can report, used as the deadline when no timer is
+    /// set.
     public static let never = Instant(nanoseconds: .max)
 
     @inline(always)
@@ -17,20 +18,21 @@ public struct Instant: Hashable, Comparable, Sendable {
         left.nanoseconds < right.nanoseconds
     }
 
-    /// Adds an interval, saturating at `never`.
+    /// Adds a duration to a point in time, saturating at the latest representable instant, `never`.
     @inline(always)
     public static func + (left: Instant, right: Interval) -> Instant {
         let (sum, overflow) = left.nanoseconds.addingReportingOverflow(right.nanoseconds)
         return overflow ? .never : Instant(nanoseconds: sum)
     }
 
-    /// Subtracts an interval, saturating at the origin.
+    /// Subtracts a duration from a point in time, saturating at the clock's origin.
     @inline(always)
     public static func - (left: Instant, right: Interval) -> Instant {
         Instant(nanoseconds: left.since(.origin + right).nanoseconds)
     }
 
-    /// The time elapsed since `earlier`, or zero if `earlier` is later.
+    /// The time from `earlier` to this instant, or zero if `earlier` is in fact the later of the
+    /// two.
     @inline(always)
     public func since(_ earlier: Instant) -> Interval {
         Interval(
@@ -75,7 +77,7 @@ public struct Interval: Hashable, Comparable, Sendable {
         let (sum, overflow) = left.nanoseconds.addingReportingOverflow(right.nanoseconds)
         return Interval(nanoseconds: overflow ? .max : sum)
     }
-    /// Saturates at zero.
+    /// Subtracts one duration from another, saturating at zero.
     public static func - (left: Interval, right: Interval) -> Interval {
         Interval(
             nanoseconds: left.nanoseconds > right.nanoseconds

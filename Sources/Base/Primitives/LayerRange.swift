@@ -25,7 +25,8 @@ public struct LayerRange: Hashable, Comparable, Sendable, CustomStringConvertibl
 
     public var description: String { "\(lower)..<\(upper)" }
 
-    /// The inclusive form shown to users, such as `0-5`, or `3` for a single layer.
+    /// A layer range in the inclusive form shown to users, such as `0-5`, or `3` for a single
+    /// layer.
     public var inclusiveText: String {
         if isEmpty { return "none" }
         return count == 1 ? "\(lower)" : "\(lower)-\(upper - 1)"

@@ -1,11 +1,12 @@
 /// Matches model names as users type them. `Qwen3`, ` qwen3` and `QWEN3` are the same name, and so
 /// is Ollama's `qwen3:latest`.
 public enum ModelName {
-    /// Normalizes a name by lowercasing it and trimming surrounding whitespace.
+    /// Normalizes a model name by lowercasing it and trimming surrounding whitespace.
     public static func folded(_ name: String) -> String { name.trimmingSpaces.lowercased() }
 
-    /// Returns the models whose name matches exactly, or failing that, the closest matches. The
-    /// result is empty if nothing matches, and has several models if they share a name.
+    /// Returns the models whose name equals the one that a user typed, or failing that, matches it
+    /// apart from case, surrounding whitespace or a `:latest` tag. The result is empty if nothing
+    /// matches, and has several models if they share a name.
     ///
     /// - Parameter nameOf: returns a model's name as its owner wrote it, which is the form to
     ///   display.
@@ -22,7 +23,7 @@ public enum ModelName {
         return []
     }
 
-    /// Returns the element of `names` that matches a typed name, or nil.
+    /// Returns the model name in `names` that matches what a user typed, or nil.
     public static func find(_ typed: String, among names: some Sequence<String>) -> String? {
         find(typed, among: names) { $0 }.first
     }

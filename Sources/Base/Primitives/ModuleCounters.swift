@@ -1,6 +1,6 @@
-/// The counters of one module.
+/// A snapshot of one module's named event counters, for reporting as metrics.
 public struct ModuleCounters: Hashable, Sendable {
-    /// One counter, from the start of the process.
+    /// The name of one event counter, and its total since the process started.
     public struct Count: Hashable, Sendable {
         public var name: String
         public var value: UInt64
@@ -11,7 +11,8 @@ public struct ModuleCounters: Hashable, Sendable {
         }
     }
 
-    /// The name that people know, which stays when a module is renamed.
+    /// The name under which a module's counters are shown to users. It stays the same when the
+    /// module is renamed in the source.
     public var name: String
     public var counts: [Count]
 

@@ -10,7 +10,7 @@ extension Bytes32Value {
 
     public var bytes: [UInt8] { raw.bytes }
 
-    /// The first eight hexadecimal digits, for display only.
+    /// The first eight hexadecimal digits of an ID, digest or key, for display only.
     public var short: String { String(raw.hexadecimal.prefix(8)) }
 
     public var description: String { raw.hexadecimal }
@@ -28,8 +28,8 @@ public struct NodeID: Bytes32Value {
     @inline(always)
     public func distance(to other: NodeID) -> Bytes32 { raw ^ other.raw }
 
-    /// The bit length of the XOR distance: 256 for the far half of the key space, 1 for the nearest
-    /// neighbor and 0 for the ID itself.
+    /// The bit length of the XOR distance between two node IDs: 256 for the far half of the key
+    /// space, 1 for the nearest neighbor and 0 for the ID itself.
     @inline(always)
     public func logDistance(to other: NodeID) -> Int {
         256 - distance(to: other).leadingZeroBitCount

@@ -9,12 +9,13 @@ public struct OrderedTable<Key: Comparable & Sendable, Value> {
     @inlinable public init() {}
 
     @inlinable public var keys: [Key] { sortedKeys }
-    /// The values in key order.
+    /// The sorted map's values, in the order of their keys.
     @inlinable public var values: [Value] { valuesByKey }
     @inlinable public var count: Int { sortedKeys.count }
     @inlinable public var isEmpty: Bool { sortedKeys.isEmpty }
 
-    /// Returns the index of `key`, or its insertion point.
+    /// Finds `key` in the sorted map by binary search. Returns its index, or its insertion point if
+    /// it is absent.
     @inlinable
     public func position(of key: Key) -> (index: Int, isPresent: Bool) {
         var (low, high) = (0, sortedKeys.count)
@@ -55,7 +56,7 @@ public struct OrderedTable<Key: Comparable & Sendable, Value> {
         if isPresent { change(&valuesByKey[index]) }
     }
 
-    /// Mutates the value at an index in key order.
+    /// Mutates a value of the sorted map in place, given its index in key order.
     @inlinable
     public mutating func update(at index: Int, _ change: (inout Value) -> Void) {
         change(&valuesByKey[index])

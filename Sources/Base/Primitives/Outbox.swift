@@ -7,7 +7,7 @@ public struct Outbox: ~Copyable {
     public private(set) var count = 0
     public let capacity: Int
 
-    /// Creates an outbox for up to `capacity` datagrams.
+    /// Creates an empty buffer for up to `capacity` outgoing datagrams.
     public init(capacity: Int = Limits.outboxDatagramCount) { self.capacity = capacity }
 
     public var isFull: Bool { count == capacity }

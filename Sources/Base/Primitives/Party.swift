@@ -1,25 +1,27 @@
-/// The unit of fair sharing: a peer and its network. Node IDs are nearly free, so all peers in one
-/// /24 or /48 get a single share.
+/// A peer and its network: the unit among which a node shares its resources fairly. Node IDs are
+/// nearly free, so all peers in one /24 or /48 get a single share.
 public struct Party: Hashable, Comparable, Sendable {
     public let network: UInt64
     public let peer: NodeID
 
-    /// A peer on loopback or a private network counts as a network of its own.
+    /// Assigns a peer to its /24 or /48 for fair sharing of a node's resources. A peer on loopback
+    /// or a private network counts as a network of its own.
     public init(_ peer: NodeID, at address: PeerAddress? = nil) {
         self.peer = peer
         network = address.flatMap { $0.isPrivate ? nil : $0.prefix } ?? peer.raw.first
     }
 
-    /// Whether the peer has a public address.
+    /// Whether the peer has a public IP address, as opposed to a private, loopback or unknown one.
     public var isPublic: Bool { network != peer.raw.first }
 
     public static func < (left: Party, right: Party) -> Bool {
         left.network != right.network ? left.network < right.network : left.peer < right.peer
     }
 
-    /// Chooses the party to evict when slots or bytes run out, by max-min fairness: the heaviest
-    /// peer in the heaviest network, or else in this party's own network. Returns nil if no party
-    /// holds more than this one would after receiving `wanting`.
+    /// Chooses the peer to evict, by max-min fairness, when this peer wants request slots or buffer
+    /// space that has run out: the heaviest user in the heaviest network, or else in this peer's
+    /// own network. Returns nil if no one holds more than this peer would after receiving
+    /// `wanting`.
     public func greedier(among claims: [(party: Party, amount: Int)], wanting: Int) -> Party? {
         let networks = Self.sums(claims.map { ($0.party.network, $0.amount) })
         let richest = Self.most(networks, above: (networks[network] ?? 0) + wanting)

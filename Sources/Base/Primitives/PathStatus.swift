@@ -2,7 +2,7 @@
 public struct PathStatus: Hashable, Sendable {
     /// When the last packet from the peer arrived, including bare acknowledgments.
     public var heardAt: Instant
-    /// When the last fragment of a model download arrived.
+    /// When the last fragment of a model download arrived from this peer.
     public var bulkReceivedAt = Instant.origin
     /// How long an acknowledgement may take before the session sends a probe.
     public var probeTimeout: Interval
@@ -18,12 +18,13 @@ public struct PathStatus: Hashable, Sendable {
     }
 }
 
-/// Looks up the path to a peer for a protocol core. Returns nil if there is no established session.
+/// A function with which a protocol core looks up the measurements of the network path to a peer,
+/// such as its round-trip time. Returns nil if there is no established session.
 public typealias PathLookup = (NodeID) -> PathStatus?
 
 /// Saturating conversions between durations, byte counts and rates in bytes per second.
 extension Interval {
-    /// A path with a shorter round-trip time is assumed to be within the local network.
+    /// The round-trip time below which a peer is assumed to be on the local network.
     public static let wideAreaRoundTrip = Interval.milliseconds(4)
 
     public static func sending(_ byteCount: Int, at bytesPerSecond: Int) -> Interval {

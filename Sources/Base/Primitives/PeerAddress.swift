@@ -19,7 +19,7 @@ public struct PeerAddress: Hashable, Comparable, Sendable, CustomStringConvertib
 
     public var isIPv4: Bool { high == 0 && low >> 32 == 0xFFFF }
 
-    /// 127.0.0.0/8 or ::1.
+    /// Whether the IP address is a loopback address: 127.0.0.0/8 or ::1.
     public var isLoopback: Bool {
         isIPv4 ? (low >> 24) & 0xFF == 127 : high == 0 && low == 1
     }
@@ -35,7 +35,8 @@ public struct PeerAddress: Hashable, Comparable, Sendable, CustomStringConvertib
         isIPv4 ? !(1..<224).contains((low >> 24) & 0xFF) : high >> 56 == 0xFF
     }
 
-    /// Loopback, RFC 1918, link-local, carrier NAT (RFC 6598) or unique local (RFC 4193) space.
+    /// Whether the IP address is private: loopback, RFC 1918, link-local, carrier NAT (RFC 6598) or
+    /// unique local (RFC 4193).
     public var isPrivate: Bool {
         if isLoopback { return true }
         guard isIPv4 else { return high >> 57 == 0xFC >> 1 || high >> 54 == 0xFE80 >> 6 }
@@ -47,7 +48,7 @@ public struct PeerAddress: Hashable, Comparable, Sendable, CustomStringConvertib
     /// The /24 of an IPv4 address or the /48 of an IPv6 address, whose hosts may share an owner.
     public var prefix: UInt64 { isIPv4 ? low >> 8 : high >> 16 | 1 << 63 }
 
-    /// Compares the IP addresses without their ports.
+    /// Whether two socket addresses have the same IP address, ignoring their ports.
     public func hasSameHost(as other: PeerAddress) -> Bool {
         high == other.high && low == other.low
     }
@@ -60,7 +61,8 @@ public struct PeerAddress: Hashable, Comparable, Sendable, CustomStringConvertib
 
     public var description: String { "\(host):\(port)" }
 
-    /// The address without its port; IPv6 in brackets, in the short form of RFC 5952.
+    /// The IP address as text, without its port. IPv6 is in brackets, in the short form of RFC
+    /// 5952.
     public var host: String {
         if isIPv4 {
             return [24, 16, 8, 0].map { String((low >> UInt64($0)) & 0xFF) }.joined(separator: ".")

@@ -6,7 +6,7 @@ public struct RateLimits<Key: Comparable & Sendable>: Sendable {
 
     public init(limit: Int) { self.limit = limit }
 
-    /// How far a key is ahead of its allowed rate.
+    /// A rate-limited key's debt: the time that it needs to earn back the credit it has spent.
     public func debt(of key: Key, at now: Instant) -> Interval {
         spentUntil[key]?.since(now) ?? .zero
     }
@@ -20,8 +20,8 @@ public struct RateLimits<Key: Comparable & Sendable>: Sendable {
         spentUntil[key] = now + debt(of: key, at: now) + cost
     }
 
-    /// Charges one use, allowing `burst` uses at once and then one per `cost`. Returns false if the
-    /// key is over its limit.
+    /// Charges one use to a key's rate limit, which allows `burst` uses at once and then one per
+    /// `cost` interval. Returns false if the key is over its limit.
     public mutating func take(_ key: Key, burst: Int, each cost: Interval, at now: Instant) -> Bool
     {
         guard debt(of: key, at: now) + cost <= cost * burst else { return false }

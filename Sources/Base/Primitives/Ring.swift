@@ -1,7 +1,7 @@
 /// A bounded FIFO queue. Its storage starts empty and doubles on demand, because a node has dozens
 /// of these queues and most stay short.
 public struct Ring<Element>: ~Copyable {
-    /// The maximum number of elements.
+    /// The maximum number of elements that the ring buffer holds.
     public let capacity: Int
     @usableFromInline var slots: [Element?] = []
     @usableFromInline var head = 0
@@ -30,7 +30,7 @@ public struct Ring<Element>: ~Copyable {
         return true
     }
 
-    /// Removes and returns the oldest element. O(1).
+    /// Removes and returns the ring buffer's oldest element. O(1).
     @inlinable
     public mutating func popFirst() -> Element? {
         guard usedCount > 0 else { return nil }

@@ -5,7 +5,7 @@ public struct RoundTripEstimator: Hashable, Sendable {
     public private(set) var variation: Interval
     public private(set) var isMeasured = false
 
-    /// `initial` is the estimate until the first sample arrives.
+    /// Creates a round-trip time estimator that reports `initial` until the first sample arrives.
     public init(initial: Interval = .zero) {
         smoothed = initial
         variation = initial / 2

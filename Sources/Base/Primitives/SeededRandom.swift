@@ -1,7 +1,7 @@
 /// A deterministic pseudorandom generator: SplitMix64 (Steele, Lea, Flood 2014).
 ///
 /// Cores make every random decision with one of these, so a seed reproduces a run. It is not
-/// suitable for keys, which the shell supplies.
+/// suitable for cryptographic keys, whose entropy the driver supplies.
 public struct SeededRandom: RandomNumberGenerator, Sendable {
     private var state: UInt64
 
@@ -15,7 +15,7 @@ public struct SeededRandom: RandomNumberGenerator, Sendable {
         return mixed ^ (mixed >> 31)
     }
 
-    /// A number in `0..<bound`; `bound` must be positive.
+    /// Returns a pseudorandom integer in `0..<bound`; `bound` must be positive.
     public mutating func below(_ bound: Int) -> Int {
         precondition(bound > 0)
         return Int(next().multipliedFullWidth(by: UInt64(bound)).high)
@@ -24,7 +24,7 @@ public struct SeededRandom: RandomNumberGenerator, Sendable {
     /// Returns true with a probability of `perMillion` in a million.
     public mutating func chance(perMillion: Int) -> Bool { below(1_000_000) < perMillion }
 
-    /// Returns an interval drawn uniformly from `lowest ... highest`.
+    /// Returns a random duration, drawn uniformly from `lowest ... highest`.
     public mutating func interval(_ lowest: Interval, _ highest: Interval) -> Interval {
         guard highest > lowest else { return lowest }
         let span = highest.nanoseconds - lowest.nanoseconds

@@ -2,14 +2,15 @@
 /// outages. Packets keep their order.
 public struct SimulatedBottleneck: Sendable {
     public var bytesPerSecond: Int
-    /// A packet that would wait longer than this is dropped.
+    /// The simulated link's maximum queueing delay. A packet that would wait longer is dropped.
     public var queue: Interval
-    /// The maximum extra delay, modeling a radio's retries and scheduling.
+    /// The maximum extra delay of a packet on the simulated link, modeling a radio's retries and
+    /// scheduling.
     public var jitter: Interval
     /// The long-run share of lost packets, and the mean length of a loss burst (Gilbert's model).
     public var lossPerMillion: Int
     public var lossBurstLength: Int
-    /// The link drops every packet until this time.
+    /// The end of a simulated outage. The link drops every packet until this time.
     public var downUntil = Instant.origin
 
     private var freeAt = Instant.origin
@@ -31,7 +32,7 @@ public struct SimulatedBottleneck: Sendable {
         self.lossBurstLength = lossBurstLength
     }
 
-    /// The queueing delay for a packet that arrives now.
+    /// The queueing delay for a packet that arrives at the simulated link now.
     public func queueDelay(at now: Instant) -> Interval { freeAt.since(now) }
 
     /// Returns the time at which a datagram finishes crossing the link, or nil if it is dropped.

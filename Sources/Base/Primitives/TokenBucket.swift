@@ -3,10 +3,10 @@ public struct TokenBucket: Sendable {
     private let cost: Interval
     private let limit: Interval
     private var credit: Interval
-    /// When the bucket was last refilled.
+    /// When the token bucket was last used, and so refilled.
     public private(set) var usedAt: Instant
 
-    /// Creates a full bucket that allows `burst` uses at once, then one per `cost`.
+    /// Creates a full token bucket that allows `burst` uses at once, then one per `cost` interval.
     public init(burst: Int, each cost: Interval, at now: Instant) {
         self.cost = cost
         limit = cost * burst
@@ -14,7 +14,7 @@ public struct TokenBucket: Sendable {
         usedAt = now
     }
 
-    /// Spends the credit for one use. Returns false if there is not enough.
+    /// Takes one token from the rate limiter's bucket. Returns false if none is available.
     public mutating func take(at now: Instant) -> Bool {
         earn(at: now)
         guard credit >= cost else { return false }
@@ -22,7 +22,7 @@ public struct TokenBucket: Sendable {
         return true
     }
 
-    /// The earliest time at which `take` would succeed.
+    /// The earliest time at which the rate limiter's bucket has a token to take.
     public mutating func nextAt(_ now: Instant) -> Instant {
         earn(at: now)
         return now + (cost - credit)

@@ -6,10 +6,10 @@ public import Primitives
 /// neighborhood.
 public struct Ad: Hashable, Sendable {
     public let record: NodeRecord
-    /// A record with a higher sequence number replaces the same node's earlier record for the
-    /// model.
+    /// A provider record's sequence number. A record with a higher one replaces the same node's
+    /// earlier record for the model.
     public let sequence: UInt64
-    /// How long the record is valid after its creation.
+    /// How long a provider record is valid after its creation, in seconds.
     public let lifetimeSeconds: UInt32
     public let holding: Holding
     /// The whole provider record in wire format, including the signature.
@@ -45,7 +45,8 @@ public struct Ad: Hashable, Sendable {
         encoded = bytes
     }
 
-    /// Whether the node record is authentic and its owner signed this provider record.
+    /// Verifies a provider record: the node record in it must be authentic, and that node must have
+    /// signed it.
     public func isAuthentic(suite: CryptoSuite, puzzleBitCount: Int) -> Bool {
         record.isAuthentic(suite: suite, puzzleBitCount: puzzleBitCount)
             && suite.verify(
@@ -57,24 +58,27 @@ public struct Ad: Hashable, Sendable {
 /// Derives the DHT keys under which provider records are stored. They share the key space of node
 /// IDs.
 public enum Topic {
-    /// Layers per topic. A provider record is stored under every block that its range overlaps.
+    /// The number of consecutive layers that share one DHT topic (key). A provider record is stored
+    /// under every such block that its layer range overlaps.
     public static let layersPerBlock = 8
 
     public static func layers(of model: Digest, block: Int) -> NodeID {
         NodeID(Digest.of(model, block, for: .layerTopic).raw)
     }
 
-    /// The topic for looking up a model by name.
+    /// The DHT key (topic) for looking up a model's provider records by the model's name.
     public static func name(_ name: String) -> NodeID {
         NodeID(Digest.of(Array(name.utf8), for: .nameTopic).raw)
     }
 
-    /// The block of a model's layers that one topic covers.
+    /// A block of a model's consecutive layers whose provider records are stored under one DHT key
+    /// (topic).
     public struct Block: Hashable, Sendable {
         public let model: Digest
         public let number: Int
 
-        /// The held layers as offsets within this block. Empty if the holding is for another model.
+        /// The layers that a node holds within one DHT topic's block of layers, as offsets from the
+        /// block's start. Empty if the node's layers are of another model.
         public func places(of holding: Holding) -> Range<Int> {
             let first = number * layersPerBlock
             guard holding.model == model else { return 0..<0 }
@@ -84,7 +88,8 @@ public enum Topic {
         }
     }
 
-    /// Returns the block of `holding` that `topic` covers, or nil if there is none.
+    /// Returns the block of layers that the DHT key `topic` stands for, among the blocks that a
+    /// node's layer range overlaps, or nil if there is none.
     public static func block(of topic: NodeID, among holding: Holding) -> Block? {
         guard !holding.layers.isEmpty else { return nil }
         let last = (holding.layers.upper - 1) / layersPerBlock
@@ -93,7 +98,8 @@ public enum Topic {
             .map { Block(model: holding.model, number: $0) }
     }
 
-    /// Returns the topics of all blocks that `holding` overlaps, in order.
+    /// Returns the DHT keys (topics) under which a node publishes a range of layers that it holds:
+    /// one for each block of layers that the range overlaps, in order.
     public static func layers(of holding: Holding) -> [NodeID] {
         guard !holding.layers.isEmpty else { return [] }
         let last = (holding.layers.upper - 1) / layersPerBlock

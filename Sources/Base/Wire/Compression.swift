@@ -3,7 +3,7 @@ public import Primitives
 
 /// Compresses messages in the LZ4 block format when that makes them smaller.
 public enum Compression {
-    /// Returns the compressed bytes, or nil unless they are at least one eighth smaller.
+    /// Compresses a message with LZ4. Returns nil unless the result is at least one eighth smaller.
     public static func compress(_ bytes: [UInt8]) -> [UInt8]? {
         guard bytes.count >= 128, bytes.count <= Limits.messageByteCount else { return nil }
         let capacity = bytes.count - bytes.count / 8
@@ -23,7 +23,8 @@ public enum Compression {
         return failed ? nil : output
     }
 
-    /// Decompresses to exactly `byteCount` bytes, which must not exceed `Limits.messageByteCount`.
+    /// Decompresses an LZ4 block to exactly `byteCount` bytes, which must not exceed
+    /// `Limits.messageByteCount`.
     public static func decompress(_ bytes: [UInt8], byteCount: Int) throws(WireError) -> [UInt8] {
         guard byteCount > 0, byteCount <= Limits.messageByteCount else { throw .overLimit }
         var written: Int32 = -1

@@ -69,7 +69,7 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
     case askKnock = 0x64
     case uplinkProbe = 0x6F
 
-    /// The protocols that receive messages.
+    /// The protocol modules to which a node dispatches incoming messages.
     public enum Module: Sendable { case kademlia, gossip, pieces, pipelines, reachability }
 
     /// The protocol that handles this kind of message.

@@ -5,7 +5,8 @@ public import Primitives
 /// the MTP layer.
 public struct PieceEntry: Hashable, Sendable {
     public var byteCount: UInt64
-    /// BLAKE2b-256 over the digests of the piece's chunks, in order.
+    /// A model piece's root hash, which identifies it: BLAKE2b-256 over the digests of its chunks,
+    /// in order.
     public var root: Digest
 
     public init(byteCount: UInt64, root: Digest) {
@@ -17,7 +18,8 @@ public struct PieceEntry: Hashable, Sendable {
         Int((byteCount + UInt64(Limits.chunkByteCount) - 1) / UInt64(Limits.chunkByteCount))
     }
 
-    /// The size of a chunk. Every chunk but the last is `Limits.chunkByteCount` long.
+    /// The size of one chunk of a model piece. Every chunk but the last is `Limits.chunkByteCount`
+    /// long.
     public func byteCount(ofChunk index: Int) -> Int {
         let start = UInt64(index) * UInt64(Limits.chunkByteCount)
         return Int(min(UInt64(Limits.chunkByteCount), byteCount - start))
@@ -35,8 +37,8 @@ public struct PieceEntry: Hashable, Sendable {
 
 /// Describes a model's shape and pieces. The manifest's digest identifies the model in the mesh.
 public struct ModelManifest: Hashable, Sendable {
-    /// The supported versions. Nodes that know only version 1 drop version 2 manifests, and so
-    /// ignore models whose layers they can't compute.
+    /// The supported versions of the model manifest format. Nodes that know only version 1 drop
+    /// version 2 manifests, and so ignore models whose layers they can't compute.
     public static let versions: ClosedRange<UInt8> = 1...2
 
     public let version: UInt8
@@ -46,9 +48,11 @@ public struct ModelManifest: Hashable, Sendable {
     public let layerCount: Int
     /// The number of floats per position in the residual stream.
     public let hiddenSize: Int
-    /// The model's shape as Transformers encodes it; opaque to the network.
+    /// The model's architecture and hyperparameters, as the Transformers module encodes them. The
+    /// network protocols treat them as opaque bytes.
     public let shape: [UInt8]
-    /// The embedding and output head, then each layer, then the MTP layer if the model has one.
+    /// A model's pieces in manifest order: the embedding and output head, then each layer, then the
+    /// multi-token prediction (MTP) layer if the model has one.
     public let pieces: [PieceEntry]
     public let encoded: [UInt8]
     public let digest: Digest
@@ -114,7 +118,7 @@ public struct ModelManifest: Hashable, Sendable {
         digest = Digest.of(bytes, for: .manifest)
     }
 
-    /// The piece that holds layer `layer`.
+    /// The manifest's entry for the piece that holds the given layer's weights.
     public func piece(ofLayer layer: Int) -> PieceEntry { pieces[layer + 1] }
 
     public var layerPieces: ArraySlice<PieceEntry> { pieces[1...layerCount] }

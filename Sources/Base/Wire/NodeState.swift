@@ -5,13 +5,13 @@ public import Primitives
 /// BOINC's, and the raw values go on the wire.
 public enum Presence: UInt8, Sendable, CaseIterable {
     case idle = 0
-    /// Someone is using the computer.
+    /// The node accepts no work from others because someone is using its computer.
     case userActive = 1
-    /// The owner paused the node.
+    /// The node accepts no work from others because its owner paused it.
     case paused = 2
-    /// The process is about to exit.
+    /// The node accepts no work from others because its process is about to exit.
     case leaving = 3
-    /// Other processes are keeping the CPU busy.
+    /// The node accepts no work from others because other processes are keeping the CPU busy.
     case foreignLoad = 4
     case batteryLow = 5
     case notCharging = 6
@@ -21,7 +21,8 @@ public enum Presence: UInt8, Sendable, CaseIterable {
     case outsideHours = 10
     case vehicleMoving = 11
 
-    /// The name shown to users and in machine-readable output.
+    /// The name of a node's availability state, such as `idle` or `battery low`, as shown to users
+    /// and in machine-readable output.
     public var word: String {
         switch self {
         case .idle: "idle"
@@ -46,7 +47,8 @@ public struct Holding: Hashable, Sendable {
     public var layers: LayerRange
     /// The model's total number of layers, so that an observer can tell which are missing.
     public var layerCount: Int
-    /// Whether peers can also fetch the embedding and output head from the node.
+    /// Whether peers can also fetch the model's embedding and output head from a node that holds
+    /// some of its layers.
     public var hasEnds: Bool
     /// Whether every piece of the model is on the node's disk, loaded or not.
     public var hasAllPieces: Bool
@@ -68,7 +70,8 @@ public struct Holding: Hashable, Sendable {
 public struct Coordinate: Hashable, Sendable {
     public var axes: [Int16]
     public var height: UInt16
-    /// The estimated error. 255 means that the coordinate is unknown.
+    /// The estimated error of a Vivaldi network coordinate. 255 means that the coordinate is
+    /// unknown.
     public var error: UInt8
 
     public static let axisCount = 4
@@ -87,23 +90,25 @@ public struct Coordinate: Hashable, Sendable {
 /// lower one.
 public struct NodeState: Hashable, Sendable {
     public var id: NodeID
-    /// Increases with every change. After a restart, a node continues above its previous number.
+    /// The sequence number of a node's gossiped state, which increases with every change. After a
+    /// restart, a node continues above its previous number.
     public var sequence: UInt64
     public var presence: Presence
     /// The number of requests that the node is serving.
     public var activeRequestCount: Int
-    /// The memory offered for weights, and how much of it is in use.
+    /// The memory that a node offers for model weights, and how much of it is in use, in MiB.
     public var memoryMebibytes: Int
     public var memoryUsedMebibytes: Int
-    /// The measured time to run one layer for one position, or 0 if it has not been measured.
+    /// A node's measured time to run one layer for one token, in microseconds, or 0 if it has not
+    /// been measured.
     public var layerMicroseconds: Int
     public var coordinate: Coordinate
     public var holdings: [Holding]
     /// Layers that the node has claimed and is still fetching or loading. An empty range means that
     /// the node is about to drop its layers of that model.
     public var pending: [Holding]
-    /// The recent mean number of concurrent requests for each holding, in tenths. Missing trailing
-    /// values are 0.
+    /// For each layer range that a node holds, the recent mean number of concurrent requests, in
+    /// tenths. Missing trailing values are 0.
     public var demands: [Int]
 
     public init(id: NodeID, sequence: UInt64) {
@@ -123,12 +128,13 @@ public struct NodeState: Hashable, Sendable {
     public func holding(of model: Digest) -> Holding? { holdings.first { $0.model == model } }
 }
 
-/// A node state with its owner's record and signature, the form in which gossip forwards it for two
-/// hops.
+/// A node's announced state together with its node record and signature, the form in which gossip
+/// forwards the state for two hops.
 public struct SignedState: Hashable, Sendable {
     public let record: NodeRecord
     public let state: NodeState
-    /// The encoded state and its signature, without the record.
+    /// A node's gossiped state and its signature in wire format, without the accompanying node
+    /// record.
     public let encoded: [UInt8]
 
     public init(_ state: NodeState, record: NodeRecord, keys: NodeKeys) {
@@ -144,7 +150,7 @@ public struct SignedState: Hashable, Sendable {
         encoded = writer.bytes
     }
 
-    /// Decodes a record and a state without verifying their signatures.
+    /// Decodes a node record and that node's gossiped state, without verifying their signatures.
     public init(from reader: inout ByteReader) throws(WireError) {
         record = try reader.readRecord()
         let bytes = try reader.readBlob(limit: Limits.stateByteCount)
@@ -161,8 +167,8 @@ public struct SignedState: Hashable, Sendable {
         writer.writeBlob(encoded)
     }
 
-    /// Whether the record's owner signed this state. The record itself is verified separately,
-    /// once.
+    /// Whether a gossiped state was signed with the key in the accompanying node record. The record
+    /// itself is verified separately, once.
     public func isAuthentic(suite: CryptoSuite) -> Bool {
         suite.verify(
             Signature(Array(encoded.suffix(64))), of: Array(encoded.dropLast(64)),
