@@ -22,7 +22,8 @@ struct CharacterSet: Hashable, Sendable {
     static let all = CharacterSet(scalars)
     static let digits = CharacterSet([0x30...0x39])
     static let word = CharacterSet([0x30...0x39, 0x41...0x5A, 0x5F...0x5F, 0x61...0x7A])
-    /// ECMAScript's whitespace and line terminators.
+    /// The characters that `\s` matches in a regular expression: ECMAScript's whitespace and line
+    /// terminators.
     static let space = CharacterSet([
         0x09...0x0D, 0x20...0x20, 0xA0...0xA0, 0x1680...0x1680, 0x2000...0x200A, 0x2028...0x2029,
         0x202F...0x202F, 0x205F...0x205F, 0x3000...0x3000, 0xFEFF...0xFEFF,
@@ -31,7 +32,7 @@ struct CharacterSet: Hashable, Sendable {
 
     func union(_ other: CharacterSet) -> CharacterSet { CharacterSet(ranges + other.ranges) }
 
-    /// The set of all scalars that are not in this one.
+    /// The set of all Unicode scalars that are not in this set.
     var complement: CharacterSet {
         var others: [ClosedRange<UInt32>] = []
         var start: UInt32 = 0
@@ -58,12 +59,13 @@ struct CharacterSet: Hashable, Sendable {
     }
 }
 
-/// The UTF-8 encodings of a range of scalars, as one range per byte position.
+/// The UTF-8 encodings of a range of Unicode scalars, as one range of byte values per byte
+/// position.
 struct ByteRanges: Hashable {
     var bytes: [ClosedRange<UInt8>]
 
-    /// Splits a scalar range into parts in which every combination of bytes encodes a scalar of the
-    /// range.
+    /// Splits a range of Unicode scalars into parts whose UTF-8 encodings can each be matched with
+    /// one range of values per byte position.
     static func split(_ range: ClosedRange<UInt32>) -> [ByteRanges] {
         var result: [ByteRanges] = []
         var pending = [range]
@@ -79,7 +81,8 @@ struct ByteRanges: Hashable {
         return result
     }
 
-    /// Splits a range in two, or returns nil if its bytes already vary independently.
+    /// Splits a range of Unicode scalars in two, or returns nil if its UTF-8 encodings can already
+    /// be matched with one range of values per byte position.
     private static func cut(_ range: ClosedRange<UInt32>) -> [ClosedRange<UInt32>]? {
         let (lower, upper) = (range.lowerBound, range.upperBound)
         for limit in [0x7F, 0x7FF, 0xFFFF] as [UInt32] where lower <= limit && limit < upper {

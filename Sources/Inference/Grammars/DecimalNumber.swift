@@ -1,13 +1,13 @@
 import JSON
 import Primitives
 
-/// An exact number, stored as decimal digits.
+/// A number stored exactly as decimal digits, for checking a JSON Schema's numeric constraints.
 struct DecimalNumber: Hashable, Sendable {
-    /// False for zero.
+    /// Whether the decimal number is below zero. Zero itself is never negative.
     var isNegative: Bool
-    /// The digits before the point, without leading zeros. Zero is a single 0.
+    /// The digits before the decimal point, without leading zeros. Zero is a single 0.
     var whole: [UInt8]
-    /// The digits after the point, without trailing zeros.
+    /// The digits after the decimal point, without trailing zeros.
     var fraction: [UInt8]
 
     static let zero = DecimalNumber(isNegative: false, whole: [0], fraction: [])
@@ -16,7 +16,7 @@ struct DecimalNumber: Hashable, Sendable {
         (self.isNegative, self.whole, self.fraction) = (isNegative, whole, fraction)
     }
 
-    /// Returns nil unless the value is a finite number.
+    /// Converts a JSON value to an exact decimal number. Returns nil unless it is a finite number.
     init?(_ value: JSONValue) {
         switch value {
         case .integer(let integer): self.init(text: "\(integer)")
@@ -25,7 +25,7 @@ struct DecimalNumber: Hashable, Sendable {
         }
     }
 
-    /// Parses digits with an optional sign, decimal point and exponent.
+    /// Parses a decimal number from text: digits with an optional sign, decimal point and exponent.
     private init(text: String) {
         let parts = text.utf8.split { $0 | 32 == UInt8(ascii: "e") }
         let exponent = parts.count > 1 ? Int(String(Substring(parts[1]))) ?? 0 : 0
@@ -70,12 +70,14 @@ struct DecimalNumber: Hashable, Sendable {
     }
 }
 
-/// The value of a `multipleOf` keyword: `units` divided by 10 to the power of `decimalCount`.
+/// The value of JSON Schema's `multipleOf` keyword, stored as the integer `units` divided by 10 to
+/// the power of `decimalCount`.
 struct NumberStep: Hashable, Sendable {
     var units: Int
     var decimalCount: Int
 
-    /// Returns nil if the number is not positive, or its units exceed `Limits.numberStepCount`.
+    /// Creates a JSON Schema `multipleOf` constraint. Returns nil if the number is not positive, or
+    /// if its digits, read as an integer, exceed `Limits.numberStepCount`.
     init?(_ number: DecimalNumber) {
         let digits = (number.whole + number.fraction).drop { $0 == 0 }
         guard !number.isNegative, !digits.isEmpty, digits.count <= 4 else { return nil }

@@ -12,23 +12,26 @@ public struct Grammar: Hashable, Sendable, ExpressibleByStringLiteral {
         case json
         case object
         case schema(SchemaGrammar)
-        /// Any text up to and including the first occurrence of these bytes.
+        /// A grammar element that matches any text up to and including the first occurrence of
+        /// these bytes.
         case text(upTo: [UInt8])
-        /// Any text that does not contain these bytes, or any text at all if they are empty.
+        /// A grammar element that matches any text that does not contain these bytes, or any text
+        /// at all if they are empty.
         case textWithout([UInt8])
         case sequence([Grammar])
         case choice([Grammar])
         case repetition(Grammar, minimum: Int, maximum: Int?)
     }
 
-    /// Any JSON value.
+    /// A grammar that matches any JSON value.
     public static let json = Grammar(part: .json)
-    /// Any JSON object.
+    /// A grammar that matches any JSON object.
     public static let jsonObject = Grammar(part: .object)
-    /// Any text at all.
+    /// A grammar that matches any text, leaving the model's output unconstrained.
     public static let text = Grammar(part: .textWithout([]))
 
-    /// The JSON that a schema allows. Throws if the schema uses an unsupported feature.
+    /// Compiles a JSON Schema to a grammar for the JSON that it allows. Throws if the schema uses
+    /// an unsupported feature.
     public init(schema: JSONValue) throws(GrammarError) {
         part = .schema(try SchemaGrammar(schema))
     }
@@ -37,36 +40,37 @@ public struct Grammar: Hashable, Sendable, ExpressibleByStringLiteral {
 
     private init(part: Part) { self.part = part }
 
-    /// Exactly this text.
+    /// A grammar that matches exactly the given text.
     public static func literal(_ text: String) -> Grammar {
         Grammar(part: .literal(Array(text.utf8)))
     }
 
-    /// Any text up to and including the first occurrence of `literal`.
+    /// A grammar that matches any text up to and including the first occurrence of `literal`.
     public static func text(upTo literal: String) -> Grammar {
         Grammar(part: .text(upTo: Array(literal.utf8)))
     }
 
-    /// Any text in which `literal` does not occur.
+    /// A grammar that matches any text in which `literal` does not occur.
     public static func text(without literal: String) -> Grammar {
         Grammar(part: .textWithout(Array(literal.utf8)))
     }
 
-    /// The parts in order.
+    /// A grammar that matches each of the given grammars, one after another.
     public static func sequence(_ parts: [Grammar]) -> Grammar { Grammar(part: .sequence(parts)) }
 
-    /// Any one of the parts.
+    /// A grammar that matches any one of the given grammars.
     public static func choice(_ parts: [Grammar]) -> Grammar { Grammar(part: .choice(parts)) }
 
-    /// `part` repeated between `minimum` and `maximum` times. A nil maximum means no limit.
+    /// A grammar that matches `part` repeated between `minimum` and `maximum` times. A nil maximum
+    /// means no limit.
     public static func repetition(
         of part: Grammar, minimum: Int = 0, maximum: Int? = nil
     ) -> Grammar {
         Grammar(part: .repetition(part, minimum: minimum, maximum: maximum))
     }
 
-    /// Free text in which every `opening` is followed by `form`, such as a response with optional
-    /// tool calls.
+    /// A grammar for free text in which every occurrence of `opening` must be followed by a match
+    /// of `form`, such as a response with optional tool calls.
     public static func text(holding form: Grammar, behind opening: String) -> Grammar {
         .sequence([
             .repetition(of: .sequence([.text(upTo: opening), form])), .text(without: opening),
@@ -74,9 +78,10 @@ public struct Grammar: Hashable, Sendable, ExpressibleByStringLiteral {
     }
 }
 
-/// An error in compiling a schema to a grammar.
+/// An error in compiling a JSON Schema to a grammar for constrained decoding.
 public struct GrammarError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// A sentence that describes the problem and its location in the schema.
+    /// An error message that says why a JSON Schema can't be compiled, and where in the schema the
+    /// problem is.
     public let description: String
 
     init(_ description: String) { self.description = description }

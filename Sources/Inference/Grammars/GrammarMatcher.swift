@@ -8,7 +8,7 @@ import Primitives
 public struct GrammarMatcher: Hashable, Sendable {
     public let grammar: Grammar
     public let vocabulary: GrammarVocabulary
-    /// The tokens accepted so far.
+    /// The IDs of the generated tokens that the grammar matcher has accepted so far.
     public private(set) var ids: [Int] = []
     private var states: GrammarStates
     private var state: Int32
@@ -24,8 +24,8 @@ public struct GrammarMatcher: Hashable, Sendable {
         state = states.start
     }
 
-    /// Returns the tokens that may come next. EOS tokens are included exactly when the text may
-    /// end.
+    /// Returns the token mask for constrained decoding: the tokens that the grammar allows next.
+    /// EOS tokens are included exactly when the text may end.
     public mutating func allowedIDs() -> TokenSet {
         if let known = allowed[state] { return known.set(vocabulary) }
         forgetIfFull()
@@ -45,7 +45,10 @@ public struct GrammarMatcher: Hashable, Sendable {
         return found
     }
 
-    /// - Parameter plain: the allowed plain tokens, if they are already known.
+    /// Computes the set of tokens that a grammar state allows next.
+    ///
+    /// - Parameter plain: the allowed tokens among those that need no escaping in a JSON string, if
+    ///   they are already known.
     private mutating func find(from state: Int32, plain: TokenSet?) -> TokenSet {
         var found = plain ?? TokenSet(tokenCount: vocabulary.tokenCount)
         if plain == nil {
@@ -64,8 +67,9 @@ public struct GrammarMatcher: Hashable, Sendable {
         return found
     }
 
-    /// Adds a whole group at once if `place` accepts any run of its bytes, and otherwise token by
-    /// token.
+    /// Adds the tokens of a vocabulary group that the grammar allows to a token mask. The whole
+    /// group is added at once if the state `place` accepts any run of `bytes`. Otherwise each token
+    /// is checked.
     private mutating func add(
         _ group: TokenGroup, _ bytes: some Collection<UInt8>, behind place: Int32,
         from state: Int32, to found: inout TokenSet
@@ -77,8 +81,8 @@ public struct GrammarMatcher: Hashable, Sendable {
         }
     }
 
-    /// Advances by one token. Returns false and changes nothing if the token is not allowed. An EOS
-    /// token does not change the state.
+    /// Advances the grammar matcher by one generated token. Returns false and changes nothing if
+    /// the grammar does not allow the token. An EOS token does not change the state.
     @discardableResult
     public mutating func accept(_ id: Int) -> Bool {
         if ends(with: id) { return states.isEnd(state) }
@@ -90,7 +94,7 @@ public struct GrammarMatcher: Hashable, Sendable {
         return true
     }
 
-    /// The length of the longest prefix of `draft` that the grammar allows.
+    /// The number of leading draft tokens that the grammar allows, for speculative decoding.
     public mutating func allowedCount(of draft: [Int]) -> Int {
         forgetIfFull()
         var next = state
@@ -116,16 +120,19 @@ public struct GrammarMatcher: Hashable, Sendable {
         allowedByteCount = 0
     }
 
-    /// Whether this is an EOS token.
+    /// Whether the token `id` is an end-of-sequence (EOS) token.
     public func ends(with id: Int) -> Bool { vocabulary.endIDs.contains(id) }
 
-    /// Whether the text is complete, so that only an EOS token can follow.
+    /// Whether the generated text has reached the end of the grammar, so that only an EOS token can
+    /// follow.
     public var isComplete: Bool { states.isEnd(state) && states.isLast(state) }
 
-    /// Whether the text may end here.
+    /// Whether the text generated so far is a complete match of the grammar, so that generation may
+    /// stop.
     public var mayEnd: Bool { states.isEnd(state) }
 
-    /// Returns to the start of the grammar, keeping the cached states.
+    /// Resets the matcher to the start of its grammar for a new response, keeping the cached
+    /// automaton states.
     public mutating func restart() {
         ids = []
         state = states.start
@@ -142,14 +149,18 @@ public struct GrammarMatcher: Hashable, Sendable {
     }
 }
 
-/// A compact representation of the tokens that one state allows.
+/// A cached token mask: the tokens that one grammar state allows, stored compactly.
 private enum AllowedTokens: Sendable {
     case few([Int32])
-    /// All plain tokens up to a length, plus a list of others.
+    /// A token mask stored as all tokens of up to `length` characters that need no escaping in a
+    /// JSON string, plus a list of other tokens.
     case plain(length: Int, others: [Int32])
     case many(TokenSet)
 
-    /// - Parameter plain: a set of plain tokens that is known to be a subset of `set`.
+    /// Stores the token mask `set` in a compact form for caching.
+    ///
+    /// - Parameter plain: all tokens up to some length that need no escaping in a JSON string, if
+    ///   they are known to be a subset of `set`.
     init(_ set: TokenSet, plain: (length: Int, set: TokenSet)?) {
         let others = plain.map { set.subtracting($0.set) } ?? set
         if others.count > 2 * set.words.count {

@@ -1,4 +1,5 @@
-/// Compiles the parts of a grammar into one program.
+/// Compiles a grammar's syntax tree into the graph of byte-matching nodes that constrained decoding
+/// runs.
 extension GrammarProgram {
     mutating func add(_ part: Grammar.Part, next: Int) -> Int {
         switch part {
@@ -48,8 +49,9 @@ extension GrammarProgram {
         return places[0]
     }
 
-    /// The transitions of a search for `literal` after `count` bytes have matched (Knuth, Morris
-    /// and Pratt 1977). `target` maps the new match length to a node.
+    /// The byte transitions of a string search automaton for `literal`, in the state where `count`
+    /// bytes have matched (Knuth, Morris and Pratt 1977). `target` maps the new match length to a
+    /// grammar node.
     private static func edges(
         after count: Int, of literal: [UInt8], target: (Int) -> Int?
     ) -> [Edge] {

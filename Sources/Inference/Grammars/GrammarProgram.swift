@@ -6,7 +6,7 @@ import Primitives
 /// The graph is built backward: each builder takes the node that follows and returns its own first
 /// node. A rule is a subgraph that leads to `end`, so that it can be called.
 struct GrammarProgram: Sendable {
-    /// A transition to `target` on a range of bytes.
+    /// A transition in a compiled grammar: any byte in a range leads to the node `target`.
     struct Edge: Hashable, Sendable {
         var lower: UInt8
         var upper: UInt8
@@ -17,29 +17,35 @@ struct GrammarProgram: Sendable {
         }
     }
 
-    /// An instruction of the program. Its operands refer to other nodes by index.
+    /// One instruction of a compiled grammar, such as matching a byte, branching or calling a rule.
+    /// Its operands refer to other nodes by index.
     enum Node: Hashable, Sendable {
-        /// Returns to the caller, or ends the text.
+        /// A grammar node that returns from the current rule, or at the top level, ends the text.
         case end
-        /// Consumes one byte. Several edges may match the same byte.
+        /// A grammar node that consumes one byte and follows its matching edges. Several edges may
+        /// match the same byte.
         case step([Edge])
         case fork([Int])
         case call(Int, next: Int)
         case loop(body: Int, minimum: Int, maximum: Int?, next: Int)
-        /// A string whose characters are counted. It returns like a call once it is long enough.
+        /// A grammar node that matches the contents of a JSON string with both a pattern and length
+        /// bounds, counting its characters. It returns like a call once the string is long enough.
         case countedText(Int, TextBounds, next: Int)
-        /// The next character of a counted string, allowed only if the string can still reach a
-        /// valid length. See `TextCount` for `rests`.
+        /// A grammar node that matches the next character of a length-limited string, but only if
+        /// the string can still reach a valid length. `rests[n]` is the length of the shortest way
+        /// to finish it with at least `n` more characters.
         case countedCharacter(Int, rests: [Int32])
     }
 
     static let end = 0
-    /// The rule for one character of a JSON string, literal or escaped.
+    /// The index of the built-in grammar rule that matches one character of a JSON string, literal
+    /// or escaped.
     static let character = 1
 
     private(set) var nodes: [Node]
 
-    /// The nodes that every program starts with.
+    /// The nodes that every compiled grammar starts with: the end node and the rule for a JSON
+    /// string character.
     private static let prelude: [Node] = {
         var start = GrammarProgram(nodes: [.end, .fork([])])
         start.nodes[character] = start.characterNode()
@@ -74,7 +80,8 @@ struct GrammarProgram: Sendable {
 
     mutating func fork(_ ways: [Int]) -> Int { ways.count == 1 ? ways[0] : add(.fork(ways)) }
 
-    /// Matches one of these words, sharing their common prefixes in a trie.
+    /// Adds grammar nodes that match any one of these byte strings, sharing their common prefixes
+    /// in a trie.
     mutating func words(_ words: [[UInt8]], next: Int) -> Int {
         let sorted = words.sorted { $0.lexicographicallyPrecedes($1) }
         return self.words(sorted[...], from: 0, next: next)
@@ -94,7 +101,8 @@ struct GrammarProgram: Sendable {
         return endsHere ? add(.fork([step, next])) : step
     }
 
-    /// Appends another program's nodes and returns the new index of its `start`.
+    /// Copies another compiled grammar's nodes into this one, and returns the new index of its
+    /// `start` node.
     mutating func append(_ other: GrammarProgram, start: Int) -> Int {
         let offset = nodes.count - Self.prelude.count
         func moved(_ index: Int) -> Int { index < Self.prelude.count ? index : index + offset }
@@ -123,7 +131,8 @@ struct GrammarProgram: Sendable {
 // MARK: dead ends
 
 extension GrammarProgram {
-    /// Removes every path that can't reach an end. Returns false if no path from `start` remains.
+    /// Removes the dead ends of a compiled grammar, so that decoding never starts a text that it
+    /// can't finish. Returns false if no path from `start` remains.
     mutating func prune(from start: Int) -> Bool {
         let lives = livingNodes()
         for (index, node) in nodes.enumerated() {
@@ -144,7 +153,7 @@ extension GrammarProgram {
         return lives[start]
     }
 
-    /// The nodes from which an end can be reached.
+    /// For each node of a compiled grammar, whether an end node can be reached from it.
     private func livingNodes() -> [Bool] {
         var origins: [[Int32]] = Array(repeating: [], count: nodes.count)
         for (index, node) in nodes.enumerated() {

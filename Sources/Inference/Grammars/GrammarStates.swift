@@ -1,26 +1,29 @@
 import Primitives
 
 /// A grammar's deterministic automaton, built lazily as input reaches new states. Each state is the
-/// set of program positions, with their call stacks, that the text could be at.
+/// set of grammar nodes, with their call stacks, that the text could be at.
 struct GrammarStates: Sendable {
-    /// A program position: a node and its call stack.
+    /// A position in a compiled grammar: a node and its call stack.
     private struct Place: Hashable {
         var node: Int32
-        /// The index of the enclosing call, loop or counted string, or 0 for none.
+        /// The index of a grammar position's innermost stack frame (a rule call, a loop or a
+        /// length-limited string), or 0 at the top level.
         var frame: Int32
     }
 
-    /// A stack frame for a call, loop or counted string.
+    /// A frame of the grammar matcher's stack, for a rule call, a loop or a length-limited string.
     private struct Frame: Hashable {
         var parent: Int32
-        /// A call's return node, or the node of the loop or counted string itself.
+        /// The grammar node that a stack frame refers to: a call's return node, or the node of the
+        /// loop or length-limited string itself.
         var node: Int32
-        /// A loop's completed iterations or a string's characters, capped once the count no longer
-        /// matters. It is -1 for calls.
+        /// The counter in a grammar stack frame: a loop's completed iterations or a string's
+        /// characters, capped once the count no longer matters. It is -1 for rule calls.
         var count: Int32
     }
 
-    /// An automaton state: the positions that can consume a byte, and whether the text may end.
+    /// A state of a grammar's automaton: the grammar positions that can consume the next byte, and
+    /// whether the text may end.
     private struct State: Hashable {
         var places: [Place]
         var isEnd: Bool
@@ -30,7 +33,8 @@ struct GrammarStates: Sendable {
 
     private let nodes: [GrammarProgram.Node]
     private let startNode: Int32
-    /// The equivalence class of each byte. Bytes that no edge distinguishes share a class.
+    /// The equivalence class of each byte value, which shrinks the automaton's transition table.
+    /// Bytes that the grammar never distinguishes share a class.
     private let classes: [UInt8]
     private let classCount: Int
 
@@ -38,7 +42,8 @@ struct GrammarStates: Sendable {
     private var frameNumbers: [Frame: Int32] = [:]
     private var states: [State] = []
     private var stateNumbers: [State: Int32] = [:]
-    /// The next state for each state and byte class, or -1 if it has not been computed.
+    /// The grammar automaton's transition table: the next state for each state and byte class, or
+    /// -1 if it has not been computed.
     private var transitions: [Int32] = []
     private(set) var start = GrammarStates.dead
 
@@ -66,13 +71,13 @@ struct GrammarStates: Sendable {
         start = state(reachedFrom: [Place(node: startNode, frame: 0)])
     }
 
-    /// Whether the text may end in this state.
+    /// Whether a state of the grammar's automaton is accepting, so that the text may end there.
     func isEnd(_ state: Int32) -> Bool { states[Int(state)].isEnd }
-    /// Whether no byte can follow this state.
+    /// Whether the grammar allows no further byte in this automaton state.
     func isLast(_ state: Int32) -> Bool { states[Int(state)].places.isEmpty }
 
-    /// How many more characters the current string can take. Nil outside strings, and if the next
-    /// character could also match something else.
+    /// How many more characters the grammar allows in the JSON string being generated. Nil outside
+    /// strings, and if the next character could also match something else.
     func room(in state: Int32) -> Int? {
         var room: Int?
         for place in states[Int(state)].places {
@@ -87,8 +92,9 @@ struct GrammarStates: Sendable {
         return room
     }
 
-    /// Returns a canonical state that allows the same continuations of up to `byteCount` bytes.
-    /// Counts matter only near a bound, so a long text needs few distinct token masks.
+    /// Returns a canonical grammar state that allows the same continuations of up to `byteCount`
+    /// bytes as `state`. Repetition counts matter only near their bounds, so a long text needs few
+    /// distinct token masks.
     mutating func representative(of state: Int32, byteCount: Int) -> Int32 {
         let old = states[Int(state)]
         var places: [Place] = []
@@ -134,7 +140,8 @@ struct GrammarStates: Sendable {
         }
     }
 
-    /// Whether any run of these bytes is allowed, and always leads to the same state.
+    /// Whether a grammar state accepts any sequence of these bytes, always leading to the same
+    /// state. Tokens made of them then need no individual checks.
     mutating func takesAll(_ bytes: some Collection<UInt8>, in state: Int32) -> Bool {
         guard let first = bytes.first else { return true }
         let next = step(state, first)
@@ -145,14 +152,15 @@ struct GrammarStates: Sendable {
         return true
     }
 
-    /// Returns the state after consuming a byte.
+    /// Returns the grammar automaton's next state after one byte, computing the transition on first
+    /// use.
     @inline(__always)
     mutating func step(_ state: Int32, _ byte: UInt8) -> Int32 {
         let known = transitions[Int(state) * classCount + Int(classes[Int(byte)])]
         return known >= 0 ? known : find(state, byte)
     }
 
-    /// Adds the group's allowed tokens to `set`.
+    /// Walks a trie of tokens and adds to `set` those that the grammar allows in `state`.
     mutating func add(_ group: TokenGroup, from state: Int32, to set: inout TokenSet) {
         var path = Array(repeating: state, count: group.depth + 1)
         var index = 0
@@ -199,7 +207,8 @@ struct GrammarStates: Sendable {
         return number
     }
 
-    /// Returns the state for the epsilon closure of `places`.
+    /// Returns the automaton state for the epsilon closure of some grammar positions: all positions
+    /// reachable from them without consuming a byte.
     private mutating func state(reachedFrom places: [Place]) -> Int32 {
         var pending = places
         var seen: Set<Place> = []
@@ -238,7 +247,8 @@ struct GrammarStates: Sendable {
         return number(of: state)
     }
 
-    /// Starts the next character of the counted string whose frame is `text`.
+    /// Lets a length-limited JSON string take another character, if it can still reach a valid
+    /// length afterward. `text` is the stack frame that counts its characters.
     private mutating func begin(
         _ step: Int, _ rests: [Int32], in text: Frame, _ pending: inout [Place]
     ) {
@@ -253,7 +263,8 @@ struct GrammarStates: Sendable {
         pending.append(Place(node: Int32(step), frame: number(of: frame)))
     }
 
-    /// Continues after the end of a call, loop iteration or counted string.
+    /// Pops a grammar stack frame at the end of a rule call, loop iteration or length-limited
+    /// string, and queues the positions that follow.
     private mutating func leave(_ frame: Frame, _ pending: inout [Place]) {
         let back = Place(node: frame.node, frame: frame.parent)
         guard frame.count >= 0 else { return pending.append(back) }
@@ -265,7 +276,8 @@ struct GrammarStates: Sendable {
         }
     }
 
-    /// Arrives at a loop after `count` iterations.
+    /// Queues the positions that can follow `count` iterations of a grammar loop: another
+    /// iteration, the loop's exit, or both.
     private mutating func arrive(at loop: Place, count: Int, _ pending: inout [Place]) {
         guard case .loop(let body, let minimum, let maximum, let next) = nodes[Int(loop.node)]
         else { return }
@@ -285,7 +297,8 @@ extension GrammarStates {
             || frames.count > Limits.grammarFrameCount
     }
 
-    /// Discards all cached states except one, and returns its new number.
+    /// Frees memory by discarding all cached states of the grammar's automaton except `state`, and
+    /// returns that state's new number.
     mutating func forget(except state: Int32) -> Int32 {
         let (old, oldFrames) = (states[Int(state)], frames)
         frames.removeSubrange(1...)

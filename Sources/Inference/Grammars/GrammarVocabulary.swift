@@ -2,29 +2,36 @@ import Primitives
 
 /// A model's vocabulary, indexed for constrained decoding. It is built once per model.
 public final class GrammarVocabulary: Sendable {
-    /// The vocabulary size.
+    /// The number of tokens in the model's vocabulary.
     public let tokenCount: Int
-    /// The EOS tokens.
+    /// The IDs of the model's end-of-sequence (EOS) tokens.
     public let endIDs: [Int]
     private let text: [UInt8]
-    /// The offset of each token in `text`, plus a final end offset.
+    /// The offset of each token in the vocabulary's concatenated token bytes, plus a final end
+    /// offset.
     private let starts: [Int]
 
-    /// For each length, the plain tokens with at most that many characters. A plain token consists
-    /// of whole characters that need no escaping, so a JSON string accepts it without further
-    /// checks.
+    /// For each length, the "plain" tokens with at most that many characters. A plain token
+    /// consists of whole characters that need no escaping, so a grammar accepts it inside a JSON
+    /// string without further checks.
     let plain: [TokenSet]
-    /// The plain tokens again, in groups that many states accept as a whole.
+    /// The tokens that need no escaping in a JSON string, in four groups: alphanumeric words, words
+    /// with a leading space, non-ASCII text and the rest. Many grammar states accept a group as a
+    /// whole.
     let words: TokenGroup
     let spacedWords: TokenGroup
     let wide: TokenGroup
     let marks: TokenGroup
-    /// All other non-empty tokens.
+    /// The non-empty tokens that need checking even inside a JSON string, such as those with
+    /// quotes, control characters or partial UTF-8 characters.
     let others: TokenGroup
     let longestTokenByteCount: Int
-    /// Tokens with the same bytes as a token in one of the groups.
+    /// Pairs of token IDs that have the same bytes. Only `first` is checked against a grammar, and
+    /// `twin` is allowed whenever it is.
     let twins: [(first: Int, twin: Int)]
 
+    /// Indexes a model's vocabulary for constrained decoding.
+    ///
     /// - Parameters:
     ///   - tokens: the bytes of each token. Control tokens are empty, and no grammar allows them.
     ///   - endIDs: the EOS tokens.
@@ -67,7 +74,8 @@ public final class GrammarVocabulary: Sendable {
     }
 }
 
-/// The length of a plain token in characters, or nil if the token is not plain.
+/// A token's length in characters if it can appear unescaped in a JSON string. Nil if it needs
+/// escaping, has a partial character or exceeds a length limit.
 private func plainLength(_ token: [UInt8]) -> Int? {
     let isPlain = token.allSatisfy { $0 >= 0x20 && $0 != 0x22 && $0 != 0x5C }
     guard isPlain, let text = String(validating: token, as: UTF8.self) else { return nil }
@@ -75,11 +83,12 @@ private func plainLength(_ token: [UInt8]) -> Int? {
     return count <= Limits.plainTokenLength ? count : nil
 }
 
-/// The group that a token belongs to.
+/// A classification of tokens by their characters, which lets constrained decoding allow a whole
+/// group of tokens at once.
 private enum TokenKind: Hashable {
-    /// ASCII letters and digits, without or with a leading space.
+    /// Tokens that consist of ASCII letters and digits, without or with a leading space.
     case word, spacedWord
-    /// Only non-ASCII characters.
+    /// Tokens that consist only of non-ASCII characters.
     case wide
     case marks
     case other
@@ -99,19 +108,21 @@ private enum TokenKind: Hashable {
     }
 }
 
-/// The ASCII letters and digits.
+/// The byte values of the ASCII letters and digits.
 let wordBytes = Array(0x30...0x39) + Array(0x41...0x5A) + Array(0x61...0x7A) as [UInt8]
 
-/// The tokens of one kind, both as a set and as a trie.
+/// A group of similar tokens in a vocabulary, stored as a set so that a grammar can allow them all
+/// at once, and as a trie so that it can check each.
 struct TokenGroup: Sendable {
-    /// A trie node for one byte. Nodes are stored in preorder, so its descendants follow it
-    /// directly.
+    /// A node for one byte in a trie of tokens. Nodes are stored in preorder, so its descendants
+    /// follow it directly.
     struct Node: Sendable {
-        /// The index of the first node after this subtree.
+        /// The index of the first trie node after this node's subtree, where a walk resumes if the
+        /// grammar rejects this byte.
         var end: Int32 = 0
-        /// The token that ends here, or -1.
+        /// The ID of the token whose last byte is this trie node, or -1 if there is none.
         var id: Int32 = -1
-        /// The number of bytes before this one.
+        /// A token trie node's depth: the number of bytes that precede its byte in a token.
         var depth: UInt16
         var byte: UInt8
     }
@@ -157,7 +168,7 @@ struct TokenGroup: Sendable {
 
 /// A set of token IDs, stored as a bitmap.
 public struct TokenSet: Hashable, Sendable {
-    /// Token `id` is bit `id % 64` of word `id / 64`.
+    /// The bitmap of a token set: token `id` is bit `id % 64` of word `id / 64`.
     public private(set) var words: [UInt64]
 
     public init(tokenCount: Int) { words = Array(repeating: 0, count: (tokenCount + 63) / 64) }
@@ -178,7 +189,7 @@ public struct TokenSet: Hashable, Sendable {
         return rest
     }
 
-    /// The IDs in ascending order.
+    /// The token IDs in the set, in ascending order.
     var ids: [Int32] {
         var ids: [Int32] = []
         for (index, word) in words.enumerated() {
@@ -192,7 +203,7 @@ public struct TokenSet: Hashable, Sendable {
     }
 
     public var isEmpty: Bool { words.allSatisfy { $0 == 0 } }
-    /// The lowest ID.
+    /// The lowest token ID in the set, or nil if the set is empty.
     public var first: Int? {
         words.firstIndex { $0 != 0 }.map { 64 * $0 + words[$0].trailingZeroBitCount }
     }

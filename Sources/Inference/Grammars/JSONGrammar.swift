@@ -1,9 +1,11 @@
 import JSON
 import Primitives
 
-/// Builders for JSON as models write it, either on one line or indented.
+/// Builders of the grammar nodes that match JSON as models write it, either on one line or
+/// indented.
 extension GrammarProgram {
-    /// Matches optional whitespace: a space, or a newline with indentation.
+    /// Adds grammar nodes that match optional JSON whitespace: a space, or a newline with
+    /// indentation.
     mutating func space(next: Int) -> Int {
         let blank = add(
             .step([
@@ -20,13 +22,13 @@ extension GrammarProgram {
         return add(.fork([next, some]))
     }
 
-    /// Builds a rule for a comma followed by `element`.
+    /// Builds a grammar rule for a comma followed by `element`, as in a JSON array or object.
     mutating func commaAnd(_ element: Int) -> Int {
         let call = add(.call(element, next: Self.end))
         return byte(",", next: space(next: call))
     }
 
-    /// Matches a string whose length in characters is within the bounds.
+    /// Adds grammar nodes that match a JSON string of `minimum` to `maximum` characters.
     mutating func string(minimum: Int = 0, maximum: Int? = nil, next: Int) -> Int {
         let close = byte("\"", next: next)
         let characters = add(
@@ -34,7 +36,8 @@ extension GrammarProgram {
         return byte("\"", next: characters)
     }
 
-    /// Matches comma-separated elements between brackets, with their number within the bounds.
+    /// Adds grammar nodes that match a JSON array or object: `minimum` to `maximum` comma-separated
+    /// elements between brackets.
     mutating func list(
         _ open: Unicode.Scalar, _ close: Unicode.Scalar, of element: Int, minimum: Int = 0,
         maximum: Int? = nil, next: Int
@@ -54,19 +57,21 @@ extension GrammarProgram {
         return byte(open, next: space(next: inside))
     }
 
-    /// Builds a rule for a key, a colon and `value`. `name` is the rule for the quoted key.
+    /// Builds a grammar rule for a JSON object member: a key, a colon and a value. `name` and
+    /// `value` are the rules for the quoted key and the value.
     mutating func member(name: Int, value: Int) -> Int {
         let call = add(.call(value, next: Self.end))
         return add(.call(name, next: colon(next: call)))
     }
 
-    /// Matches a colon and an optional space.
+    /// Adds grammar nodes that match the colon after a JSON key, and an optional space.
     mutating func colon(next: Int) -> Int {
         let blank = byte(" ", next: next)
         return byte(":", next: add(.fork([blank, next])))
     }
 
-    /// Builds the rules for any JSON value and any JSON object, with a limited nesting depth.
+    /// Builds the grammar rules for any JSON value and any JSON object, with a limited nesting
+    /// depth.
     mutating func anyValue() -> (value: Int, object: Int) {
         let name = string(next: Self.end)
         let number = self.number(NumberForm(), next: Self.end)
@@ -83,7 +88,7 @@ extension GrammarProgram {
         return (value, object)
     }
 
-    /// Matches exactly one of these values.
+    /// Adds grammar nodes that match exactly one of these JSON values, as for a schema's `enum`.
     mutating func values(_ values: [JSONValue], next: Int) -> Int {
         var simple: [[UInt8]] = []
         var ways: [Int] = []
@@ -98,7 +103,7 @@ extension GrammarProgram {
         return fork(ways)
     }
 
-    /// Matches this value with any allowed whitespace.
+    /// Adds grammar nodes that match one specific JSON value, with any allowed whitespace.
     private mutating func value(_ value: JSONValue, next: Int) -> Int {
         switch value {
         case .array(let elements):
@@ -122,7 +127,8 @@ extension GrammarProgram {
         }
     }
 
-    /// Builds the first step of a string character. Multibyte sequences follow RFC 3629.
+    /// Builds the grammar node for the first byte of a JSON string character, and the nodes for the
+    /// bytes that follow it. Multibyte UTF-8 sequences follow RFC 3629.
     mutating func characterNode() -> Node {
         let last = [Edge(0x80...0xBF, Self.end)]
         let third = add(.step(last))
@@ -141,7 +147,7 @@ extension GrammarProgram {
         return .step(edges)
     }
 
-    /// Matches the part of an escape after the backslash.
+    /// Adds grammar nodes that match the part of a JSON string escape after the backslash.
     private mutating func escape() -> Int {
         func digits(_ texts: String) -> [ClosedRange<UInt8>] { texts.utf8.map { $0...$0 } }
         let any = [0x30...0x39, 0x41...0x46, 0x61...0x66] as [ClosedRange<UInt8>]
@@ -169,7 +175,7 @@ extension GrammarProgram {
 }
 
 extension JSONValue {
-    /// The canonical JSON text of a scalar, or nil for arrays and objects.
+    /// The canonical JSON text of a string, number, boolean or null. Nil for arrays and objects.
     var simpleText: [UInt8]? {
         switch self {
         case .array, .object: nil

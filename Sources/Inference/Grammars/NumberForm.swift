@@ -1,8 +1,9 @@
 import Primitives
 
-/// A schema's constraints on a number.
+/// A JSON Schema's constraints on a number: its bounds, `multipleOf`, and whether it must be an
+/// integer.
 struct NumberForm: Hashable, Sendable {
-    /// An inclusive or exclusive bound.
+    /// A JSON Schema's minimum or maximum for a number, either inclusive or exclusive.
     struct Bound: Hashable, Sendable {
         var value: DecimalNumber
         var isExclusive: Bool
@@ -13,7 +14,8 @@ struct NumberForm: Hashable, Sendable {
     var upper: Bound?
     var step: NumberStep?
 
-    /// Adds a lower or upper bound, keeping the tighter one.
+    /// Adds a lower or upper bound to a number's schema constraints. If there already is one, the
+    /// tighter one is kept.
     mutating func add(_ bound: Bound, isLower: Bool) {
         guard let old = isLower ? lower : upper else {
             if isLower { lower = bound } else { upper = bound }
@@ -35,8 +37,8 @@ struct NumberForm: Hashable, Sendable {
         return step.map { number.isMultiple(of: $0) } ?? true
     }
 
-    /// The bounds on the magnitude of numbers with the given sign, or nil if no such number is
-    /// allowed.
+    /// The bounds that a schema puts on the absolute value of numbers with the given sign, or nil
+    /// if it allows no such number.
     fileprivate func magnitudes(isNegative: Bool) -> MagnitudeBounds? {
         let zero = Bound(value: .zero, isExclusive: isNegative)
         let (near, far) = isNegative ? (upper, lower) : (lower, upper)
@@ -59,25 +61,29 @@ private struct MagnitudeBounds {
     var far: NumberForm.Bound?
 }
 
-/// A state of the digit automaton: how the digits so far compare with those of the bounds.
+/// A state of the automaton that matches a bounded JSON number digit by digit: how the digits so
+/// far compare with those of the schema's minimum and maximum.
 private struct NumberPlace: Hashable {
-    /// The result of comparing a number's digits with a bound's.
+    /// How the digits of a JSON number read so far compare with those of a schema's minimum or
+    /// maximum.
     enum Order: Hashable { case less, equal, greater }
 
     var isFraction = false
-    /// The digits read so far in the integer part or the fraction.
+    /// The number of digits read so far in the current part of a JSON number: its integer part or
+    /// its fraction.
     var count = 0
-    /// The number of fraction digits that are still allowed.
+    /// The number of further digits that the grammar allows after a JSON number's decimal point.
     var room = 0
     var near = Order.equal
     var far = Order.equal
-    /// The digits so far, read as an integer, modulo the step's units.
+    /// A JSON number's digits so far, read as an integer, modulo the schema's `multipleOf` scaled
+    /// to an integer.
     var remainder = 0
     var isZero = false
 }
 
 extension GrammarProgram {
-    /// Matches a number that satisfies `form`.
+    /// Adds grammar nodes that match a JSON number within the schema constraints `form`.
     mutating func number(_ form: NumberForm, next: Int) -> Int {
         var ways: [Int] = []
         for isNegative in [false, true] {
@@ -90,7 +96,8 @@ extension GrammarProgram {
     }
 }
 
-/// Builds the program nodes for the digits of a number with a given sign.
+/// Builds the grammar nodes that match the digits of a JSON number with a given sign, within a
+/// schema's bounds.
 private struct NumberDigits {
     let form: NumberForm
     let bounds: MagnitudeBounds
@@ -146,7 +153,8 @@ private struct NumberDigits {
         return index
     }
 
-    /// The state after one more digit, or nil if the digit is not allowed.
+    /// The state of the automaton for a JSON number after one more digit, or nil if that digit is
+    /// not allowed.
     private func following(_ place: NumberPlace, _ digit: UInt8) -> NumberPlace? {
         var next = place
         next.count += 1
@@ -188,7 +196,8 @@ private struct NumberDigits {
         return digit == other ? .equal : digit < other ? .less : .greater
     }
 
-    /// Finishes comparing the integer part with the bounds. Returns nil if it is out of range.
+    /// Finishes comparing a JSON number's integer part with the schema's bounds, once all its
+    /// digits are known. Returns nil if it is out of range.
     private func settled(_ place: NumberPlace) -> NumberPlace? {
         guard !place.isFraction else { return place }
         var place = place
@@ -208,7 +217,8 @@ private struct NumberDigits {
         return next
     }
 
-    /// Whether the number may end here.
+    /// Whether the digits read so far form a complete JSON number that satisfies the schema's
+    /// bounds and `multipleOf`.
     private func isAllowed(_ place: NumberPlace) -> Bool {
         guard let place = settled(place) else { return false }
         let digitCount = place.isFraction ? place.count : 0

@@ -6,18 +6,20 @@ indirect enum Pattern: Hashable, Sendable {
     case sequence([Pattern])
     case choice([Pattern])
     case repetition(Pattern, minimum: Int, maximum: Int?)
-    /// The anchors for the start and end of the text.
+    /// The regular expression anchors `^` and `$`, which match at the start and the end of the
+    /// text.
     case start
     case end
 }
 
-/// An invalid or unsupported pattern. The reason completes a sentence whose subject is the pattern.
+/// An error for an invalid or unsupported regular expression in a JSON Schema. `reason` completes a
+/// sentence about the pattern, such as "has an unmatched ')'".
 struct PatternError: Error, Hashable {
     let reason: String
 }
 
-/// The patterns that a string must match, and those that it must not. Leading lookaheads become
-/// separate patterns.
+/// The regular expressions that a JSON string must match, and those that it must not. A pattern's
+/// leading lookaheads become separate entries.
 struct PatternRules: Hashable, Sendable {
     var matched: [Pattern] = []
     var avoided: [Pattern] = []
@@ -47,7 +49,8 @@ private struct PatternParser {
     private let scalars: [Unicode.Scalar]
     private var index = 0
     private var depth = 0
-    /// The lookaheads at the start of the pattern: `(?=…)` and `(?!…)`.
+    /// The positive (`(?=…)`) and negative (`(?!…)`) lookaheads at the start of a regular
+    /// expression.
     private(set) var followed: [Pattern] = []
     private(set) var notFollowed: [Pattern] = []
 
@@ -63,8 +66,8 @@ private struct PatternParser {
         return conditionCount > 0 ? .sequence([.start, pattern]) : pattern
     }
 
-    /// Parses the lookaheads directly after `^`, which apply to the whole text, and returns their
-    /// number.
+    /// Parses the lookaheads directly after a regular expression's leading `^`, which apply to the
+    /// whole text, and returns their number.
     private mutating func parseConditions() throws(PatternError) -> Int {
         let start = index
         _ = skip("^")
@@ -144,7 +147,8 @@ private struct PatternParser {
         return part
     }
 
-    /// Parses `{2}`, `{2,}` or `{2,5}`. Returns nil if the brace is a literal.
+    /// Parses a regular expression quantifier such as `{2}`, `{2,}` or `{2,5}`. Returns nil if the
+    /// brace is a literal.
     private mutating func counts() throws(PatternError) -> (Int, Int?)? {
         index += 1
         guard let minimum = number() else { return nil }
@@ -250,7 +254,7 @@ private struct PatternParser {
         return value
     }
 
-    /// Parses a character class after its `[`.
+    /// Parses a regular expression's character class, such as `[a-z]`, after its opening bracket.
     private mutating func bracketed() throws(PatternError) -> CharacterSet {
         let isNegated = skip("^")
         var ranges: [ClosedRange<UInt32>] = []

@@ -1,14 +1,17 @@
 import Primitives
 
-/// A pattern's NFA over characters (Thompson 1968), which searches for a match anywhere in a text.
+/// A regular expression's NFA over characters (Thompson 1968), which searches for a match anywhere
+/// in a text.
 struct PatternNetwork: Sendable {
-    /// An NFA state: a character set, a branch, an anchor or the match.
+    /// A state of a regular expression's NFA: a character set, a branch, an anchor or the accepting
+    /// state.
     enum Node: Sendable {
         case set(Int, next: Int)
         case fork([Int])
         case start(next: Int)
         case end(next: Int)
-        /// The pattern has matched, regardless of what follows.
+        /// The NFA's accepting state: the regular expression has matched, regardless of what
+        /// follows.
         case found
     }
 
@@ -16,7 +19,8 @@ struct PatternNetwork: Sendable {
     private(set) var first = 0
     static let found = 0
 
-    /// Appends the character sets that the NFA's nodes consume to `sets`.
+    /// Builds the NFA for a regular expression, and appends the character sets that it uses to
+    /// `sets`.
     init(_ pattern: Pattern, sets: inout [CharacterSet]) throws(PatternError) {
         first = try build(pattern, next: Self.found, &sets)
         guard !pattern.beginsAtStart else { return }
@@ -73,8 +77,8 @@ struct PatternNetwork: Sendable {
         }
     }
 
-    /// Reduces the reached nodes to a sorted list of those that affect the rest of the text. Once
-    /// the pattern has matched, no other node does.
+    /// Reduces a set of active NFA states to a sorted list of those that affect the rest of the
+    /// match. Once the accepting state is reached, only it remains.
     func simplified(_ reached: Set<Int>) -> [Int] {
         if reached.contains(Self.found) { return [Self.found] }
         return reached.sorted().filter {
@@ -85,7 +89,7 @@ struct PatternNetwork: Sendable {
         }
     }
 
-    /// Adds the epsilon closure of node `index` to `nodes`.
+    /// Adds the epsilon closure of the NFA state `index` to `nodes`.
     func reach(
         _ index: Int, atStart: Bool = false, atEnd: Bool = false, into nodes: inout Set<Int>
     ) {
@@ -103,7 +107,8 @@ struct PatternNetwork: Sendable {
 }
 
 extension Pattern {
-    /// Whether the pattern is anchored at the start of the text.
+    /// Whether a regular expression is anchored at the start of the text in all of its
+    /// alternatives.
     fileprivate var beginsAtStart: Bool {
         switch self {
         case .start: true

@@ -1,7 +1,7 @@
 import JSON
 import Primitives
 
-/// A JSON Schema and its compiled program.
+/// A JSON Schema and the grammar that it was compiled to.
 struct SchemaGrammar: Hashable, Sendable {
     let schema: JSONValue
     let program: GrammarProgram
@@ -21,8 +21,8 @@ struct SchemaGrammar: Hashable, Sendable {
     func hash(into hasher: inout Hasher) { hasher.combine(schema) }
 }
 
-/// Compiles a JSON Schema to a program, with one rule for each set of subschemas that apply to a
-/// value together.
+/// Compiles a JSON Schema to a grammar for constrained decoding, with one rule for each set of
+/// subschemas that apply to a value together.
 struct SchemaCompiler {
     let document: SchemaDocument
     var program = GrammarProgram()
@@ -53,8 +53,8 @@ struct SchemaCompiler {
         return start
     }
 
-    /// Returns the rule for a value that satisfies all these subschemas. Its body may be compiled
-    /// later.
+    /// Returns the grammar rule for a JSON value that satisfies all these subschemas. The rule's
+    /// body may be compiled later.
     mutating func rule(for parts: [SchemaPart]) throws(GrammarError) -> Int {
         let parts = try document.flattened(parts)
         if let known = rules[parts] { return known }
@@ -65,7 +65,8 @@ struct SchemaCompiler {
         return rule
     }
 
-    /// Charges for visited subschemas. Combined alternatives multiply, so the work must be bounded.
+    /// Counts visited subschemas against the work limit for compiling a JSON Schema, and throws
+    /// beyond it. Combined alternatives multiply, so the work must be bounded.
     mutating func spend(_ count: Int) throws(GrammarError) {
         workCount += count
         guard workCount <= Limits.schemaWorkCount else {
@@ -92,8 +93,8 @@ struct SchemaCompiler {
         return try ways(of: facts, parts)
     }
 
-    /// Filters the values of `enum` and `const` by the other constraints. If no value has the
-    /// schema's format, the format is ignored.
+    /// Keeps the values of a JSON Schema's `enum` or `const` that also satisfy its other
+    /// constraints. If none matches the schema's `format`, that keyword is ignored.
     mutating func allowed(
         _ values: [JSONValue], _ parts: [SchemaPart]
     ) throws(GrammarError) -> [JSONValue] {
@@ -120,7 +121,8 @@ struct SchemaCompiler {
         return true
     }
 
-    /// Returns one rule per alternative, each combined with the other constraints.
+    /// Compiles a JSON Schema's `anyOf` or `oneOf` to one grammar rule per alternative, each
+    /// combined with the value's other constraints.
     private mutating func alternatives(
         _ keyword: String, of index: Int, _ parts: [SchemaPart]
     ) throws(GrammarError) -> [Int] {
@@ -141,7 +143,7 @@ struct SchemaCompiler {
         return rules
     }
 
-    /// Returns one branch per allowed type.
+    /// Builds one grammar branch for each JSON type that a schema allows.
     private mutating func ways(
         of facts: SchemaFacts, _ parts: [SchemaPart]
     ) throws(GrammarError) -> [Int] {
@@ -162,7 +164,8 @@ struct SchemaCompiler {
         return ways
     }
 
-    /// Returns the rule for strings that satisfy `form`.
+    /// Returns the grammar rule for JSON strings that satisfy the pattern, format and length
+    /// constraints in `form`.
     mutating func string(_ form: TextForm, _ part: SchemaPart) throws(GrammarError) -> Int {
         if let known = strings[form] { return known }
         do throws(PatternError) {
@@ -178,7 +181,8 @@ struct SchemaCompiler {
 // MARK: arrays
 
 extension SchemaCompiler {
-    /// An array's constraints: its prefix items, its remaining items and its length.
+    /// A JSON Schema's constraints on an array: its prefix items, its remaining items and its
+    /// length.
     private struct Items {
         var first: [[SchemaPart]] = []
         var rest: [SchemaPart] = []
@@ -243,7 +247,8 @@ extension SchemaCompiler {
         return program.byte("[", next: maximum == 0 ? bracket : program.space(next: next))
     }
 
-    /// Compiles `uniqueItems` over a few possible values, with one node for each subset.
+    /// Compiles a JSON Schema array with `uniqueItems` whose items have only a few possible values.
+    /// The grammar gets one node for each subset of values already used.
     private mutating func uniqueList(_ items: Items, _ part: SchemaPart) throws(GrammarError) -> Int
     {
         let parts = try document.flattened(items.rest)

@@ -1,15 +1,17 @@
 import JSON
 import Primitives
 
-/// A subschema, which is an object or a boolean, and its location in the document.
+/// A subschema of a JSON Schema, which is an object or a boolean, and its location in the document.
 struct SchemaPart: Hashable, Sendable {
-    /// The location as a JSON Pointer.
+    /// A subschema's location in its JSON Schema document, as a JSON Pointer.
     let path: String
     let value: JSONValue
-    /// Whether an alternative of this subschema's `anyOf` or `oneOf` has already been chosen.
+    /// Whether the schema compiler has already picked one alternative of this subschema's `anyOf`
+    /// or `oneOf`, and so ignores that keyword from then on.
     var hasChosenAny = false
     var hasChosenOne = false
-    /// Whether `$ref` and `allOf` have already been expanded into separate parts.
+    /// Whether this subschema's `$ref` and `allOf` have already been expanded into separate
+    /// subschemas.
     var isFlat = false
 
     subscript(keyword: String) -> JSONValue? {
@@ -18,7 +20,8 @@ struct SchemaPart: Hashable, Sendable {
         return value[keyword]
     }
 
-    /// Returns the subschema under a keyword, and optionally under a name or index within it.
+    /// Returns the nested JSON Schema subschema under a keyword, such as `properties`, and
+    /// optionally under a name or index within it.
     func part(_ keyword: String, _ name: String? = nil, _ value: JSONValue) -> SchemaPart {
         var path = path + "/" + keyword
         if let name { path += "/" + Self.escaped(name) }
@@ -51,7 +54,7 @@ struct SchemaDocument: Sendable {
 
     init(_ schema: JSONValue) { root = SchemaPart(path: "#", value: schema) }
 
-    /// Resolves a `$ref` to its subschema.
+    /// Resolves a JSON Schema `$ref` to the subschema that it points to in the same document.
     func resolve(_ reference: String, in part: SchemaPart) throws(GrammarError) -> SchemaPart {
         guard reference.first == "#" else {
             throw part.error("refers to another document, '\(reference.prefix(80))'")
@@ -89,8 +92,8 @@ struct SchemaDocument: Sendable {
             .joined(separator: "~")
     }
 
-    /// Expands `$ref` and `allOf` into a flat list of subschemas that all apply, dropping those
-    /// without constraints.
+    /// Expands JSON Schema's `$ref` and `allOf` into a flat list of subschemas that all apply to a
+    /// value, dropping those without constraints.
     func flattened(_ parts: [SchemaPart]) throws(GrammarError) -> [SchemaPart] {
         var result: [SchemaPart] = []
         var kept: Set<SchemaPart> = []
@@ -144,7 +147,8 @@ enum SchemaKeywords {
         "exclusiveMinimum", "exclusiveMaximum", "multipleOf",
     ]
 
-    /// Keywords that affect validity but can't be expressed by an automaton of reasonable size.
+    /// The JSON Schema keywords that constrained decoding rejects, because they affect validity but
+    /// can't be expressed by an automaton of reasonable size.
     static let refused: Set<String> = [
         "not", "if", "then", "else", "contains", "minContains", "maxContains", "dependentRequired",
         "dependentSchemas", "dependencies", "$dynamicRef", "$recursiveRef", "extends", "disallow",
@@ -152,8 +156,8 @@ enum SchemaKeywords {
 }
 
 extension SchemaPart {
-    /// Throws for unsupported keywords that affect validity. Unknown keywords are annotations, as
-    /// the standard specifies.
+    /// Throws if a subschema uses an unsupported JSON Schema keyword that affects validity. Unknown
+    /// keywords are ignored as annotations, as the standard specifies.
     fileprivate func checkKeywords() throws(GrammarError) {
         guard let object = value.object else { return }
         for key in object.keys where SchemaKeywords.refused.contains(key) {
@@ -167,14 +171,15 @@ extension SchemaPart {
         }
     }
 
-    /// Reads a keyword whose value is an array. Returns an empty array if it is absent.
+    /// Reads a JSON Schema keyword whose value is an array. Returns an empty array if it is absent.
     func list(_ keyword: String) throws(GrammarError) -> [JSONValue] {
         guard let value = self[keyword], value != .null else { return [] }
         guard let list = value.array else { throw error("has a '\(keyword)' that is not an array") }
         return list
     }
 
-    /// Reads a keyword whose value is an object of schemas. Returns nil if it is absent.
+    /// Reads a JSON Schema keyword whose value is an object of subschemas, such as `properties`.
+    /// Returns nil if it is absent.
     func members(_ keyword: String) throws(GrammarError) -> JSONObject? {
         guard let value = self[keyword], value != .null else { return nil }
         guard let object = value.object else {
@@ -183,7 +188,8 @@ extension SchemaPart {
         return object
     }
 
-    /// Reads a keyword whose value is a non-negative integer. Returns nil if it is absent.
+    /// Reads a JSON Schema keyword whose value is a non-negative integer, such as `minLength`.
+    /// Returns nil if it is absent.
     func count(_ keyword: String) throws(GrammarError) -> Int? {
         guard let value = self[keyword], value != .null else { return nil }
         guard let count = value.integer, count >= 0 else {

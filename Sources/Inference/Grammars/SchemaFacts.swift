@@ -44,11 +44,11 @@ struct JSONTypes: OptionSet, Hashable, Sendable {
     }
 }
 
-/// The combined type, value, number and string constraints of all subschemas that apply to one
-/// value.
+/// The combined type, value, number and string constraints of all JSON Schema subschemas that apply
+/// to one value.
 struct SchemaFacts: Sendable {
     var types = JSONTypes.all
-    /// The values that `enum` and `const` allow, or nil if neither is present.
+    /// The values that a JSON Schema's `enum` and `const` allow, or nil if neither is present.
     var values: [JSONValue]?
     var number = NumberForm()
     var text = TextForm()
@@ -102,7 +102,7 @@ extension NumberForm {
 }
 
 extension SchemaPart {
-    /// The types that `type` allows, or nil if it is absent.
+    /// The JSON types that a subschema's `type` keyword allows, or nil if it has none.
     func types() throws(GrammarError) -> JSONTypes? {
         guard let value = self["type"] else { return nil }
         var types = self["nullable"]?.bool == true ? JSONTypes.null : []
@@ -115,7 +115,7 @@ extension SchemaPart {
         return types
     }
 
-    /// Infers the intended type from the other keywords when `type` is absent.
+    /// Infers the JSON type that a subschema without `type` intends, from its other keywords.
     fileprivate func likelyTypes() -> JSONTypes {
         guard self["enum"] == nil, self["const"] == nil, self["anyOf"] == nil, self["oneOf"] == nil
         else { return .all }
@@ -140,7 +140,7 @@ extension SchemaPart {
         return .all
     }
 
-    /// The values that `enum` and `const` allow, or nil if neither is present.
+    /// The values that a JSON Schema's `enum` and `const` allow, or nil if neither is present.
     func values() throws(GrammarError) -> [JSONValue]? {
         var values: [JSONValue]?
         if let list = self["enum"] {
@@ -161,7 +161,8 @@ extension SchemaPart {
         return number
     }
 
-    /// The string constraints from `pattern`, `format`, `minLength` and `maxLength`.
+    /// Reads a JSON Schema's string constraints from `pattern`, `format`, `minLength` and
+    /// `maxLength`.
     func textForm() throws(GrammarError) -> TextForm {
         var form = TextForm()
         form.minimum = try count("minLength") ?? 0
@@ -178,7 +179,7 @@ extension SchemaPart {
         }
     }
 
-    /// Parses a pattern for strings or property names.
+    /// Parses a JSON Schema's regular expression for string values or property names.
     func rules(_ pattern: String) throws(GrammarError) -> PatternRules {
         do throws(PatternError) {
             return try PatternRules(pattern)

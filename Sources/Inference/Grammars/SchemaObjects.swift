@@ -1,11 +1,14 @@
 import JSON
 import Primitives
 
-/// Compiles objects. Named properties come first, in schema order, followed by any others.
+/// Compiles JSON Schema objects to grammars. Properties that the schema names are generated first,
+/// in schema order, followed by any others.
 extension SchemaCompiler {
-    /// An object's constraints: its named properties, its other properties and their number.
+    /// A JSON Schema's constraints on an object: its named properties, its other properties and
+    /// their number.
     private struct Members {
-        /// A property that the schema names.
+        /// An object property that a JSON Schema names: whether it is required, and the subschemas
+        /// for its value.
         struct Named {
             var name: String
             var isRequired: Bool
@@ -13,7 +16,8 @@ extension SchemaCompiler {
         }
 
         var named: [Named] = []
-        /// The constraints on the names and values of other properties.
+        /// The constraints on the names and values of object properties that a JSON Schema does not
+        /// name.
         var others: [(name: TextForm, parts: [SchemaPart])] = []
         var minimum = 0
         var maximum: Int?
@@ -49,8 +53,9 @@ extension SchemaCompiler {
         return write(members, rules, other: other, highest: highest)
     }
 
-    /// Builds the nodes from the last property to the first, with one for each count of properties
-    /// written.
+    /// Builds the grammar nodes for a JSON object's properties, from last to first. Each property
+    /// gets one node for each possible count of properties before it, to enforce `minProperties`
+    /// and `maxProperties`.
     private mutating func write(
         _ members: Members, _ rules: [Int], other: Int?, highest: Int
     ) -> Int {
@@ -125,7 +130,8 @@ extension SchemaCompiler {
         return members
     }
 
-    /// The names that `propertyNames` enumerates, or nil if it does not.
+    /// The property names that a JSON Schema's `propertyNames` lists with `enum` or `const`, or nil
+    /// if it has no such list.
     private func listedNames(_ parts: [SchemaPart]) throws(GrammarError) -> [String]? {
         for part in parts {
             guard let names = part["propertyNames"] else { continue }
@@ -135,8 +141,9 @@ extension SchemaCompiler {
         return nil
     }
 
-    /// The constraints on properties that the schema does not name. Unless the schema mentions such
-    /// properties, they are generated only if it has no `properties` at all.
+    /// The constraints on object properties that a JSON Schema does not name. Unless the schema
+    /// mentions such extra properties, the grammar allows them only if it has no `properties` at
+    /// all.
     private func others(
         _ parts: [SchemaPart], named: [String]
     ) throws(GrammarError) -> [(name: TextForm, parts: [SchemaPart])] {

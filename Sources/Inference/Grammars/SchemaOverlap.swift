@@ -1,8 +1,9 @@
 import JSON
 import Primitives
 
-/// `oneOf` requires a value to match exactly one alternative. It can be compiled like `anyOf` if
-/// nothing generated for one alternative is valid for another.
+/// Checks that the alternatives of a JSON Schema `oneOf` don't overlap. A value must match exactly
+/// one, so `oneOf` can be compiled like `anyOf` only if nothing generated for one alternative is
+/// valid for another.
 extension SchemaCompiler {
     mutating func checkOverlap(
         _ ways: [[SchemaPart]], _ part: SchemaPart
@@ -22,8 +23,8 @@ extension SchemaCompiler {
         }
     }
 
-    /// Whether nothing generated for `way` is valid for `other`. Returns false if that can't be
-    /// shown.
+    /// Whether two `oneOf` alternatives are disjoint: no value generated for the subschemas `way`
+    /// is valid for `other`. Returns false if that can't be shown.
     private mutating func excludes(
         _ way: [SchemaPart], _ other: [SchemaPart], depth: Int
     ) throws(GrammarError) -> Bool {
@@ -108,8 +109,9 @@ extension SchemaCompiler {
         return false
     }
 
-    /// Whether objects generated for `way` always have a property that is invalid for `other`, or
-    /// lack one that it requires.
+    /// Whether every object generated for the `oneOf` alternative `way` is invalid for the
+    /// alternative `other`, because it has a property that `other` rejects or lacks one that
+    /// `other` requires.
     private mutating func excludesObjects(
         _ way: [SchemaPart], _ other: [SchemaPart], depth: Int
     ) throws(GrammarError) -> Bool {

@@ -1,10 +1,10 @@
 public import JSON
 import Primitives
 
-/// Validates JSON values against the subset of JSON Schema that grammars support.
+/// Validates JSON values against the subset of JSON Schema that constrained decoding supports.
 public struct SchemaValidator: Sendable {
     let document: SchemaDocument
-    /// Whether to ignore `format`.
+    /// Whether validation ignores JSON Schema's `format` keyword.
     var passesFormats = false
     private var automata: [TextForm: TextAutomaton] = [:]
     private var stepCount = 0
@@ -31,7 +31,8 @@ public struct SchemaValidator: Sendable {
         return true
     }
 
-    /// Validates a value against one subschema, without following `$ref` or `allOf`.
+    /// Validates a JSON value against one subschema of a JSON Schema, without following `$ref` or
+    /// `allOf`.
     ///
     /// - Parameter isListed: whether `enum` and `const` are known to allow the value.
     mutating func acceptsAlone(
@@ -78,7 +79,7 @@ public struct SchemaValidator: Sendable {
         return try matches(text, form, part)
     }
 
-    /// Whether the text satisfies the form's patterns and formats.
+    /// Whether a string satisfies the JSON Schema `pattern` and `format` constraints in `form`.
     mutating func matches(
         _ text: String, _ form: TextForm, _ part: SchemaPart
     ) throws(GrammarError) -> Bool {
@@ -134,7 +135,8 @@ public struct SchemaValidator: Sendable {
 }
 
 extension SchemaPart {
-    /// The schemas for an array's prefix items, and the schema for the remaining items.
+    /// The subschemas for a JSON array's leading items (`prefixItems`), and the one for its
+    /// remaining items.
     func itemParts() throws(GrammarError) -> (first: [SchemaPart], rest: SchemaPart?) {
         // Before draft 2020-12, `items` could be an array.
         let isOld = self["items"]?.array != nil
@@ -160,7 +162,8 @@ extension SchemaPart {
         return names
     }
 
-    /// The subschemas that apply to the property with this name.
+    /// The subschemas that a JSON Schema applies to the object property `name`, from `properties`,
+    /// `patternProperties` or `additionalProperties`.
     func memberParts(
         _ name: String, _ validator: inout SchemaValidator
     ) throws(GrammarError) -> [SchemaPart] {

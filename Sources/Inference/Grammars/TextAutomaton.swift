@@ -1,17 +1,18 @@
 import Primitives
 
-/// A DFA over characters that accepts the strings matching all required patterns and no forbidden
-/// ones.
+/// A DFA over characters that accepts the strings matching all of a set of required regular
+/// expressions and none of a set of forbidden ones.
 struct TextAutomaton: Sendable {
     /// A DFA state and its transitions.
     struct State: Sendable {
         var isAccepted: Bool
-        /// The next state for each character class, or nil for a dead end.
+        /// A DFA state's successor for each character class, or nil where no accepted string can
+        /// continue.
         var next: [Int?]
     }
 
     private(set) var states: [State] = []
-    /// The equivalence classes of characters.
+    /// The DFA's alphabet: classes of characters that its regular expressions never distinguish.
     private(set) var classes: [CharacterSet] = []
 
     /// Whether the automaton accepts no string.
@@ -31,8 +32,8 @@ struct TextAutomaton: Sendable {
         prune()
     }
 
-    /// Partitions the characters into the classes that `sets` distinguish. Returns which classes
-    /// each set contains.
+    /// Partitions all characters into the equivalence classes that the character sets in `sets`
+    /// distinguish, to form a DFA's alphabet. Returns which classes each set contains.
     private static func classify(
         _ sets: [CharacterSet], into classes: inout [CharacterSet]
     ) -> [[Bool]] {
@@ -62,7 +63,7 @@ struct TextAutomaton: Sendable {
         return sets.indices.map { set in kinds.map { $0[set] } }
     }
 
-    /// Removes the transitions that can't lead to an accepting state.
+    /// Removes the DFA's transitions that can't lead to an accepting state.
     private mutating func prune() {
         var origins: [[Int]] = Array(repeating: [], count: states.count)
         for (index, state) in states.enumerated() {
@@ -93,12 +94,14 @@ struct TextAutomaton: Sendable {
     }
 }
 
-/// Builds the DFA by subset construction over all NFAs at once.
+/// Builds one DFA from the NFAs of several regular expressions, by subset construction over all of
+/// them at once.
 private struct TextAutomatonBuilder {
     let networks: [PatternNetwork]
-    /// The number of leading NFAs that must match. The others must not.
+    /// How many of the NFAs, counted from the first, a string must match. It must not match the
+    /// rest.
     let matchedCount: Int
-    /// For each character set, which classes it contains.
+    /// For each character set in the NFAs, which of the DFA's character classes it contains.
     let members: [[Bool]]
     private var numbers: [[[Int]]: Int] = [:]
     private var places: [[[Int]]] = []
@@ -139,8 +142,8 @@ private struct TextAutomatonBuilder {
         return places.count - 1
     }
 
-    /// Advances every NFA by one character class. Returns nil if no string can be accepted any
-    /// more.
+    /// One step of subset construction: advances every NFA's active states by one character class.
+    /// Returns nil if no string can be accepted any more.
     private func follow(_ place: [[Int]], _ kind: Int) -> [[Int]]? {
         var result: [[Int]] = []
         for (index, network) in networks.enumerated() {

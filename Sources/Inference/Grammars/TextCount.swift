@@ -1,19 +1,24 @@
 import Primitives
 
-/// The bounds on a string's length in characters.
+/// The length bounds, in characters, that a grammar enforces on a JSON string with a pattern or
+/// format.
 struct TextBounds: Hashable, Sendable {
-    /// The bounds are 0 and nil if no matching string could violate them.
+    /// A JSON string's minimum and maximum length in characters. They are 0 and nil if no string
+    /// that matches its pattern could violate them.
     var minimum = 0
     var maximum: Int?
-    /// With at least this many characters left, the maximum does not restrict the next character.
+    /// The most characters that finishing a string's pattern can require from any point. With at
+    /// least this many left, the maximum length does not restrict the next character.
     var reserve = 0
 }
 
-/// The tables that keep an automaton's strings within their length bounds, character by character.
+/// Lookup tables that let constrained decoding keep a string within its length bounds, character by
+/// character, while it also follows a pattern's DFA.
 struct TextCount: Sendable {
     private(set) var bounds = TextBounds()
-    /// `rests[state][n]` is the length of the shortest completion from `state` that has at least
-    /// `n` characters, for `n` up to the minimum. It is `impossible` if there is none.
+    /// A table for enforcing a string's length bounds: `rests[state][n]` is the fewest characters,
+    /// but at least `n`, that lead from a DFA state to a match, for `n` up to the minimum length.
+    /// It is `impossible` if there is no such match.
     private(set) var rests: [[Int32]] = []
 
     static let impossible = Int32.max
@@ -39,16 +44,17 @@ struct TextCount: Sendable {
         }
     }
 
-    /// Whether any accepted string has a valid length.
+    /// Whether some string both matches the pattern and is within the schema's length bounds.
     var isPossible: Bool {
         let least = rests[0][bounds.minimum]
         return least != Self.impossible && Int(least) <= bounds.maximum ?? .max
     }
 
-    /// Whether any accepted string has an invalid length.
+    /// Whether some string that matches the pattern violates the schema's length bounds, so that
+    /// the grammar must count characters.
     var matters: Bool { bounds.minimum > 0 || bounds.maximum != nil }
 
-    /// The distance from each state to the nearest accepting state.
+    /// The distance in characters from each DFA state to the nearest accepting state.
     private static func fewest(_ automaton: TextAutomaton, _ followers: [[Int]]) -> [Int32] {
         var origins: [[Int]] = Array(repeating: [], count: followers.count)
         for (state, states) in followers.enumerated() {
@@ -69,7 +75,7 @@ struct TextCount: Sendable {
         return fewest
     }
 
-    /// The length of the longest accepted string, or nil if it is unbounded.
+    /// The length of the longest string that a DFA accepts, or nil if it is unbounded.
     private static func most(_ followers: [[Int]]) -> Int? {
         // Kahn's topological sort, which never visits the states in a cycle.
         var originCounts = Array(repeating: 0, count: followers.count)

@@ -1,13 +1,14 @@
 import Primitives
 
-/// A schema's constraints on a string.
+/// A JSON Schema's constraints on a string: its patterns, formats and length.
 struct TextForm: Hashable, Sendable {
-    /// The constraints from `pattern`.
+    /// The regular expressions that a string must or must not match, from JSON Schema's `pattern`
+    /// keyword.
     var rules = PatternRules()
-    /// The formats. They are annotations, and are enforced only if the other constraints allow a
-    /// string in these formats.
+    /// A string's JSON Schema formats, such as `date` or `email`. They are annotations, and are
+    /// enforced only if the other constraints allow a string in these formats.
     var formats: [TextFormat] = []
-    /// The length bounds, in characters.
+    /// A string's minimum and maximum length in characters, from `minLength` and `maxLength`.
     var minimum = 0
     var maximum: Int?
 
@@ -27,8 +28,8 @@ struct TextForm: Hashable, Sendable {
         return count >= minimum && count <= maximum ?? .max
     }
 
-    /// Returns the effective patterns, including those of enforceable formats, and their automaton.
-    /// The automaton is nil if every string matches.
+    /// Returns the regular expressions that a JSON string must satisfy, including those of
+    /// enforceable formats, and their DFA. The DFA is nil if every string matches.
     func settled() throws(PatternError) -> (rules: PatternRules, automaton: TextAutomaton?) {
         if let format = formats.first {
             var all = rules
@@ -46,7 +47,7 @@ struct TextForm: Hashable, Sendable {
 }
 
 extension Pattern {
-    /// A pattern that matches exactly one of these strings.
+    /// A regular expression that matches any one of these literal strings, and nothing else.
     static func words(_ words: [String]) -> Pattern {
         let ways = words.map { word in
             Pattern.sequence(
@@ -57,7 +58,8 @@ extension Pattern {
 }
 
 extension GrammarProgram {
-    /// Matches a quoted string that satisfies `form`.
+    /// Adds grammar nodes that match a quoted JSON string with the pattern, format and length
+    /// constraints in `form`.
     mutating func string(_ form: TextForm, next: Int) throws(PatternError) -> Int {
         guard let automaton = try form.settled().automaton else {
             return string(minimum: form.minimum, maximum: form.maximum, next: next)
@@ -75,29 +77,33 @@ extension GrammarProgram {
     }
 }
 
-/// Translates a character automaton into program nodes over the bytes of a JSON string.
+/// Translates a DFA over characters into grammar nodes that match the UTF-8 bytes and escapes of a
+/// JSON string.
 private struct TextFormWriter {
-    /// The cache key for a character's continuation bytes.
+    /// The cache key for grammar nodes that match a character's UTF-8 continuation bytes, so that
+    /// equal nodes are shared.
     private struct Rest: Hashable {
         var bytes: ArraySlice<ClosedRange<UInt8>>
         var target: Int
     }
 
-    /// The cache key for the letters that may follow a backslash.
+    /// The cache key for a grammar node that matches the letters allowed after a backslash in a
+    /// JSON string.
     private struct Escapes: Hashable {
         var letters: [UInt8]
         var target: Int
     }
 
     private let automaton: TextAutomaton
-    /// Nil if every accepted string has a valid length.
+    /// The tables that enforce a JSON string's length bounds. Nil if every string that matches the
+    /// pattern has a valid length.
     private let count: TextCount?
     private let next: Int
-    /// For each character class, the bytes of its literal characters and the escape letters of the
-    /// others.
+    /// How each character class of the DFA is written in a JSON string: the UTF-8 bytes of its
+    /// literal characters, and the escape letters of the others.
     private var plain: [[ByteRanges]] = []
     private var escaped: [[UInt8]] = []
-    /// The program node for each automaton state.
+    /// The index of the grammar node that was built for each DFA state.
     private var nodes: [Int: Int] = [:]
     private var pending: [(state: Int, node: Int)] = []
     private var rests: [Rest: Int] = [:]
@@ -107,7 +113,9 @@ private struct TextFormWriter {
         (0x08, "b"), (0x09, "t"), (0x0A, "n"), (0x0C, "f"), (0x0D, "r"), (0x22, "\""), (0x5C, "\\"),
     ]
 
-    /// - Parameter next: the node that follows the string's contents.
+    /// Prepares to translate a DFA into grammar nodes for the contents of a JSON string.
+    ///
+    /// - Parameter next: the grammar node that follows the string's contents.
     init(_ automaton: TextAutomaton, _ count: TextCount? = nil, next: Int) {
         (self.automaton, self.count, self.next) = (automaton, count, next)
         // Control characters without a short escape are never generated.
@@ -141,8 +149,9 @@ private struct TextFormWriter {
         return index
     }
 
-    /// Builds the nodes for the next character. A counted string needs one node per next state,
-    /// because each has its own remaining length. Otherwise one node is enough.
+    /// Builds the grammar nodes for a JSON string's next character from a DFA state. A
+    /// length-limited string needs one node per next state, because each has its own remaining
+    /// length. Otherwise one node is enough.
     private mutating func characters(
         from state: TextAutomaton.State, _ program: inout GrammarProgram
     ) -> [Int] {
@@ -159,6 +168,9 @@ private struct TextFormWriter {
         return ways
     }
 
+    /// Converts a DFA state's character transitions to grammar edges on the first byte of each
+    /// character or escape.
+    ///
     /// - Parameter wanted: the only next state to include, or nil for all.
     private mutating func edges(
         of state: TextAutomaton.State, to wanted: Int?, _ program: inout GrammarProgram
@@ -184,7 +196,7 @@ private struct TextFormWriter {
         return edges
     }
 
-    /// Builds the nodes for a character's continuation bytes.
+    /// Builds the grammar nodes that match a character's UTF-8 continuation bytes.
     private mutating func rest(
         _ bytes: ArraySlice<ClosedRange<UInt8>>, _ target: Int, _ program: inout GrammarProgram
     ) -> Int {

@@ -4,8 +4,9 @@ enum TextFormat: Hashable, Sendable {
     case date, time, dateTime, duration, uuid, email, hostname, ipv4, ipv6, uri, jsonPointer
     case relativeJSONPointer
 
-    /// Returns nil for a format that is only an annotation, as most nonstandard names are. Throws
-    /// for a format that affects validity but can't be expressed as a pattern.
+    /// Looks up a JSON Schema `format` by name. Returns nil for a format that is only an
+    /// annotation, as most nonstandard names are. Throws for one that affects validity but can't be
+    /// expressed as a regular expression.
     init?(named name: String) throws(PatternError) {
         switch name {
         case "date": self = .date
@@ -25,7 +26,7 @@ enum TextFormat: Hashable, Sendable {
         }
     }
 
-    /// The format's patterns and their automaton, each built once.
+    /// The regular expressions that enforce a JSON Schema format, and their DFA, each built once.
     var known: (rules: PatternRules, automaton: TextAutomaton) {
         switch self {
         case .date: Self.dates
@@ -66,7 +67,7 @@ enum TextFormat: Hashable, Sendable {
         }
     }
 
-    /// Valid calendar dates in the years 1 to 9999.
+    /// A regular expression for valid calendar dates (YYYY-MM-DD) in the years 1 to 9999.
     private static let datePattern: String = {
         let year = "(?:\\d{3}[1-9]|\\d\\d[1-9]0|\\d[1-9]00|[1-9]000)"
         let fourth = "0[48]|[2468][048]|[13579][26]"
@@ -77,7 +78,7 @@ enum TextFormat: Hashable, Sendable {
         return "(?:\(year)-(?:\(long)|\(short)|\(february))|\(leapYear)-02-29)"
     }()
 
-    /// An RFC 3339 time, which always has an offset.
+    /// A regular expression for an RFC 3339 time of day, which always has a UTC offset.
     private static let timePattern: String = {
         let clock = "(?:[01]\\d|2[0-3]):[0-5]\\d"
         return "\(clock):[0-5]\\d(?:\\.\\d{1,9})?(?:Z|[+-]\(clock))"
@@ -102,7 +103,7 @@ enum TextFormat: Hashable, Sendable {
         return "(?:\(byte)\\.){3}\(byte)"
     }()
 
-    /// Eight groups, or fewer around a `::`.
+    /// A regular expression for IPv6 addresses: eight hexadecimal groups, or fewer around a `::`.
     private static let ipv6Pattern: String = {
         let group = "[0-9a-fA-F]{1,4}"
         var ways = ["(?:\(group):){7}\(group)", "::(?:\(group)(?::\(group)){0,6})?"]
@@ -114,7 +115,8 @@ enum TextFormat: Hashable, Sendable {
         return "^(?:\(ways.joined(separator: "|")))$"
     }()
 
-    /// URIs with a host, which covers nearly all. The characters follow RFC 3986.
+    /// A regular expression for URIs that have a host, as nearly all do. The allowed characters
+    /// follow RFC 3986.
     private static let uriPattern: String = {
         let character = "(?:[A-Za-z0-9._~!$&'()*+,;=:@-]|%[0-9A-Fa-f]{2})"
         let rest = "(?:\(character)|[/?])*"

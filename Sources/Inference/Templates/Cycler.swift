@@ -2,8 +2,8 @@
 final class Cycler {
     private let items: [Value]
     private var index = 0
-    /// The members that the template sees: `next()`, `reset()` and `current`. The budget owns this
-    /// namespace.
+    /// The members of a Jinja `cycler` that a template sees: `next()`, `reset()` and `current`. The
+    /// reference is unowned because `RenderBudget` keeps the object alive during rendering.
     private unowned let members: Namespace
 
     init(_ items: [Value], members: Namespace) {
@@ -12,7 +12,8 @@ final class Cycler {
         show()
     }
 
-    /// Returns the current item and advances.
+    /// Implements a Jinja cycler's `next()`: returns the current item and advances, wrapping around
+    /// at the end.
     func next() -> Value {
         defer {
             index = (index + 1) % items.count

@@ -1,6 +1,8 @@
-/// Evaluates a template's statements for one rendering, within the limits of its budget.
+/// Evaluates a Jinja template's statements for one rendering, within limits on work, output size
+/// and nesting.
 struct Evaluator {
-    /// How a body ended: normally, or with a `break` or `continue` for the enclosing loop.
+    /// How a block of Jinja statements ended: normally, or with a `break` or `continue` for the
+    /// enclosing loop.
     enum ControlFlow { case normal, breaks, continues }
 
     let secondsSince1970: Int?
@@ -9,7 +11,8 @@ struct Evaluator {
 
     init(secondsSince1970: Int?) { self.secondsSince1970 = secondsSince1970 }
 
-    /// Runs `body` one level deeper.
+    /// Runs `body` one nesting level deeper in a template's evaluation, and throws if that exceeds
+    /// the depth or step limit.
     mutating func nested<Result>(
         _ body: (inout Evaluator) throws(TemplateError) -> Result
     ) throws(TemplateError) -> Result {
@@ -41,7 +44,8 @@ struct Evaluator {
         return .normal
     }
 
-    /// Runs a body in a new scope and returns its output.
+    /// Runs a block of Jinja statements in a new variable scope and returns the text that it
+    /// outputs.
     mutating func text(of body: [Statement], in parent: Scope) throws(TemplateError) -> Value {
         var output = ""
         _ = try run(body, budget.scope(in: parent), into: &output)
@@ -266,7 +270,8 @@ extension Evaluator {
 // MARK: attributes, items and slices
 
 extension Evaluator {
-    /// Evaluates `whole.name`. A method takes precedence over an item with the same name.
+    /// Evaluates the Jinja attribute access `whole.name`. A method takes precedence over a
+    /// dictionary item with the same name.
     func attribute(_ name: String, of whole: Value) throws(TemplateError) -> Value {
         switch whole {
         case .undefined(let what): throw .failed("\(what) is undefined, so it has no '\(name)'")
@@ -296,7 +301,8 @@ extension Evaluator {
         return .undefined("'\(whole.typeName) object' has no attribute '\(short)', which")
     }
 
-    /// Evaluates `whole[key]`. An item takes precedence over a method with the same name.
+    /// Evaluates the Jinja subscript `whole[key]`. An item takes precedence over a method with the
+    /// same name.
     func item(_ key: Value, of whole: Value) throws(TemplateError) -> Value {
         switch whole {
         case .undefined(let what): throw .failed("\(what) is undefined, so it has no items")
@@ -318,7 +324,8 @@ extension Evaluator {
         return try attribute(name, of: whole)
     }
 
-    /// The character at `index`, counted from the end if negative. Charges for the distance walked.
+    /// Indexes a string as Python does: the character at `index`, counted from the end if negative.
+    /// The distance walked counts against the template's step limit.
     func character(_ index: Int, of text: String) throws(TemplateError) -> Value? {
         let all = text.unicodeScalars
         // A string has no more characters than bytes. `~index` is `-index - 1` without overflow.
@@ -409,12 +416,13 @@ extension Evaluator {
 
 // MARK: calls
 
-/// The evaluated positional and keyword arguments of a call.
+/// The evaluated positional and keyword arguments of a call in a Jinja template.
 struct BoundArguments {
     var positional: [Value] = []
     var named: [(name: String, value: Value)] = []
 
-    /// The keyword argument with this name, or else the positional argument at this index.
+    /// Looks up an argument of a Jinja call: the keyword argument `name`, or else the positional
+    /// argument at `position`.
     func value(_ name: String, _ position: Int) -> Value? {
         if let found = named.first(where: { $0.name == name }) { return found.value }
         return positional.indices.contains(position) ? positional[position] : nil
@@ -469,8 +477,9 @@ extension Evaluator {
         }
     }
 
-    /// Handles `ns.list.append(x)` and `ns.list.pop(0)` on a namespace's list, and returns nil for
-    /// other calls. Jinja2's sandbox forbids all mutation, but Kimi K2's templates need these two.
+    /// Evaluates `ns.list.append(x)` and `ns.list.pop(0)` on a list in a Jinja namespace, and
+    /// returns nil for other calls. Jinja2's sandbox forbids all mutation, but Kimi K2's chat
+    /// templates need these two.
     private mutating func changedList(
         _ callee: Expression, _ arguments: Arguments, _ scope: Scope
     ) throws(TemplateError) -> Value? {
@@ -525,7 +534,8 @@ extension Evaluator {
         }
     }
 
-    /// Creates the scope for a macro's body, with its parameters bound.
+    /// Creates the variable scope for a Jinja macro's body, with its parameters bound to the call's
+    /// arguments.
     private mutating func macroScope(
         _ signature: MacroParameters, _ arguments: BoundArguments, _ scope: Scope, name: String
     ) throws(TemplateError) -> Scope {

@@ -6,7 +6,7 @@ extension Evaluator {
         try filter(value, name, evaluate(arguments, scope))
     }
 
-    /// Evaluates `value | name(...)`.
+    /// Applies a Jinja filter, as in `value | name(...)`.
     mutating func filter(_ value: Value, _ name: String, _ arguments: BoundArguments)
         throws(TemplateError)
         -> Value
@@ -23,8 +23,9 @@ extension Evaluator {
         return result
     }
 
-    /// Filters whose cost does not depend on a list's length. `length` of a string counts its
-    /// characters and charges for them.
+    /// Applies a Jinja filter whose cost does not depend on a list's length, such as `first`, or
+    /// returns nil for other filters. For a string, `length` counts its characters against the
+    /// template's step limit.
     private func constantTimeFilter(
         _ value: Value, _ name: String
     ) throws(TemplateError) -> Value? {
@@ -182,7 +183,7 @@ extension Evaluator {
 
 // MARK: values
 
-/// Filters that take a single value of any type.
+/// The Jinja filters that take a single value of any type, such as `default`, `tojson` and `int`.
 extension Evaluator {
     func valueFilter(
         _ value: Value, _ name: String, _ arguments: BoundArguments
@@ -255,7 +256,8 @@ extension Evaluator {
         }
     }
 
-    /// Rounds to a power of ten, with ties to even.
+    /// Rounds an integer to a multiple of a power of ten, with ties to even, for Jinja's `round`
+    /// filter with a negative precision.
     private static func rounded(_ whole: Int, _ digits: Int) throws(TemplateError) -> Int {
         guard digits < 0 else { return whole }
         // A 64-bit integer has no more digits than this.
@@ -302,7 +304,8 @@ extension Evaluator {
         return elements
     }
 
-    /// Filters that iterate over all elements.
+    /// Applies a Jinja filter that iterates over all elements of a sequence, such as `join` or
+    /// `reverse`. Returns nil for other filters.
     mutating func listFilter(
         _ value: Value, _ name: String, _ arguments: BoundArguments
     ) throws(TemplateError) -> Value? {
@@ -349,8 +352,8 @@ extension Evaluator {
         return writer.text
     }
 
-    /// Looks up an element's `attribute`, which is a path such as `function.name` or an index. A
-    /// nil attribute returns the element itself.
+    /// Resolves a Jinja filter's `attribute` argument, a path such as `function.name` or an index,
+    /// on one list element. A nil attribute returns the element itself.
     func member(_ attribute: Value?, of element: Value) throws(TemplateError) -> Value {
         guard let attribute else { return element }
         if case .none = attribute { return element }
@@ -409,7 +412,7 @@ extension Evaluator {
 
 // MARK: sorting and grouping
 
-/// Filters that sort, group and chunk lists.
+/// The Jinja filters that sort, group and chunk lists.
 extension Evaluator {
     mutating func sortingFilter(
         _ value: Value, _ name: String, _ arguments: BoundArguments
@@ -544,7 +547,8 @@ extension Evaluator {
         return pairs
     }
 
-    /// `batch` makes lists of `count` elements, `slice` makes `count` lists.
+    /// Implements two Jinja filters that split a list: `batch(n)` makes lists of n elements, and
+    /// `slice(n)` makes n lists.
     private func chunked(_ all: [Value], _ name: String, _ arguments: BoundArguments)
         throws(TemplateError)
         -> [Value]
@@ -582,7 +586,7 @@ extension Evaluator {
 // MARK: tests
 
 extension Evaluator {
-    /// Evaluates `value is name(...)`.
+    /// Evaluates a Jinja test, as in `value is name(...)`.
     func test(_ value: Value, _ name: String, _ arguments: [Value]) throws(TemplateError) -> Bool {
         if let result = typeTest(value, name) { return result }
         if let sign = Self.comparisons[name] {
@@ -637,7 +641,8 @@ extension Evaluator {
         text.unicodeScalars.contains { $0.properties.isCased }
     }
 
-    /// Evaluates a type test. Returns nil if `name` is not one.
+    /// Evaluates a Jinja type test, such as `is defined` or `is none`. Returns nil if `name` is not
+    /// one.
     private func typeTest(_ value: Value, _ name: String) -> Bool? {
         switch name {
         case "defined": return !value.isUndefined

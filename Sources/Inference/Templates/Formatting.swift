@@ -7,10 +7,11 @@ import func Glibc.vsnprintf
 
 /// Python's two string formatting mechanisms, `%` and `str.format`.
 struct Format {
-    /// A format specification: the contents of `{:...}`, or a `%` conversion.
+    /// A Python format specification: the contents of `{:...}`, or a `%` conversion.
     struct Specification {
         var fill: Unicode.Scalar = " "
-        /// `<`, `>`, `^` or `=`; nil for the default of the type.
+        /// The alignment in a Python format specification: `<`, `>`, `^` or `=`, or nil for the
+        /// default of the value's type.
         var alignment: Unicode.Scalar?
         var sign: Unicode.Scalar = "-"
         var isAlternate = false
@@ -24,7 +25,7 @@ struct Format {
 
     init(_ budget: RenderBudget) { self.budget = budget }
 
-    /// Evaluates `format % values`.
+    /// Evaluates Python's printf-style string formatting, `format % values`.
     func percent(_ format: String, _ values: Value) throws(TemplateError) -> String {
         let all = Text.scalars(format)
         var queue = [values][...]
@@ -110,7 +111,8 @@ struct Format {
         return value
     }
 
-    /// Evaluates `text.format(...)`.
+    /// Evaluates Python's `str.format`, which replaces the `{...}` fields of a string with
+    /// arguments.
     func braces(
         _ format: String, _ positional: [Value], _ named: [(name: String, value: Value)],
         member: (Value, String, _ isItem: Bool) throws(TemplateError) -> Value
@@ -316,7 +318,7 @@ extension Format {
 
 /// Formats numbers with C's `printf`, which rounds exactly, as Python does.
 enum Decimals {
-    /// Formats a number as type e, f, g or %.
+    /// Formats a floating-point number with one of Python's format types `e`, `f`, `g` or `%`.
     static func text(_ value: Double, _ specification: Format.Specification) -> String {
         let precision = specification.precision ?? 6
         guard specification.type != "%" else { return fixed(value * 100, precision) + "%" }
@@ -355,15 +357,16 @@ private nonisolated(unsafe) let cLocale = unsafe newlocale(1 << LC_ALL, "C", nil
 struct DateText {
     private let secondsSince1970: Int
     private let year: Int32
-    /// The month and the day of the year count from 0, and Sunday is weekday 0.
+    /// A date's calendar fields, as in C's `struct tm`: the month and the day of the year count
+    /// from 0, and Sunday is weekday 0.
     private let month: Int32
     private let day: Int32
     private let dayOfYear: Int32
     private let weekday: Int32
     private let second: Int32
 
-    /// The calendar is computed here because `gmtime_r` is not pure: it reads the environment and
-    /// the time zone's file, which may count leap seconds.
+    /// Converts a Unix time to UTC calendar fields. It avoids `gmtime_r`, which is not pure: that
+    /// reads the environment and the time zone's file, which may count leap seconds.
     init(secondsSince1970: Int) {
         self.secondsSince1970 = secondsSince1970
         // Clamp to about a billion years either way, which is as much as C's fields can hold.
@@ -406,8 +409,8 @@ struct DateText {
         return result.text
     }
 
-    /// Parses the directive at the start of `text`: a percent sign, flags, a width, a modifier and
-    /// a letter.
+    /// Parses the `strftime` directive at the start of `text`: a percent sign, flags, a width, a
+    /// modifier and a letter.
     private func directive(_ text: Text.Scalars) -> Text.Scalars? {
         guard text.first == "%" else { return nil }
         let flags = text.dropFirst().prefix { "_-0^#+".unicodeScalars.contains($0) }

@@ -1,6 +1,7 @@
-/// The `tojson` filter.
+/// The Jinja `tojson` filter, which serializes a template value as JSON.
 extension Value {
-    /// Python's `json.dumps`. Throws if a value is not JSON serializable.
+    /// Serializes a template value as Python's `json.dumps` does. Throws if it is not JSON
+    /// serializable.
     func json(_ style: JSONStyle, _ budget: RenderBudget) throws(TemplateError) -> String {
         var writer = TextWriter()
         try write(style, into: &writer, depth: 0, budget)
@@ -65,7 +66,7 @@ extension Value {
     }
 }
 
-/// The options of `json.dumps`.
+/// The formatting options of Jinja's `tojson` filter, as in Python's `json.dumps`.
 struct JSONStyle {
     var indent: String?
     var itemSeparator = ", "
@@ -73,7 +74,7 @@ struct JSONStyle {
     var sortsKeys = false
     var isASCII = false
 
-    /// Writes the separator and line break before an element.
+    /// Writes the separator and any line break before an element of a JSON array or object.
     func begin(_ position: Int, depth: Int, into writer: inout TextWriter) throws(TemplateError) {
         if position > 0 { try writer.write(itemSeparator) }
         try breakLine(depth + 1, into: &writer)

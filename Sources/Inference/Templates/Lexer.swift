@@ -1,6 +1,6 @@
-/// A lexical token of a template, with its line number.
+/// A lexical token of a Jinja template, with its line number.
 struct Token: Hashable {
-    /// A token's type and value.
+    /// The type and value of a lexical token in a Jinja template.
     enum Kind: Hashable {
         case data(String)
         case variableBegin, variableEnd, blockBegin, blockEnd
@@ -8,7 +8,7 @@ struct Token: Hashable {
         case string(String)
         case integer(Int)
         case number(Double)
-        /// An operator or a bracket: `+`, `==`, `(`.
+        /// A Jinja operator or bracket token, such as `+`, `==` or `(`.
         case symbol(String)
         case end
     }
@@ -21,11 +21,13 @@ struct Token: Hashable {
 struct Lexer {
     let text: [Unicode.Scalar]
     var index = 0
-    /// A cache for line numbers: the character at `countedIndex` is on `countedLine`.
+    /// The Jinja lexer's cache for line numbers: the source character at `countedIndex` is on line
+    /// `countedLine`.
     private var countedLine = 1
     private var countedIndex = 0
     var tokens: [Token] = []
-    /// Whether `index` is at the start of a line; `lstrip_blocks` depends on it.
+    /// Whether the lexer is at the start of a line, where Jinja's `lstrip_blocks` removes the
+    /// indentation before a tag.
     var startsLine = true
 
     static func tokens(of source: String) throws(TemplateError) -> [Token] {
@@ -70,7 +72,8 @@ struct Lexer {
         tokens.append(Token(kind: .end, line: line()))
     }
 
-    /// The index of the next `{{`, `{%` or `{#`, and its second character.
+    /// Finds the next Jinja tag opener (`{{`, `{%` or `{#`) in the template source, and returns its
+    /// index and second character.
     private func nextTag() -> (Int, Unicode.Scalar?) {
         var position = index
         while position + 1 < text.count {
@@ -82,8 +85,8 @@ struct Lexer {
         return (text.count, nil)
     }
 
-    /// Strips the whitespace that a tag removes before it: all of it for `{%-`, and otherwise the
-    /// indentation of a block or comment, unless the tag starts with `{%+`.
+    /// Strips the whitespace before a Jinja tag: all of it for `{%-`, and otherwise the indentation
+    /// of a block or comment, unless the tag starts with `{%+`.
     func trimmed(
         _ part: ArraySlice<Unicode.Scalar>, mark: Unicode.Scalar, before open: Unicode.Scalar
     ) -> ArraySlice<Unicode.Scalar> {
@@ -114,7 +117,8 @@ struct Lexer {
 
     mutating func syntaxError(_ text: String) -> TemplateError { .syntax(line: line(), text) }
 
-    /// The 1-based line number of `index`. Each newline is counted only once.
+    /// The 1-based line number of the lexer's position in the template source. Each newline is
+    /// counted only once.
     mutating func line() -> Int {
         let end = min(index, text.count)
         if countedIndex < end {
@@ -124,8 +128,8 @@ struct Lexer {
         return countedLine
     }
 
-    /// Skips the whitespace that a tag removes after it: all of it for `-%}`, and otherwise one
-    /// newline after a block or comment.
+    /// Skips the whitespace after a Jinja tag: all of it for `-%}`, and otherwise one newline after
+    /// a block or comment.
     mutating func endTag(isStripped: Bool, isBlock: Bool) {
         if isStripped {
             while index < text.count, text[index].properties.isWhitespace { index += 1 }
@@ -232,7 +236,7 @@ extension Lexer {
 
 // MARK: literals
 
-/// Numbers and strings in Python's syntax.
+/// Lexing of a Jinja template's number and string literals, which use Python's syntax.
 extension Lexer {
     mutating func number() throws(TemplateError) -> Token.Kind {
         let start = index
@@ -326,9 +330,9 @@ extension Lexer {
 
 // MARK: raw blocks
 
-/// `{% raw %}` blocks, whose contents are literal text.
+/// Lexing of Jinja's `{% raw %}` blocks, whose contents are literal text.
 extension Lexer {
-    /// Whether the block that begins at `index` is `raw`.
+    /// Whether the Jinja block tag at the lexer's position is `{% raw %}`.
     func isRaw() -> Bool {
         var position = index
         while position < text.count, text[position].properties.isWhitespace { position += 1 }

@@ -10,7 +10,7 @@ enum Methods {
     ]
     private static let dictionaryMethods = ["get", "items", "keys", "values", "copy"]
     private static let listMethods = ["index", "count", "copy"]
-    /// The methods that Jinja's immutable sandbox forbids.
+    /// The mutating Python list and dictionary methods, which Jinja's immutable sandbox forbids.
     private static let mutatingMethods = [
         "append", "clear", "extend", "insert", "pop", "popitem", "remove", "reverse", "setdefault",
         "sort", "update",
@@ -175,7 +175,8 @@ extension Methods {
         text.utf8.reversed().starts(with: part.utf8.reversed())
     }
 
-    /// The substring that `startswith(prefix, start, end)` examines.
+    /// The substring that Python's `startswith(prefix, start, end)` examines, given its optional
+    /// bounds.
     private static func bounded(_ text: String, _ arguments: BoundArguments) -> String {
         guard arguments.positional.count > 1 else { return text }
         let all = Text.scalars(text)
@@ -210,7 +211,7 @@ extension Methods {
         return try .texts(parts)
     }
 
-    /// Evaluates `isdigit` and similar predicates. Returns nil if `name` is not one.
+    /// Evaluates a Python string predicate such as `isdigit`. Returns nil if `name` is not one.
     private static func predicate(_ text: String, _ name: String) -> Bool? {
         let all = Text.scalars(text)
         func every(_ holds: (Unicode.Scalar) -> Bool) -> Bool {
@@ -242,7 +243,8 @@ extension Methods {
         }
     }
 
-    /// Methods that pad, partition or search a string.
+    /// Evaluates a Python string method that pads, partitions or searches, such as `zfill` or
+    /// `find`.
     private static func searchingMethod(
         _ name: String, _ text: String, _ arguments: BoundArguments
     ) throws(TemplateError) -> Value {

@@ -1,4 +1,5 @@
-/// Python's operators. Each charges the budget for the values that it compares or creates.
+/// Python's operators, for Jinja expressions. Each counts the values that it compares or creates
+/// against the template's step limit.
 struct Operators {
     let budget: RenderBudget
 
@@ -39,7 +40,7 @@ struct Operators {
         return true
     }
 
-    /// Python's `<`.
+    /// Compares two template values as Python's `<` operator does.
     func precedes(_ left: Value, _ right: Value) throws(TemplateError) -> Bool {
         if let a = left.wholeNumber, let b = right.wholeNumber { return a < b }
         if let a = left.realNumber, let b = right.realNumber { return a < b }
@@ -99,7 +100,8 @@ struct Operators {
         }
     }
 
-    /// The index of the first element that equals `value`.
+    /// The index of the first list element that equals `value` by Python's rules, or nil if there
+    /// is none.
     func index(of value: Value, in all: [Value]) throws(TemplateError) -> Int? {
         try budget.charge(all.count / 8)
         for (position, element) in all.enumerated() where try areEqual(element, value) {
@@ -118,7 +120,8 @@ struct Operators {
 
 // MARK: arithmetic
 
-/// Arithmetic operators, including their overloads for strings and lists.
+/// Python's arithmetic operators for Jinja expressions, including their overloads for strings and
+/// lists.
 extension Operators {
     func binary(_ left: Value, _ operation: String, _ right: Value) throws(TemplateError) -> Value {
         let result = try result(left, operation, right)
@@ -189,8 +192,8 @@ extension Operators {
         }
     }
 
-    /// The resulting length and repeat count when a sequence of `count` elements is multiplied by
-    /// `number`.
+    /// The resulting length and repeat count when Python's `*` repeats a string or list of `count`
+    /// elements `number` times.
     private func repetitions(of count: Int, _ number: Int) -> (count: Int, times: Int) {
         let times = count == 0 ? 0 : max(number, 0)
         let (product, isOver) = count.multipliedReportingOverflow(by: times)
@@ -233,7 +236,8 @@ extension Operators {
         return result
     }
 
-    /// Supports only integer exponents and square roots, which is all that chat templates need.
+    /// Evaluates Python's `**` on floating-point numbers. Only integer exponents and square roots
+    /// are supported, which is all that chat templates need.
     private func power(_ base: Double, _ exponent: Double) throws(TemplateError) -> Double {
         if exponent == 0.5, base >= 0 { return base.squareRoot() }
         guard exponent == exponent.rounded(), exponent.magnitude <= 1_024 else {

@@ -6,7 +6,8 @@ struct Parser {
     var index = 0
     private var depth = 0
     var loopDepth = 0
-    /// The number of operators in the current tag.
+    /// The number of operators parsed so far in the current Jinja tag, which is limited to bound
+    /// the syntax tree's depth.
     var operatorCount = 0
 
     init(tokens: [Token]) { self.tokens = tokens }
@@ -64,7 +65,8 @@ struct Parser {
         }
     }
 
-    /// Parses one level deeper. The limit keeps a template from exhausting the stack.
+    /// Runs a Jinja parsing step one nesting level deeper. The depth limit keeps a template from
+    /// exhausting the stack.
     mutating func nested<Result>(
         _ body: (inout Parser) throws(TemplateError) -> Result
     ) throws(TemplateError) -> Result {
@@ -76,8 +78,8 @@ struct Parser {
         return try body(&self)
     }
 
-    /// A chain such as `a + b + c` makes a tree as deep as the chain is long, so its length is
-    /// limited.
+    /// Counts an operator in the Jinja tag being parsed, and throws if there are too many. An
+    /// expression such as `a + b + c` makes a syntax tree as deep as it is long.
     mutating func countOperator() throws(TemplateError) {
         operatorCount += 1
         guard operatorCount <= Limits.templateOperatorCount else {
@@ -89,7 +91,8 @@ struct Parser {
 // MARK: statements
 
 extension Parser {
-    /// Parses statements until a block tag with one of these names, and stops before that tag.
+    /// Parses Jinja statements until a block tag with one of these names, such as `endif`, and
+    /// stops before that tag.
     mutating func statements(until ends: [String]) throws(TemplateError) -> [Statement] {
         var body: [Statement] = []
         while true {
@@ -116,14 +119,15 @@ extension Parser {
         }
     }
 
-    /// Parses a block's body, from the end of its opening tag through its closing tag.
+    /// Parses a Jinja block's body, from the end of its opening tag through its closing tag.
     private mutating func body(until end: String) throws(TemplateError) -> [Statement] {
         let body = try openBody(until: [end])
         advance()
         return try closed(body)
     }
 
-    /// Parses a block's body, and stops at the name of the tag that ends it.
+    /// Parses a Jinja block's body, and stops at the name of the tag that ends it, such as `else`
+    /// or `endif`.
     private mutating func openBody(until ends: [String]) throws(TemplateError) -> [Statement] {
         _ = skip(symbol: ":")
         try expect(.blockEnd)
@@ -132,7 +136,7 @@ extension Parser {
         return body
     }
 
-    /// Consumes the end of a tag and returns `result`.
+    /// Consumes the `%}` that ends a Jinja tag, and returns `result` unchanged.
     private mutating func closed<Result>(_ result: Result) throws(TemplateError) -> Result {
         try expect(.blockEnd)
         return result
@@ -175,7 +179,8 @@ extension Parser {
         }
     }
 
-    /// Parses a body in which `break` can't refer to an enclosing loop.
+    /// Parses the body of a Jinja block, such as a macro, in which `break` can't refer to an
+    /// enclosing loop.
     private mutating func isolatedBody(_ end: String) throws(TemplateError) -> [Statement] {
         let outside = loopDepth
         loopDepth = 0
@@ -297,7 +302,7 @@ extension Parser {
 // MARK: expressions
 
 extension Parser {
-    /// Parses one expression, or a comma-separated tuple.
+    /// Parses one Jinja expression, or several separated by commas as a tuple.
     mutating func tuple(
         allowsConditional: Bool = true, end: String? = nil, isInParentheses: Bool = false
     ) throws(TemplateError) -> Expression {
@@ -495,7 +500,7 @@ extension Parser {
 
 // MARK: postfix operators
 
-/// Attributes, items, calls, filters and tests.
+/// Parsing of Jinja's postfix syntax: attribute access, subscripts, calls, filters and tests.
 extension Parser {
     mutating func postfix(_ first: Expression) throws(TemplateError) -> Expression {
         var value = first
@@ -563,7 +568,8 @@ extension Parser {
         return FilterCall(name: name, arguments: arguments)
     }
 
-    /// Parses a chain of filters. In a filter block, the first one has no leading `|`.
+    /// Parses a sequence of Jinja filters separated by `|`. In a filter block, the first one has no
+    /// leading `|`.
     mutating func filterCalls(beginsWithName: Bool = true) throws(TemplateError) -> [FilterCall] {
         var calls: [FilterCall] = beginsWithName ? [try filterCall()] : []
         while skip(symbol: "|") { calls.append(try filterCall()) }

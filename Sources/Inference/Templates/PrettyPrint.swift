@@ -16,7 +16,8 @@ struct PrettyPrinter {
 
     private init(budget: RenderBudget) { self.budget = budget }
 
-    /// Returns the value with the keys of every mapping sorted.
+    /// Returns a template value with the keys of every dictionary in it sorted, as Python's
+    /// `pprint` shows them.
     private func sorted(_ value: Value) throws(TemplateError) -> Value {
         try budget.charge()
         switch value {
@@ -53,6 +54,9 @@ struct PrettyPrinter {
         return result
     }
 
+    /// Writes a value as Python's `pprint` does: on one line if it fits, and otherwise across
+    /// several.
+    ///
     /// - Parameters:
     ///   - indent: the number of characters before the value on its line.
     ///   - room: the number of characters that must fit after it.
@@ -101,8 +105,8 @@ struct PrettyPrinter {
         try writer.write(",\n" + String(repeating: " ", count: indent))
     }
 
-    /// Writes a long string as several literals on consecutive lines, in parentheses at the top
-    /// level.
+    /// Writes a long string as Python's `pprint` does: as several literals on consecutive lines, in
+    /// parentheses at the top level.
     private mutating func layOut(
         _ text: String, indent: Int, room: Int, isOutermost: Bool
     ) throws(TemplateError) {

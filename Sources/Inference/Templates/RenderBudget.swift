@@ -1,7 +1,7 @@
 import Primitives
 
-/// Tracks the work of one rendering against its limits, and owns the objects that the rendering
-/// creates.
+/// Tracks the work of rendering one Jinja template against its limits, and owns the objects that
+/// the rendering creates.
 ///
 /// Scopes, loops and namespaces can form reference cycles and arbitrarily long chains. Emptying
 /// each one at the end breaks the cycles and avoids deeply recursive deallocation.
@@ -19,7 +19,8 @@ final class RenderBudget {
 
     // MARK: limits
 
-    /// Charges steps of work, about one per value touched.
+    /// Counts steps of work, about one per value touched, against the limit for rendering a
+    /// template. Throws once the limit is exceeded.
     func charge(_ count: Int = 1) throws(TemplateError) {
         stepCount += count
         guard stepCount <= Limits.templateStepCount else {
@@ -27,8 +28,8 @@ final class RenderBudget {
         }
     }
 
-    /// Charges for creating or scanning a string or list, in proportion to its length. A loop that
-    /// doubles a string does a lot of work in few iterations.
+    /// Counts the work of creating or scanning a string or list against a template's step limit, in
+    /// proportion to its length. A loop that doubles a string does a lot of work in few iterations.
     func charge(for value: Value) throws(TemplateError) {
         switch value {
         case .string(let text):
@@ -39,14 +40,15 @@ final class RenderBudget {
         }
     }
 
-    /// The filters and methods that process each character individually, and so take about twenty
-    /// times as long as a copy.
+    /// The Jinja filters and string methods that cost extra steps. They process each character
+    /// individually, and so take about twenty times as long as a copy.
     private static let dearNames: Set<String> = [
         "capitalize", "float", "indent", "int", "isalnum", "isalpha", "islower", "istitle",
         "isupper", "pprint", "splitlines", "swapcase", "title", "urlencode", "wordcount",
     ]
 
-    /// Charges for a string or list that the named filter or method reads.
+    /// Counts the work that a Jinja filter or method does to read a string or list against the
+    /// template's step limit.
     func charge(for value: Value, readBy name: String) throws(TemplateError) {
         try charge(for: value)
         if case .string(let text) = value, Self.dearNames.contains(name) {
@@ -54,22 +56,24 @@ final class RenderBudget {
         }
     }
 
-    /// Throws if a string would be too long. Call this before building the string.
+    /// Throws if a string would exceed the size limit for template rendering. Call this before
+    /// building the string.
     static func check(byteCount: Int) throws(TemplateError) {
         guard byteCount <= Limits.templateOutputByteCount else {
             throw .tooLarge("a string of more than \(Limits.templateOutputByteCount) bytes")
         }
     }
 
-    /// Throws if a list would be too long. Call this before building the list.
+    /// Throws if a list would exceed the length limit for template rendering. Call this before
+    /// building the list.
     static func check(elementCount: Int) throws(TemplateError) {
         guard elementCount <= Limits.templateElementCount else {
             throw .tooLarge("a list of more than \(Limits.templateElementCount) elements")
         }
     }
 
-    /// Throws if values would nest too deeply, since they are compared, printed and freed
-    /// recursively.
+    /// Throws if a template's values would nest too deeply, since they are compared, printed and
+    /// freed recursively.
     static func check(depth: Int) throws(TemplateError) {
         guard depth <= Limits.templateDepth else {
             throw .tooLarge("more than \(Limits.templateDepth) levels of nesting")
@@ -99,7 +103,7 @@ final class RenderBudget {
     }
 }
 
-/// Builds a string, and throws before it exceeds the length limit.
+/// Builds a string during template rendering, and throws before it exceeds the size limit.
 struct TextWriter {
     private(set) var text = ""
 

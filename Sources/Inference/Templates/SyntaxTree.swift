@@ -22,42 +22,44 @@ indirect enum Expression: Sendable {
     case or(Expression, Expression)
     case binary(Expression, String, Expression)
     case concatenation([Expression])
-    /// The first operand, then each operator with its right operand: `a < b < c`.
+    /// A Jinja comparison, possibly chained as in `a < b < c`: the first operand, then each
+    /// operator with its right operand.
     case comparison(Expression, [(operation: String, right: Expression)])
     case conditional(condition: Expression, Expression, otherwise: Expression?)
 }
 
-/// The arguments of a call, not yet evaluated.
+/// The arguments of a call in a Jinja template, not yet evaluated.
 struct Arguments: Sendable {
     var positional: [Expression] = []
     var named: [(name: String, value: Expression)] = []
-    /// `*spread` and `**namedSpread`.
+    /// The expressions that a Jinja call unpacks into arguments, like Python's `*args` and
+    /// `**kwargs`.
     var spread: Expression?
     var namedSpread: Expression?
 }
 
-/// The left side of an assignment.
+/// The left side of a Jinja assignment: a name, a tuple to unpack into, or a namespace member.
 indirect enum Target: Sendable {
     case name(String)
     case tuple([Target])
-    /// A member of a namespace.
+    /// An assignment target that is a member of a Jinja namespace, as in `{% set ns.count = 1 %}`.
     case member(String, String)
 }
 
-/// A filter's name and its unevaluated arguments.
+/// A use of a Jinja filter: its name and its unevaluated arguments.
 struct FilterCall: Sendable {
     var name: String
     var arguments: Arguments
 }
 
-/// The parameters of a macro or of a call block.
+/// The parameters of a Jinja macro or `{% call %}` block.
 struct MacroParameters: Sendable {
     var names: [String] = []
-    /// The default values of the trailing parameters.
+    /// The default values of a Jinja macro's trailing parameters.
     var defaults: [Expression] = []
 }
 
-/// A `for` loop, with its optional filter condition and `else` body.
+/// A Jinja `for` loop, with its optional filter condition and `else` body.
 struct Loop: Sendable {
     var target: Target
     var items: Expression
@@ -67,7 +69,7 @@ struct Loop: Sendable {
     var otherwise: [Statement]
 }
 
-/// A macro definition.
+/// A Jinja macro definition: its name, parameters and body.
 struct Macro: Sendable {
     var name: String
     var signature: MacroParameters
@@ -86,7 +88,8 @@ indirect enum Statement: Sendable {
     case callBlock(MacroParameters, Expression, [Statement])
     case filterBlock([FilterCall], [Statement])
     case with([(target: Target, value: Expression)], [Statement])
-    /// A body with its own scope: `generation`, `block` or `autoescape`.
+    /// A Jinja block that only gives its body a new variable scope: `generation`, `block` or
+    /// `autoescape`.
     case scope([Statement])
     case breakLoop
     case continueLoop

@@ -10,7 +10,7 @@ import Primitives
 public struct Template: Sendable {
     let body: [Statement]
 
-    /// Throws `.syntax` with the line of the first syntax error.
+    /// Parses a Jinja template. Throws `.syntax` with the line of the first syntax error.
     public init(_ source: String) throws(TemplateError) {
         guard source.utf8.count <= Limits.chatTemplateByteCount else {
             throw .tooLarge("more than \(Limits.chatTemplateByteCount) bytes of text")
@@ -19,10 +19,10 @@ public struct Template: Sendable {
         body = try parser.template()
     }
 
-    /// Renders the template with these variables.
+    /// Renders the Jinja template to text with these variables.
     ///
-    /// - `secondsSince1970`: the time that `strftime_now` formats, in UTC; without it the function
-    ///   is undefined.
+    /// - `secondsSince1970`: the time that the template function `strftime_now` formats, in UTC;
+    ///   without it the function is undefined.
     public func render(
         _ variables: JSONObject, secondsSince1970: Int? = nil
     ) throws(TemplateError) -> String {
@@ -39,15 +39,17 @@ public struct Template: Sendable {
 
 /// An error in parsing or rendering a template.
 public enum TemplateError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// A syntax error, with its 1-based line number.
+    /// The Jinja template has a syntax error on the given 1-based line.
     case syntax(line: Int, String)
-    /// An operation failed on its operands.
+    /// An operation in a Jinja template failed during rendering, for example because its operands
+    /// have the wrong types.
     case failed(String)
-    /// The template itself called `raise_exception`.
+    /// The chat template rejected its input by calling `raise_exception` with this message.
     case raised(String)
-    /// Rendering exceeds a limit on steps, output or depth.
+    /// A Jinja template exceeded a limit on evaluation steps, size or nesting depth.
     case tooLarge(String)
-    /// The rendered text can't be tokenized. The payload is a complete message.
+    /// The text that a chat template rendered can't be tokenized. The payload is a complete error
+    /// message.
     case unreadable(String)
 
     public var description: String {

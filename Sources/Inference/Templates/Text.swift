@@ -27,7 +27,8 @@ enum Text {
         }
     }
 
-    /// Python's `rsplit(None, limit)`.
+    /// Python's `rsplit(None, limit)`: splits a string on whitespace, at most `limit` times,
+    /// starting from the right.
     static func wordsFromRight(_ text: String, limit: Int) throws(TemplateError) -> [String] {
         var words: [String] = []
         var rest = scalars(text)[...]
@@ -178,7 +179,8 @@ enum Text {
 
 // MARK: searching
 
-/// Searching, splitting and replacing in linear time.
+/// String searching, splitting and replacing in linear time, for Python's string methods in
+/// templates.
 extension Text {
     /// Calls `body` with the offset of each non-overlapping match of `part` in `text`, from left to
     /// right, until it returns false (Knuth, Morris and Pratt 1977). `part` must not be empty.
@@ -208,7 +210,8 @@ extension Text {
         return try count(of: part, in: text, limit: 1) > 0
     }
 
-    /// Counts up to `limit` matches of `part`, which must not be empty.
+    /// Counts the non-overlapping occurrences of `part` in `text`, up to `limit`. `part` must not
+    /// be empty.
     static func count(
         of part: String, in text: String, limit: Int = .max
     ) throws(TemplateError) -> Int {
@@ -238,7 +241,8 @@ extension Text {
         return parts + [String(decoding: bytes[start...], as: UTF8.self)]
     }
 
-    /// Python's `rsplit(separator, limit)`.
+    /// Python's `rsplit(separator, limit)`: splits a string at most `limit` times, starting from
+    /// the right.
     static func splitFromRight(
         _ text: String, by separator: String, limit: Int
     ) throws(TemplateError) -> [String] {
@@ -273,7 +277,8 @@ extension Text {
         return String(decoding: result + bytes[start...], as: UTF8.self)
     }
 
-    /// Python's `replace('', new, matchCount)`: `new` before each character and at the end.
+    /// Python's `replace` with an empty search string: inserts `new` before each character and at
+    /// the end, at most `matchCount` times.
     private static func interspersed(_ text: String, with new: String, _ matchCount: Int) -> String
     {
         var result = ""

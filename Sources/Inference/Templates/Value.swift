@@ -2,7 +2,8 @@ import JSON
 
 /// A runtime value in a template, covering the Python types that chat templates need.
 indirect enum Value {
-    /// The result of a failed lookup, with a description for error messages.
+    /// Jinja's undefined value, which results from a failed lookup, with a description for error
+    /// messages.
     case undefined(String)
     case none
     case bool(Bool)
@@ -44,7 +45,7 @@ indirect enum Value {
         try .list(of: all.map { .string($0) })
     }
 
-    /// Python's truthiness.
+    /// Whether a template value counts as true in a condition, by Python's rules.
     var isTrue: Bool {
         switch self {
         case .undefined, .none: false
@@ -60,8 +61,8 @@ indirect enum Value {
 
     var isUndefined: Bool { if case .undefined = self { true } else { false } }
 
-    /// The nesting depth, which is 0 for a scalar. Mutable objects count as 0, since the budget
-    /// empties them at the end.
+    /// How deeply containers nest in a template value, which is 0 for a scalar. Mutable objects
+    /// count as 0, because they are emptied when rendering ends rather than freed recursively.
     var depth: Int {
         switch self {
         case .list(let items), .tuple(let items): items.depth
@@ -71,7 +72,7 @@ indirect enum Value {
         }
     }
 
-    /// Whether a loop can iterate over the value.
+    /// Whether a Jinja `for` loop can iterate over this value.
     var isIterable: Bool {
         switch self {
         case .undefined, .list, .tuple, .mapping, .string: true
@@ -79,8 +80,8 @@ indirect enum Value {
         }
     }
 
-    /// The elements that a loop iterates over, or nil if the value is not iterable. Charges for a
-    /// string's characters.
+    /// The elements that a Jinja `for` loop yields for this value, or nil if it is not iterable. A
+    /// string's characters count against the template's step limit.
     func elements(_ budget: RenderBudget) throws(TemplateError) -> [Value]? {
         switch self {
         case .undefined: return []
@@ -95,7 +96,8 @@ indirect enum Value {
         }
     }
 
-    /// The number of elements that a loop would iterate over.
+    /// The length of a template value: the number of elements that a Jinja `for` loop would yield,
+    /// or nil if it is not iterable.
     func count(_ budget: RenderBudget) throws(TemplateError) -> Int? {
         switch self {
         case .undefined: return 0
@@ -108,7 +110,7 @@ indirect enum Value {
         }
     }
 
-    /// Python's name for the type, for error messages.
+    /// Python's name for a template value's type, such as `str` or `dict`, for error messages.
     var typeName: String {
         switch self {
         case .undefined: "undefined"
@@ -126,7 +128,7 @@ indirect enum Value {
         }
     }
 
-    /// The value of an integer, or of a boolean as 0 or 1.
+    /// A template value as an integer, with a boolean as 0 or 1. Nil for other types.
     var wholeNumber: Int? {
         switch self {
         case .integer(let value): value
@@ -143,10 +145,10 @@ indirect enum Value {
     var text: String? { if case .string(let text) = self { text } else { nil } }
 }
 
-/// The elements of a list or tuple.
+/// The elements of a list or tuple in a Jinja template, with their nesting depth.
 struct Elements {
     let all: [Value]
-    /// One more than the depth of the deepest element.
+    /// A template list's nesting depth: one more than that of its deepest element.
     let depth: Int
 
     init(_ all: [Value]) throws(TemplateError) {
@@ -165,21 +167,23 @@ final class Namespace {
     func empty() { members = Mapping() }
 }
 
-/// A macro, a function, or a method with its receiver.
+/// A value that a Jinja template can call: a macro, a function, or a method with its receiver.
 final class Callable {
-    /// The kind of callable and what it captures.
+    /// The kind of a callable Jinja value, such as a macro or a method, and the state that it
+    /// captures.
     enum Kind {
         case macro(Macro, Scope)
         case method(Value, String)
         case function(String)
         case cycler(Cycler, String)
         case joiner(Joiner)
-        /// The body of a call block, which its macro calls as `caller()`.
+        /// The body of a Jinja `{% call %}` block, which the called macro runs as `caller()`.
         case caller(MacroParameters, [Statement], Scope)
     }
 
     let kind: Kind
-    /// For a method, one more than the depth of its receiver. Otherwise 0.
+    /// The nesting depth of a callable template value: for a bound method, one more than that of
+    /// its receiver, and otherwise 0.
     let depth: Int
 
     init(_ kind: Kind) throws(TemplateError) {
@@ -189,14 +193,15 @@ final class Callable {
     }
 }
 
-/// The state behind a `for` loop's `loop` variable.
+/// The state behind the `loop` variable of a Jinja `for` loop.
 final class LoopState {
     private(set) var items: [Value]
     let loop: Loop
     let scope: Scope
     let depth: Int
     var index = 0
-    /// The last arguments of `loop.changed(...)`.
+    /// The arguments of the previous call to Jinja's `loop.changed(...)`, which the next call
+    /// compares with its own.
     var seen: [Value]?
 
     init(items: [Value], loop: Loop, scope: Scope, depth: Int) {
@@ -209,7 +214,7 @@ final class LoopState {
     func empty() { (items, seen) = ([], nil) }
 }
 
-/// A variable scope. Names that it does not define are looked up in its parent.
+/// A variable scope in a Jinja template. Names that it does not define are looked up in its parent.
 final class Scope {
     private var values: [String: Value] = [:]
     private let parent: Scope?
@@ -235,12 +240,13 @@ final class Scope {
     }
 }
 
-/// Python's dictionary, in insertion order.
+/// A dictionary value in a Jinja template. Like Python's, it keeps insertion order.
 struct Mapping {
     private(set) var keys: [Value] = []
     private(set) var values: [Value] = []
     private var positions: [Key: Int] = [:]
-    /// One more than the depth of the deepest key or value so far.
+    /// A template dictionary's nesting depth: one more than that of the deepest key or value added
+    /// so far.
     private(set) var depth = 1
 
     subscript(key: Key) -> Value? { positions[key].map { values[$0] } }
@@ -250,7 +256,8 @@ struct Mapping {
         try set(Key(name), .string(name), value)
     }
 
-    /// Sets a member. `key` is the hashable form of `shown`.
+    /// Sets an entry of a template dictionary. `shown` is the key as a template value, and `key` is
+    /// its hashable form.
     mutating func set(_ key: Key, _ shown: Value, _ value: Value) throws(TemplateError) {
         depth = max(depth, 1 + shown.depth, 1 + value.depth)
         try RenderBudget.check(depth: depth)
@@ -263,7 +270,7 @@ struct Mapping {
         }
     }
 
-    /// The members as `(key, value)` tuples.
+    /// A template dictionary's entries as `(key, value)` tuples, like Python's `items()`.
     func pairs() throws(TemplateError) -> [Value] {
         var pairs: [Value] = []
         for (key, value) in zip(keys, values) { pairs.append(try .tuple(of: [key, value])) }
@@ -277,7 +284,8 @@ struct Key: Hashable {
 
     init(_ name: String) { append(name) }
 
-    /// Returns nil if the value is not hashable in Python.
+    /// Converts a template value to a dictionary key. Returns nil if the value is not hashable in
+    /// Python.
     init?(_ value: Value, _ budget: RenderBudget) throws(TemplateError) {
         guard try append(value, budget) else { return nil }
     }
@@ -310,7 +318,8 @@ struct Key: Hashable {
 }
 
 extension Value {
-    /// Python's `str`. Charges for the result unless the value is already a string.
+    /// Converts a template value to text, as Python's `str` does. The result counts against the
+    /// template's step limit unless the value is already a string.
     func str(_ budget: RenderBudget) throws(TemplateError) -> String {
         switch self {
         case .undefined: ""
@@ -319,7 +328,7 @@ extension Value {
         }
     }
 
-    /// Python's `repr`.
+    /// Converts a template value to its Python literal form, as `repr` does.
     func repr(_ budget: RenderBudget) throws(TemplateError) -> String {
         var writer = TextWriter()
         try write(into: &writer, depth: 0)
@@ -327,7 +336,7 @@ extension Value {
         return writer.text
     }
 
-    /// A short description for messages.
+    /// A short description of a template value, for error messages.
     var brief: String {
         switch self {
         case .bool, .integer, .number: plain ?? ""
@@ -336,7 +345,8 @@ extension Value {
         }
     }
 
-    /// The `repr` of a non-container value other than a string, or nil.
+    /// The Python `repr` of a simple template value, such as a number or `None`. Nil for strings
+    /// and containers.
     private var plain: String? {
         switch self {
         case .undefined: "Undefined"
@@ -350,8 +360,8 @@ extension Value {
         }
     }
 
-    /// Writes the value's `repr`. The depth is checked here too, because a namespace can contain
-    /// itself.
+    /// Writes a template value as Python's `repr` does. The nesting depth is checked here too,
+    /// because a Jinja namespace can contain itself.
     private func write(into writer: inout TextWriter, depth: Int) throws(TemplateError) {
         try RenderBudget.check(depth: depth)
         switch self {
@@ -388,7 +398,7 @@ extension Value {
         try writer.write(close)
     }
 
-    /// The shortest representation that round-trips, in Python's notation.
+    /// Formats a floating-point number as Python's `repr` does: the shortest text that round-trips.
     static func repr(_ value: Double) -> String {
         if value.isNaN { return "nan" }
         if value.isInfinite { return value < 0 ? "-inf" : "inf" }
@@ -403,7 +413,7 @@ extension Value {
         return (value < 0 ? "-" : "") + digits
     }
 
-    /// Pads the exponent to at least two digits, as Python does.
+    /// Pads the exponent of a number in scientific notation to at least two digits, as Python does.
     private static func exponentPadded(_ text: String) -> String {
         guard let mark = text.firstIndex(of: "e") else { return text }
         var mantissa = String(text[..<mark])

@@ -2,26 +2,28 @@ import Checkpoints
 import JSON
 import Primitives
 
-/// The tokens that auxiliary files add to the vocabulary of a `tokenizer.model`.
+/// The tokens that auxiliary files, such as `tokenizer_config.json`, add to the vocabulary of a
+/// SentencePiece `tokenizer.model`.
 struct AddedTokens {
     static let configurationName = "tokenizer_config.json"
     private static let olderName = "added_tokens.json"
     static let specialName = "special_tokens_map.json"
-    /// The keys that name one special token, as a string or an object with `content`. They are
-    /// listed in the order in which transformers adds new tokens.
+    /// The tokenizer configuration keys that each name one special token, as a string or an object
+    /// with `content`. They are listed in the order in which Hugging Face transformers adds new
+    /// tokens.
     static let specialKeys = [
         "bos_token", "eos_token", "unk_token", "sep_token", "pad_token", "cls_token", "mask_token",
     ]
-    /// The keys that name a list of special tokens.
+    /// The tokenizer configuration keys whose value is a list of special tokens.
     private static let listKeys = ["additional_special_tokens", "extra_special_tokens"]
 
     private(set) var tokens: [TokenizerFile.AddedToken] = []
-    /// The file that the tokens came from, for error messages.
+    /// The name of the file that a tokenizer's added tokens came from, for error messages.
     private var file = Self.configurationName
 
-    /// Reads `added_tokens_decoder` from `tokenizer_config.json`, falling back to
-    /// `added_tokens.json`. Tokens from the fallback are special if `special_tokens_map.json` or
-    /// the configuration names them.
+    /// Reads a tokenizer's added tokens from `added_tokens_decoder` in `tokenizer_config.json`,
+    /// falling back to `added_tokens.json`. Tokens from the fallback are special if
+    /// `special_tokens_map.json` or the configuration names them.
     init(_ checkpoint: Checkpoint) throws(CheckpointError) {
         let configuration = try checkpoint.json(named: Self.configurationName)
         if let added = configuration?["added_tokens_decoder"]?.object {
@@ -72,7 +74,8 @@ struct AddedTokens {
 }
 
 extension TokenizerModel {
-    /// Adds the tokens from auxiliary files at their IDs. Throws if that would leave a gap.
+    /// Extends the vocabulary with the added tokens in a checkpoint's auxiliary tokenizer files,
+    /// each at its stated ID. Throws if that would leave a gap in the IDs.
     mutating func addTokens(of checkpoint: Checkpoint) throws(CheckpointError) {
         let added = try AddedTokens(checkpoint)
         let most = min(tokens.count + added.tokens.count, Limits.vocabularyCount)

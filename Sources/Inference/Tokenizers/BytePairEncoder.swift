@@ -4,9 +4,9 @@ import Primitives
 ///
 /// Symbols are token IDs. Characters and bytes without a token get symbols beyond the vocabulary.
 struct BytePairEncoder: Sendable {
-    /// The rank and result of a merge.
+    /// A BPE merge's rank, and the token that it produces.
     struct Entry: Sendable {
-        /// Lower ranks merge first, and ties go to the leftmost pair.
+        /// A BPE merge's priority: lower ranks merge first, and ties go to the leftmost pair.
         var rank: UInt32
         var result: UInt32
     }
@@ -25,7 +25,8 @@ struct BytePairEncoder: Sendable {
 
     private let model: TokenizerModel
     private var entries: [UInt64: Entry] = [:]
-    /// Token IDs by text. For byte-level BPE, this is filled only if `ignoresMerges` is set.
+    /// The BPE vocabulary: token IDs by text. For byte-level BPE, it is filled only if words that
+    /// are themselves tokens skip merging.
     private var symbols: [Text: UInt32] = [:]
     private var byteSymbols: [UInt32]
 
@@ -80,7 +81,8 @@ struct BytePairEncoder: Sendable {
         }
     }
 
-    /// Skips long tokens, because each merge looks up all the bytes that it would join.
+    /// Indexes a SentencePiece BPE vocabulary by token text. Long tokens are skipped, because each
+    /// merge looks up all the bytes that it would join.
     private mutating func addScoredSymbols() {
         symbols.reserveCapacity(model.tokens.count)
         // If several tokens have the same text, the first one wins.
@@ -95,7 +97,8 @@ struct BytePairEncoder: Sendable {
         }
     }
 
-    /// SentencePiece merges two symbols if their combined text is a token, highest score first.
+    /// Looks up the SentencePiece BPE merge that would produce `text`, or nil if there is none. Two
+    /// symbols merge if their combined text is a token, highest score first.
     private func scoredEntry(for text: ArraySlice<UInt8>) -> Entry? {
         guard let id = symbols[Text(text)] else { return nil }
         // A negative float's bit pattern grows as its value falls. Adding zero turns -0 into 0.
@@ -103,7 +106,8 @@ struct BytePairEncoder: Sendable {
         return Entry(rank: bits >> 31 == 1 ? bits : 0x7FFF_FFFF - bits, result: id)
     }
 
-    /// Encodes one word by characters. Spaces must already be replaced with U+2581.
+    /// Encodes one word as token IDs with character-level BPE. Spaces must already be replaced with
+    /// SentencePiece's space marker, U+2581.
     func append(charactersOf text: ArraySlice<UInt8>, to ids: inout [Int]) {
         if isTakenWhole(text), let id = symbols[Text(text)], Int(id) < model.tokens.count {
             return ids.append(Int(id))
@@ -136,7 +140,7 @@ struct BytePairEncoder: Sendable {
         return model.takesLineFeedsWhole && word.allSatisfy { $0 == UInt8(ascii: "\n") }
     }
 
-    /// Encodes one word by bytes.
+    /// Encodes one word as token IDs with byte-level BPE.
     func append(bytesOf word: ArraySlice<UInt8>, to ids: inout [Int]) {
         if model.ignoresMerges, let id = symbols[Text(word)] { return ids.append(Int(id)) }
         var queue = MergeQueue(reserving: word.count)
@@ -154,8 +158,8 @@ struct BytePairEncoder: Sendable {
         }
     }
 
-    /// Whether symbols without a token are dropped before merging, as the tokenizers library does
-    /// when there is no unknown token.
+    /// Whether BPE drops characters or bytes that have no token before merging, as Hugging Face's
+    /// tokenizers library does when there is no unknown token.
     private var dropsUnknown: Bool {
         !model.cutsLongestFirst && model.unknownID == nil && model.kind != .sentencePiece
     }
@@ -184,12 +188,13 @@ func characterStarts(_ text: ArraySlice<UInt8>) -> [Int] {
     text.indices.filter { text[$0] & 0xC0 != 0x80 }
 }
 
-/// Merges adjacent symbols in a word, lowest rank first and then from left to right.
+/// Applies BPE merges to the adjacent symbols of a word, lowest rank first and then from left to
+/// right.
 ///
 /// It keeps a linked list of symbols and a heap of candidate pairs, and takes O(n log n) for n
 /// symbols. Stale candidates are skipped when they are popped.
 struct MergeQueue {
-    /// An element of the linked list of symbols.
+    /// One symbol in the doubly linked list that represents a word during BPE merging.
     private struct Symbol {
         var value: UInt32
         var previous: Int32
@@ -197,9 +202,10 @@ struct MergeQueue {
         var start: Int
     }
 
-    /// A pair of adjacent symbols that can be merged.
+    /// A pair of adjacent symbols in a word that BPE could merge, queued by priority.
     private struct Candidate: Comparable {
-        /// The merge order: the rank in the high half, and the left symbol's index in the low half.
+        /// The sort key of a candidate BPE merge: its rank in the high 32 bits, and the left
+        /// symbol's index in the low 32.
         var key: UInt64
         var left: UInt32
         var right: UInt32
@@ -213,14 +219,16 @@ struct MergeQueue {
 
     init(reserving count: Int) { symbols.reserveCapacity(count) }
 
-    /// Appends a symbol that begins at offset `start` in the text.
+    /// Appends an initial symbol, which begins at byte offset `start`, to the word that BPE will
+    /// merge.
     mutating func append(_ value: UInt32, at start: Int) {
         let index = Int32(symbols.count)
         if index > 0 { symbols[Int(index) - 1].next = index }
         symbols.append(Symbol(value: value, previous: index - 1, next: -1, start: start))
     }
 
-    /// Looks up the merge of two symbols, given their packed values and their range in the text.
+    /// A function that looks up the BPE merge for two adjacent symbols, given their IDs packed into
+    /// one integer and their combined range in the text.
     typealias Merges = (UInt64, Range<Int>) -> BytePairEncoder.Entry?
 
     mutating func merge(end: Int, by merges: Merges) {
@@ -243,7 +251,8 @@ struct MergeQueue {
         }
     }
 
-    /// Calls `body` with each remaining symbol and its range in the text, in order.
+    /// Calls `body` with each symbol that remains after BPE merging and its range in the text, in
+    /// order.
     func forEach(end: Int, _ body: (UInt32, Range<Int>) -> Void) {
         var index = symbols.isEmpty ? -1 : 0
         while index >= 0 {

@@ -4,7 +4,7 @@ public import Templates
 
 /// A chat message with a role and plain text.
 public struct ChatMessage: Hashable, Sendable {
-    /// `system`, `user`, `assistant` or `tool`.
+    /// A chat message's role: `system`, `user`, `assistant` or `tool`.
     public var role: String
     public var content: String
 
@@ -13,7 +13,7 @@ public struct ChatMessage: Hashable, Sendable {
         self.content = content
     }
 
-    /// The message as a template receives it.
+    /// This chat message as the JSON object that a chat template receives.
     public var json: JSONValue {
         var object = JSONObject()
         object.add(.string(role), for: "role")
@@ -25,16 +25,20 @@ public struct ChatMessage: Hashable, Sendable {
 /// Renders chats as prompt text with the model's Jinja template. A model without one gets the
 /// standard template of the family that its special tokens belong to.
 public struct ChatTemplate: Sendable {
-    /// The parsed template. A parse error is thrown only when the template is rendered.
+    /// The model's parsed Jinja chat template. A parse error is thrown only when the template is
+    /// rendered.
     private let template: Result<Template, TemplateError>
-    /// The template to use instead when the chat has tools.
+    /// The model's separate chat template for chats with tools, or nil if it has none.
     private let toolTemplate: Result<Template, TemplateError>?
-    /// The special tokens that templates refer to by name, such as `bos_token` and `eos_token`.
+    /// The special tokens that chat templates refer to by name, such as `bos_token` and
+    /// `eos_token`.
     private let specials: [TokenizerModel.TemplateText]
-    /// Whether this is a fallback, because the model has no template of its own.
+    /// Whether this chat template is a built-in fallback for the model's family, used because the
+    /// model has none of its own.
     public let isUsual: Bool
 
-    /// Returns nil if the model has no template and its tokens match no known family.
+    /// Loads a model's chat template, or a built-in one for its family. Returns nil if the model
+    /// has no template and its special tokens match no known family.
     public init?(_ model: TokenizerModel) {
         guard let source = model.chatTemplate ?? FallbackTemplates.source(for: model) else {
             return nil
@@ -74,7 +78,7 @@ public struct ChatTemplate: Sendable {
         return try template.get().render(variables, secondsSince1970: secondsSince1970)
     }
 
-    /// Renders a chat of plain-text messages.
+    /// Renders a chat of plain-text messages as prompt text, using the model's chat template.
     public func render(
         _ messages: [ChatMessage], addsGenerationPrompt: Bool = true, secondsSince1970: Int? = nil
     ) throws(TemplateError) -> String {
@@ -100,9 +104,9 @@ public struct ChatTemplate: Sendable {
     }
 }
 
-/// Chat templates for models that have none.
+/// Built-in chat templates for models that come without one.
 enum FallbackTemplates {
-    /// The templates, each with the special token that identifies its family.
+    /// The fallback chat templates, each with the special token that identifies its model family.
     private static let all: [(token: String, source: String)] = [
         (
             "<|im_start|>",
@@ -133,7 +137,8 @@ enum FallbackTemplates {
         ),
     ]
 
-    /// Mistral's original format, which prepends the system prompt to the last user message.
+    /// A chat template for Mistral's original format, which prepends the system prompt to the last
+    /// user message.
     static let mistral =
         "{% set ns = namespace(before='', last=0) %}" + noTools
         + "{% for m in messages %}{% if m.role == 'system' %}"
@@ -143,7 +148,7 @@ enum FallbackTemplates {
         + "{{ '[INST]' + (ns.before if loop.index == ns.last else '') + m.content + '[/INST]' }}"
         + "{% elif m.role == 'assistant' %}{{ m.content + eos_token }}{% endif %}{% endfor %}"
 
-    /// Mistral's later format, which wraps the system prompt in special tokens.
+    /// A chat template for Mistral's later format, which wraps the system prompt in special tokens.
     static let mistralWithSystem =
         noTools + "{{ bos_token }}{% for m in messages %}{% if m.role == 'system' %}"
         + "{{ '[SYSTEM_PROMPT]' + m.content + '[/SYSTEM_PROMPT]' }}{% elif m.role == 'user' %}"

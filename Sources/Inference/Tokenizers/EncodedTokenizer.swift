@@ -1,7 +1,7 @@
 import Primitives
 
 extension TokenizerModel {
-    /// The magic number of an encoded tokenizer, which includes the format version.
+    /// The magic number that starts a serialized tokenizer, which includes the format version.
     private static let magic = Array("BTK1".utf8)
 
     private var flags: UInt8 {
@@ -11,7 +11,7 @@ extension TokenizerModel {
         return all.enumerated().reduce(0) { $0 | ($1.element ? 1 << UInt8($1.offset) : 0) }
     }
 
-    /// Returns the tokenizer's canonical encoding, as specified in Protocol.md.
+    /// Serializes the tokenizer in its canonical binary format, as specified in Protocol.md.
     public func encode() -> [UInt8] {
         var writer = ByteWriter(reserving: 16 * tokens.count)
         writer.write(Self.magic)
@@ -53,8 +53,9 @@ extension TokenizerModel {
         return writer.bytes
     }
 
-    /// Decodes the output of `encode`. Throws if the input is malformed, exceeds a limit or is
-    /// inconsistent. Never allocates more than a small multiple of the input's size.
+    /// Deserializes a tokenizer from its canonical binary format. Throws if the input is malformed,
+    /// exceeds a limit or is inconsistent. Never allocates more than a small multiple of the
+    /// input's size.
     public init(decoding bytes: [UInt8]) throws(TokenizerError) {
         var reader = ByteReader(bytes)
         do throws(WireError) {
@@ -139,7 +140,8 @@ extension TokenizerModel {
 }
 
 extension Normalization {
-    /// Writes a tag byte for the step, then its operands, as specified in Protocol.md.
+    /// Serializes a tokenizer's normalization step as a tag byte and its operands, as specified in
+    /// Protocol.md.
     func encode(into writer: inout ByteWriter) {
         switch self {
         case .composed: writer.write(UInt8(1))
@@ -211,7 +213,7 @@ extension Normalization {
 }
 
 extension Splitting {
-    /// Writes a tag byte for the step, then its operands, as specified in Protocol.md.
+    /// Serializes a pre-tokenizer step as a tag byte and its operands, as specified in Protocol.md.
     func encode(into writer: inout ByteWriter) {
         switch self {
         case .pattern(let text, let behavior, let isInverted):
@@ -247,7 +249,8 @@ extension Splitting {
 // MARK: chats
 
 extension TokenizerModel {
-    /// Writes a byte of presence flags, then the chat templates and their named strings.
+    /// Serializes a tokenizer's chat data: a byte of flags for the parts that are present, then the
+    /// chat templates and the strings that they use, such as `bos_token`.
     func writeChat(into writer: inout ByteWriter) {
         guard let chatTemplate else { return writer.write(UInt8(0)) }
         writer.write(

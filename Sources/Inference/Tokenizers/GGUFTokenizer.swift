@@ -6,7 +6,8 @@ import Primitives
 struct GGUFTokenizer {
     let metadata: Metadata
     let texts: [String]
-    /// The IDs of tokens with well-known names.
+    /// The IDs of the vocabulary's tokens that have well-known special token names, such as
+    /// `<|im_end|>`, by name.
     private var named: [String: Int] = [:]
     private(set) var types: [TokenizerModel.TokenType]
 
@@ -37,7 +38,8 @@ struct GGUFTokenizer {
             found: metadata[key(name)]?.kind ?? "no such key")
     }
 
-    /// Marks tokens with well-known control token names as control tokens, regardless of the file.
+    /// Marks tokens with well-known control token names as control tokens, whatever type the GGUF
+    /// file gives them.
     private mutating func overrideTypes() throws(CheckpointError) {
         for (id, text) in texts.enumerated() where SpecialNames.all.contains(text) {
             named[text] = id
@@ -89,7 +91,8 @@ struct GGUFTokenizer {
         try ids(name).first ?? standard.flatMap { texts.indices.contains($0) ? $0 : nil }
     }
 
-    /// Returns the valid token IDs under a key, which may hold one ID or a list.
+    /// Returns the valid token IDs under a GGUF tokenizer metadata key, which may hold one ID or a
+    /// list.
     private func ids(_ name: String) throws(CheckpointError) -> [Int] {
         let ids = try metadata.integers(Self.key(name)) ?? []
         return ids.map { Int($0) }.filter { texts.indices.contains($0) }
@@ -147,7 +150,7 @@ struct GGUFTokenizer {
 // MARK: tokenizer types
 
 extension GGUFTokenizer {
-    /// The token scores, or all zeros if the file has none.
+    /// The per-token scores in a GGUF file's tokenizer metadata, or all zeros if it has none.
     private func scores() throws(CheckpointError) -> [Double] {
         let scores = try metadata.doubles(Self.key("scores")) ?? texts.map { _ in 0 }
         guard scores.count == texts.count else {
@@ -170,8 +173,10 @@ extension GGUFTokenizer {
         return model
     }
 
-    /// Builds a unigram tokenizer. Every fragment is prefixed with U+2581. If extra whitespace is
-    /// removed, so is a fragment that consists only of spaces.
+    /// Builds a unigram tokenizer from GGUF metadata. If the file asks for a space prefix or for
+    /// removing extra whitespace, each run of text between special tokens is prefixed with the
+    /// space marker U+2581. Removing extra whitespace also drops a run that consists only of
+    /// spaces.
     func unigram() throws(CheckpointError) -> TokenizerModel {
         var model = TokenizerModel(
             kind: .unigram, tokens: texts.map { Array($0.utf8) }, types: types)

@@ -2,7 +2,8 @@ import Checkpoints
 import JSON
 import Primitives
 
-/// Reads the formats that predate `tokenizer.json`: `vocab.json` with `merges.txt`, or `vocab.txt`.
+/// Reads the tokenizer formats that predate `tokenizer.json`: `vocab.json` with `merges.txt`, or
+/// `vocab.txt`.
 ///
 /// These files don't describe normalization, pre-tokenization or post-processing, so those are
 /// inferred from the class in `tokenizer_config.json` or from the model's architecture (see
@@ -12,11 +13,13 @@ struct LegacyVocabulary {
     static let mergesName = "merges.txt"
     static let listName = "vocab.txt"
 
-    /// A group of tokenizers with the same pipeline and default special tokens.
+    /// A family of legacy tokenizers, such as GPT-2's or BERT's, that share their processing steps
+    /// and default special tokens.
     enum Family {
         case gpt2, qwen2, roberta, bert
 
-        /// Looks up the family of a transformers tokenizer class.
+        /// Looks up the legacy tokenizer family for a Hugging Face class name, such as
+        /// `GPT2Tokenizer`.
         init?(className: String) {
             switch className.hasSuffix("Fast") ? String(className.dropLast(4)) : className {
             case "GPT2Tokenizer", "CodeGenTokenizer": self = .gpt2
@@ -27,7 +30,8 @@ struct LegacyVocabulary {
             }
         }
 
-        /// Looks up the family by GGUF or transformers architecture, for files that name no class.
+        /// Infers the legacy tokenizer family from the model's GGUF or transformers architecture
+        /// name, for checkpoints that name no tokenizer class.
         init?(architecture: String, isList: Bool) {
             switch architecture {
             case "qwen2", "qwen3", "qwen3moe", "qwen3_moe": self = .qwen2
@@ -56,16 +60,18 @@ struct LegacyVocabulary {
             }
         }
 
-        /// Whether the vocabulary is `vocab.txt`.
+        /// Whether this tokenizer family stores its vocabulary in `vocab.txt`, one token per line,
+        /// rather than in `vocab.json`.
         var isList: Bool { self == .bert }
     }
 
     let family: Family
-    /// Token IDs by text.
+    /// A legacy tokenizer's vocabulary, which maps each token's text to its ID.
     let vocabulary: JSONObject
     let merges: [JSONValue]
 
-    /// Reads the vocabulary files. Returns nil if there are none.
+    /// Reads a checkpoint's `vocab.json` and `merges.txt`, or its `vocab.txt`. Returns nil if it
+    /// has no such vocabulary.
     init?(_ checkpoint: Checkpoint, _ configuration: JSONValue?) throws(CheckpointError) {
         guard let name = Self.name(in: checkpoint) else { return nil }
         guard let family = Self.family(of: checkpoint, configuration) else {
@@ -82,12 +88,14 @@ struct LegacyVocabulary {
         merges = family.isList ? [] : try Self.merges(checkpoint)
     }
 
-    /// The name of the checkpoint's legacy vocabulary file, or nil if it has none.
+    /// The name of the checkpoint's legacy vocabulary file (`vocab.json` or `vocab.txt`), or nil if
+    /// it has none.
     private static func name(in checkpoint: Checkpoint) -> String? {
         [mapName, listName].first { checkpoint.file(named: $0) != nil }
     }
 
-    /// The checkpoint's family, or nil if it has no legacy vocabulary or the family is unknown.
+    /// The tokenizer family, such as GPT-2 or BERT, of a checkpoint with a `vocab.json` or
+    /// `vocab.txt`. Nil if it has neither or the family is unknown.
     static func family(of checkpoint: Checkpoint, _ configuration: JSONValue?) -> Family? {
         guard let name = name(in: checkpoint) else { return nil }
         let isList = name == listName
@@ -117,7 +125,8 @@ struct LegacyVocabulary {
         return map
     }
 
-    /// Reads one token per line, with the line's index as its ID. The last of any duplicates wins.
+    /// Reads a `vocab.txt` vocabulary: one token per line, with the line's index as its ID. The
+    /// last of any duplicates wins.
     private static func list(_ checkpoint: Checkpoint) throws(CheckpointError) -> JSONObject {
         let lines = try lines(of: listName, checkpoint)
         guard lines.count <= Limits.vocabularyCount else {
@@ -171,7 +180,8 @@ struct LegacyVocabulary {
 }
 
 extension LegacyVocabulary {
-    /// Converts the tokenizer to `tokenizer.json` form.
+    /// Converts a legacy tokenizer (`vocab.json` or `vocab.txt`) to the equivalent `tokenizer.json`
+    /// form.
     func file(_ checkpoint: Checkpoint, _ configuration: JSONValue?) throws(CheckpointError)
         -> TokenizerFile
     {
@@ -205,7 +215,8 @@ extension LegacyVocabulary {
         return TokenizerFile(json, family.isList ? .wordPiece : .bytePairs, added)
     }
 
-    /// Returns the added tokens, including special tokens that have no ID yet.
+    /// Returns the tokens that a legacy tokenizer adds to its base vocabulary, including configured
+    /// special tokens that have no ID yet.
     private func tokens(
         _ special: [String: String], _ checkpoint: Checkpoint, _ configuration: JSONValue?
     ) throws(CheckpointError) -> [TokenizerFile.AddedToken] {

@@ -1,57 +1,62 @@
 import CUTF8Proc
 import Primitives
 
-/// A normalization step, applied to text before it is split into words. Protocol.md specifies the
-/// steps.
+/// A tokenizer's normalization step, applied to text before it is split into words. Protocol.md
+/// specifies the steps.
 public enum Normalization: Hashable, Sendable {
-    /// Unicode's NFC (UAX #15).
+    /// A normalization step that converts text to Unicode NFC, canonical composition (UAX #15).
     case composed
-    /// NFD.
+    /// A normalization step that converts text to Unicode NFD, canonical decomposition.
     case decomposed
-    /// NFKC.
+    /// A normalization step that converts text to Unicode NFKC, compatibility composition.
     case compatiblyComposed
-    /// NFKD.
+    /// A normalization step that converts text to Unicode NFKD, compatibility decomposition.
     case compatiblyDecomposed
-    /// Replaces each character with the first character of its NFD, as llama.cpp does for
-    /// WordPiece.
+    /// A normalization step that replaces each character with the first character of its Unicode
+    /// decomposition (NFD), as llama.cpp does for WordPiece.
     case baseCharacters
-    /// Lowercases each character, regardless of context.
+    /// A normalization step that lowercases each character, regardless of context.
     case lowercased
-    /// Removes characters of category Mn.
+    /// A normalization step that removes accents: the nonspacing marks of Unicode category Mn.
     case withoutAccents
-    /// Removes characters of category M.
+    /// A normalization step that removes all combining marks (Unicode category M).
     case withoutMarks
-    /// Removes Cc, Cf, Co, U+FFFD and U+0000, except for whitespace.
+    /// A normalization step that removes control, format and private-use characters (Unicode
+    /// categories Cc, Cf and Co), U+FFFD and U+0000, except for whitespace.
     case withoutControls
-    /// BERT's cleanup: removes Cc, Cf, Co, U+FFFD and U+0000, and turns whitespace into spaces.
+    /// BERT's text cleanup step, which removes control, format and private-use characters (Unicode
+    /// categories Cc, Cf and Co), U+FFFD and U+0000, and turns whitespace into spaces.
     case cleaned
-    /// Puts spaces around CJK ideographs.
+    /// A normalization step that puts spaces around CJK ideographs.
     case spacedIdeographs
-    /// Removes leading or trailing whitespace.
+    /// A normalization step that removes leading or trailing whitespace, or both.
     case trimmed(left: Bool, right: Bool)
-    /// Adds a prefix, unless the text is empty.
+    /// A normalization step that prepends a string to the text, unless the text is empty.
     case prefixed(String)
-    /// Replaces every occurrence of a string.
+    /// A normalization step that replaces every occurrence of one string with another.
     case replaced(String, by: String)
-    /// Replaces every match of a regular expression.
+    /// A normalization step that replaces every match of a regular expression with a string.
     case replacedMatches(String, by: String)
-    /// Applies a precompiled replacement table (`CharacterMap`).
+    /// A normalization step that applies SentencePiece's precompiled character replacement table.
     case replacedByTable([UInt8], TableReading)
 
-    /// How the keys of a replacement table are matched.
+    /// How the keys of SentencePiece's character replacement table are matched against text during
+    /// normalization.
     public enum TableReading: UInt8, Hashable, Sendable {
-        /// The longest key at each position (SentencePiece, llama.cpp).
+        /// Normalization replaces the longest key of the replacement table that matches at each
+        /// position, as SentencePiece and llama.cpp do.
         case longest = 0
-        /// The tokenizers library's rule: a grapheme cluster (UAX #29) shorter than six bytes is
-        /// replaced as a whole if a key is a prefix of it, using the shortest such key. Otherwise
-        /// each character is looked up separately.
+        /// The way Hugging Face's tokenizers library applies a normalization table: a grapheme
+        /// cluster (UAX #29) shorter than six bytes is replaced as a whole if a key is a prefix of
+        /// it, using the shortest such key. Otherwise each character is looked up separately.
         case clusters = 1
     }
 }
 
 /// A tokenizer's normalization steps, compiled and ready to run.
 struct Normalizer: Sendable {
-    /// A rule with its compiled pattern or table, if it has one.
+    /// A tokenizer normalization step with its compiled regular expression or replacement table, if
+    /// it has one.
     private struct Step: Sendable {
         var rule: Normalization
         var pattern: CompiledPattern?
@@ -74,8 +79,9 @@ struct Normalizer: Sendable {
         self.steps = steps
     }
 
-    /// Normalizes UTF-8 text. A step is skipped if its output would exceed the length limit, and
-    /// matches are left unchanged once `budget` runs out.
+    /// Runs a tokenizer's normalization steps on UTF-8 text. A step is skipped if its output would
+    /// exceed the length limit, and regular expression matches are left unchanged once the matching
+    /// `budget` runs out.
     func normalized(_ text: ArraySlice<UInt8>, budget: inout PatternBudget) -> [UInt8] {
         let limit = Limits.normalizedByteCount(of: text.count)
         var text = Array(text)
@@ -86,8 +92,9 @@ struct Normalizer: Sendable {
         return text
     }
 
-    /// Applies one step. If the result is too long, returns either nil or more than `limit` bytes.
-    /// Steps whose output can grow without bound check the limit before each replacement.
+    /// Applies one tokenizer normalization step to `text`. If the result is too long, returns
+    /// either nil or more than `limit` bytes. Steps whose output can grow without bound check the
+    /// limit before each replacement.
     private func apply(
         _ step: Step, to text: [UInt8], limit: Int, _ budget: inout PatternBudget
     ) -> [UInt8]? {
@@ -121,7 +128,8 @@ struct Normalizer: Sendable {
         }
     }
 
-    /// `BertNormalizer`'s `clean_text`.
+    /// Removes control characters and turns whitespace into spaces, like the `clean_text` option of
+    /// Hugging Face's `BertNormalizer`.
     private func cleaned(_ text: [UInt8]) -> [UInt8] {
         UnicodeText.mapped(text) { character in
             if character == "\t" || character == "\n" || character == "\r" { return [" "] }
@@ -178,7 +186,8 @@ struct CharacterMap: Sendable {
     private let units: [UInt32]
     private let replacements: [UInt8]
 
-    /// Throws if the trie extends past the end of `bytes`, or the replacements are not UTF-8.
+    /// Parses SentencePiece's precompiled replacement table. Throws if its trie extends past the
+    /// end of `bytes`, or its replacements are not UTF-8.
     init(_ bytes: [UInt8]) throws(TokenizerError) {
         var reader = ByteReader(bytes)
         var units: [UInt32] = []
@@ -201,7 +210,8 @@ struct CharacterMap: Sendable {
         }
     }
 
-    /// Returns the replacement and length of the longest key that is a prefix of `text`.
+    /// Finds the longest key of a normalization table that is a prefix of `text`, and returns its
+    /// replacement and length.
     func longest(_ text: ArraySlice<UInt8>) -> (replacement: ArraySlice<UInt8>, byteCount: Int)? {
         var found: (value: UInt32, byteCount: Int)?
         forEachKey(text) { value, byteCount in
@@ -212,7 +222,8 @@ struct CharacterMap: Sendable {
         return (replacement, found.byteCount)
     }
 
-    /// Returns the replacement for the shortest key that is a prefix of `text`.
+    /// Finds the shortest key of a normalization table that is a prefix of `text`, and returns its
+    /// replacement.
     func shortest(_ text: ArraySlice<UInt8>) -> ArraySlice<UInt8>? {
         var found: UInt32?
         forEachKey(text) { value, _ in
@@ -222,8 +233,8 @@ struct CharacterMap: Sendable {
         return found.flatMap { replacement(at: $0) }
     }
 
-    /// Calls `body` with each key that is a prefix of `text`, shortest first, until it returns
-    /// false. Keys that end in the middle of a character are skipped.
+    /// Calls `body` with each key of a normalization table that is a prefix of `text`, shortest
+    /// first, until it returns false. Keys that end in the middle of a character are skipped.
     private func forEachKey(
         _ text: ArraySlice<UInt8>, _ body: (_ value: UInt32, _ byteCount: Int) -> Bool
     ) {
@@ -245,7 +256,8 @@ struct CharacterMap: Sendable {
 
     private static func offset(_ unit: UInt32) -> UInt32 { (unit >> 10) << ((unit & 0x200) >> 6) }
 
-    /// Returns nil if a corrupt table points past its end or into the middle of a character.
+    /// The zero-terminated replacement string at an offset in a normalization table. Nil if a
+    /// corrupt table points past its end or into the middle of a character.
     private func replacement(at value: UInt32) -> ArraySlice<UInt8>? {
         let start = Int(value)
         guard start < replacements.count, replacements[start] & 0xC0 != 0x80 else { return nil }
@@ -254,7 +266,8 @@ struct CharacterMap: Sendable {
 }
 
 extension CharacterMap {
-    /// Applies the table to UTF-8 text. Returns nil if the result would exceed `limit`.
+    /// Normalizes UTF-8 text with SentencePiece's replacement table. Returns nil if the result
+    /// would exceed `limit` bytes.
     func replaced(
         _ text: [UInt8], _ reading: Normalization.TableReading, limit: Int
     ) -> [UInt8]? {
@@ -319,7 +332,7 @@ enum UnicodeText {
         }
     }
 
-    /// Converts text to one of the four normalization forms of UAX #15.
+    /// Converts UTF-8 text to one of the four Unicode normalization forms (UAX #15).
     static func normalized(_ text: [UInt8], _ form: Form) -> [UInt8] {
         if text.allSatisfy({ $0 < 0x80 }) { return text }
         let options = form.options
@@ -356,7 +369,7 @@ enum UnicodeText {
         return result
     }
 
-    /// Replaces each character with the result of `change`.
+    /// Returns UTF-8 text with each Unicode scalar replaced by the result of `change`.
     static func mapped(
         _ text: [UInt8], _ change: (Unicode.Scalar) -> ArraySlice<Unicode.Scalar>
     ) -> [UInt8] {
@@ -403,7 +416,7 @@ enum UnicodeText {
         text.append(contentsOf: UTF8.encode(character).map { Array($0) } ?? [])
     }
 
-    /// NFD of one character.
+    /// The Unicode canonical decomposition (NFD) of one character.
     static func decomposition(of character: Unicode.Scalar) -> ArraySlice<Unicode.Scalar> {
         if character.isASCII { return [character] }
         var text: [UInt8] = []
@@ -434,14 +447,15 @@ enum UnicodeText {
             .contains(category(character))
     }
 
-    /// Whether the character is in category C, excluding Cn.
+    /// Whether a character is in Unicode category C (control, format, private use or surrogate),
+    /// excluding unassigned code points.
     static func isAssignedControl(_ character: Unicode.Scalar) -> Bool {
         [
             UTF8PROC_CATEGORY_CC, UTF8PROC_CATEGORY_CF, UTF8PROC_CATEGORY_CO, UTF8PROC_CATEGORY_CS,
         ].contains(category(character))
     }
 
-    /// Whether the character has the White_Space property.
+    /// Whether a character has Unicode's White_Space property.
     static func isWhitespace(_ character: Unicode.Scalar) -> Bool {
         switch character.value {
         case 0x09...0x0D, 0x20, 0x85, 0xA0, 0x1680, 0x2000...0x200A, 0x2028, 0x2029, 0x202F, 0x205F,
@@ -451,7 +465,8 @@ enum UnicodeText {
         }
     }
 
-    /// Whether `\w` matches the character: letters, marks, decimal digits and connectors.
+    /// Whether `\w` in a regular expression matches the character: letters, marks, decimal digits
+    /// and connectors.
     static func isWordCharacter(_ character: Unicode.Scalar) -> Bool {
         if character.isASCII {
             return character.properties.isAlphabetic || character == "_"

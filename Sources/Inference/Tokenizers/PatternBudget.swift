@@ -11,16 +11,16 @@ struct PatternBudget {
     private static let stepsPerByte = 32
 
     private var left: Int
-    /// Whether a match ran out of steps, in which case the text was split differently than the
-    /// tokenizer intends.
+    /// Whether a tokenizer's regular expression hit its step limit, in which case the text was
+    /// split differently than the tokenizer intends.
     private(set) var isSpent = false
 
     init(byteCount: Int) {
         left = Int(Limits.patternMatchStepCount) / 4 + Self.stepsPerByte * byteCount
     }
 
-    /// Calls `match` with a growing step limit until it finishes. Returns nil if the budget runs
-    /// out.
+    /// Retries a regular expression match with a growing step limit until it finishes. Returns nil
+    /// if the step budget for the text being tokenized runs out.
     mutating func run<Result>(_ match: (_ stepCount: UInt32) -> Result?) -> Result? {
         var stepCount = Self.freeStepCount
         while !isSpent {

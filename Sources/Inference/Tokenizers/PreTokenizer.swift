@@ -1,15 +1,17 @@
 import CPCRE2
 import Primitives
 
-/// Splits text into words. Tokens never cross word boundaries.
+/// A tokenizer's pre-tokenization stage, which splits text into words. Tokens never cross word
+/// boundaries.
 struct PreTokenizer: Sendable {
-    /// A text and the ranges of its words, in order. Text outside the ranges is discarded.
+    /// The output of pre-tokenization: a text and the byte ranges of its words, in order. Text
+    /// outside the ranges is discarded.
     struct Words: Sendable {
         var text: [UInt8]
         var ranges: [Range<Int>]
     }
 
-    /// A rule with its compiled pattern, if it has one.
+    /// A pre-tokenizer step with its compiled regular expression, if it has one.
     private struct Step: Sendable {
         var rule: Splitting
         var pattern: CompiledPattern?
@@ -33,8 +35,9 @@ struct PreTokenizer: Sendable {
         self.steps = steps
     }
 
-    /// Splits a fragment into words. `startsText` says whether the fragment begins the input. Once
-    /// `budget` runs out, the remainder becomes one word.
+    /// Pre-tokenizes a run of text between special tokens into words. `startsText` says whether the
+    /// run begins the input. Once the regular expression step `budget` runs out, the remainder
+    /// becomes one word.
     func words(
         of text: [UInt8], startsText: Bool, budget: inout PatternBudget
     ) -> Words {
@@ -113,8 +116,8 @@ struct PreTokenizer: Sendable {
     }
 }
 
-/// Combines matches with the text between them, like `SplitDelimiterBehavior` in the tokenizers
-/// library.
+/// Forms words from a pre-tokenizer pattern's matches and the text between them, like
+/// `SplitDelimiterBehavior` in Hugging Face's tokenizers library.
 private struct WordParts {
     private(set) var ranges: [Range<Int>] = []
     private let behavior: Splitting.Behavior
@@ -143,40 +146,43 @@ private struct WordParts {
 /// A pre-tokenizer step, which further splits the words from the previous step. Protocol.md
 /// specifies the steps.
 public enum Splitting: Hashable, Sendable {
-    /// What happens to a match of a pattern.
+    /// What a pre-tokenizer does with each match of the regular expression that it splits text on.
     public enum Behavior: UInt8, Hashable, Sendable {
-        /// The match becomes a word of its own.
+        /// The pre-tokenizer makes each match of its split pattern a word of its own.
         case isolated = 0
-        /// The match is removed.
+        /// The pre-tokenizer discards each match of its split pattern.
         case removed = 1
-        /// The match joins the preceding word.
+        /// The pre-tokenizer attaches each match of its split pattern to the preceding word.
         case mergedWithPrevious = 2
-        /// The match joins the following word.
+        /// The pre-tokenizer attaches each match of its split pattern to the following word.
         case mergedWithNext = 3
-        /// Adjacent matches become one word.
+        /// The pre-tokenizer joins adjacent matches of its split pattern into one word.
         case contiguous = 4
     }
 
-    /// Which words are prefixed with U+2581.
+    /// Which words a pre-tokenizer prefixes with SentencePiece's space marker, U+2581.
     public enum MarkPrefix: UInt8, Hashable, Sendable {
         case never = 0
-        /// Only the first word of the input.
+        /// The pre-tokenizer prefixes only the input's first word with SentencePiece's space
+        /// marker, U+2581.
         case first = 1
         case always = 2
     }
 
-    /// Splits on a PCRE2 regular expression. If inverted, the text between matches counts as the
-    /// match.
+    /// A pre-tokenizer step that splits text on a PCRE2 regular expression. If inverted, the text
+    /// between matches counts as the match.
     case pattern(String, Behavior, isInverted: Bool)
-    /// Adds a space before each word that does not start with one.
+    /// A pre-tokenizer step that adds a space before each word that does not start with one.
     case spacePrefix
-    /// Replaces spaces with U+2581 and prefixes words with it. With `splits`, each U+2581 starts a
-    /// word.
+    /// A pre-tokenizer step that replaces spaces with SentencePiece's space marker, U+2581, and can
+    /// prefix words with it. With `splits`, each marker starts a word.
     case spaceMarks(MarkPrefix, splits: Bool)
-    /// Maps bytes through `ByteToUnicode` for later steps. Some of those characters are digits.
+    /// A pre-tokenizer step that maps each byte to GPT-2's printable character for it. This affects
+    /// how later steps split, because some of those characters are digits.
     case byteToUnicode
 
-    /// A step that makes each match of `pattern` a word of its own.
+    /// A pre-tokenizer step that makes each match of the regular expression `pattern` a word of its
+    /// own.
     static func isolating(_ pattern: String) -> Splitting {
         .pattern(pattern, .isolated, isInverted: false)
     }
@@ -191,7 +197,7 @@ final class CompiledPattern: Sendable {
     // Stored as an integer because pointers are not Sendable.
     private let address: UInt
 
-    /// Throws if `text` is not a valid regular expression.
+    /// Compiles a tokenizer's regular expression with PCRE2. Throws if `text` is not a valid one.
     init(_ text: String) throws(TokenizerError) {
         let bytes = Array(text.utf8)
         var code: Int32 = 0
@@ -211,8 +217,8 @@ final class CompiledPattern: Sendable {
 
     deinit { unsafe pcre2_code_free_8(OpaquePointer(bitPattern: address)) }
 
-    /// Calls `body` with each match in `range` of `text`, in order. Returns false if a matcher
-    /// limit or the budget ended the search.
+    /// Calls `body` with each match of this regular expression in `range` of `text`, in order.
+    /// Returns false if a PCRE2 limit or the step budget ended the search.
     ///
     /// The pattern cannot see outside `range`. `text` must be UTF-8, and `range` must not split a
     /// character. A match may be empty, except directly after the previous match.
@@ -244,8 +250,9 @@ final class CompiledPattern: Sendable {
                 while next < subject.count, unsafe subject[next] & 0xC0 == 0x80 { next += 1 }
                 return next
             }
-            /// PCRE2 restarts its step count at each starting position. If any position needs more
-            /// than the free steps, each is tried separately against the budget.
+            /// Finds the next regular expression match within the step budget. PCRE2 restarts its
+            /// step count at each starting position, so if any position needs more than a small
+            /// free allowance, each is tried and charged separately.
             func search(from start: Int) -> Int32? {
                 let free = PatternBudget.freeStepCount
                 if let count = match(from: start, free, isAnchored: false) { return count }

@@ -6,7 +6,7 @@ struct PreTokenizerPatterns {
     var ignoresMerges = false
     var addsBegin = false
 
-    /// Returns nil if the name is unknown.
+    /// Looks up a pre-tokenizer by its name in GGUF metadata. Returns nil if the name is unknown.
     init?(named name: String, architecture: String) {
         let letters: Letters =
             name == "kimi-k2"
@@ -25,14 +25,15 @@ struct PreTokenizerPatterns {
             || ["tekken", "pixtral", "tekken-num3", "chameleon"].contains(name)
     }
 
-    /// GPT-2's original pattern (Radford et al. 2019, `encoder.py`).
+    /// GPT-2's original regular expression for splitting text into words (Radford et al. 2019,
+    /// `encoder.py`).
     static let gpt2 =
         #"'s|'t|'re|'ve|'m|'ll|'d| ?\p{L}+| ?\p{N}+| ?[^\s\p{L}\p{N}]+|\s+(?!\S)|\s+"#
 
     private static let contractions =
         "(?:'[sS]|'[tT]|'[rR][eE]|'[vV][eE]|'[mM]|'[lL][lL]|'[dD])"
     private static let spaces = #"\s*[\r\n]+|\s+(?!\S)|\s+"#
-    /// ASCII punctuation and symbols, for use inside a character class.
+    /// ASCII punctuation and symbols, for use inside a regular expression's character class.
     private static let signs = ##"!"#$%&'()*+,\-./:;<=>?@\[\\\]^_`{|}~"##
 
     private static let llama3 = modern(digits: #"\p{N}{1,3}"#)
@@ -55,13 +56,16 @@ struct PreTokenizerPatterns {
         + "-ℝℤ\u{2126}ℨ\u{212A}-ℭℯ-ℴℹℼ-ℿⅅ-ⅉⅎↃↄⰀ-ⱻⱾ-ⳤⳫ-ⳮⳲⳳꙀ-ꙭꚀ-ꚛꜢ-ꝯꝱ-ꞇꞋ-ꞎꭰ-ꮿﬀ-ﬆﬓ-ﬗＡ-Ｚａ-ｚ𐐀-𐑏𐒰-𐓓𐓘-"
         + "𐓻𐲀-𐲲𐳀-𐳲𑢠-𑣟𞤀-𞥃]+"
 
-    /// The definition of uppercase and lowercase for patterns that split words at a change of case.
+    /// The definition of uppercase and lowercase for pre-tokenizer patterns that split words at a
+    /// change of case.
     private enum Letters {
         case withCase
-        /// Only ASCII letters have case, and other letters count as both. llama.cpp splits this
-        /// way, and so do stored tokenizers of Mistral Nemo and Phi 4 mini.
+        /// A rule for splitting words at case changes in which only ASCII letters have case, and
+        /// other letters count as both. llama.cpp splits this way, and so do stored tokenizers of
+        /// Mistral Nemo and Phi 4 mini.
         case withASCIICase
-        /// Unicode case, except that Han characters form separate words.
+        /// A rule for splitting words at case changes that uses Unicode case, except that Han
+        /// characters form separate words.
         case withoutHan
 
         var upper: String {
@@ -81,14 +85,16 @@ struct PreTokenizerPatterns {
         }
     }
 
-    /// Matches uppercase letters followed by lowercase ones. Marks belong to the preceding letter.
+    /// The part of a pre-tokenizer pattern that matches a word of uppercase letters followed by
+    /// lowercase ones. Combining marks belong to the preceding letter.
     private static func cased(_ letters: Letters, end: String = "") -> String {
         let (upper, lower) = (letters.upper, letters.lower)
         return #"[^\r\n\p{L}\p{N}]?"# + "\(upper)*\(lower)+\(end)|"
             + #"[^\r\n\p{L}\p{N}]?"# + "\(upper)+\(lower)*\(end)|"
     }
 
-    /// GPT-4o's pattern. Its variants differ in what may follow a run of punctuation.
+    /// GPT-4o's regular expression for splitting text into words. Its variants differ in what may
+    /// follow a run of punctuation.
     private static func gpt4o(_ letters: Letters, behindSigns: String = #"[\r\n/]*"#) -> String {
         cased(letters, end: contractions + "?") + #"\p{N}{1,3}| ?[^\s\p{L}\p{N}]+"# + behindSigns
             + "|" + spaces
@@ -98,7 +104,8 @@ struct PreTokenizerPatterns {
         cased(letters) + digits + #"| ?[^\s\p{L}\p{N}]+[\r\n/]*|"# + spaces
     }
 
-    /// Matches groups of three digits, counted from the right.
+    /// A pre-tokenizer pattern that splits a number into groups of three digits, counted from the
+    /// right.
     private static let thousands = #"\p{N}{1,3}(?=(?:\p{N}{3})*(?!\p{N}))"#
 
     private static let llama3Names = [
@@ -168,7 +175,7 @@ struct PreTokenizerPatterns {
 
     private static let blooms = #" ?[^(\s|.,!?…。，、।۔،)]+"#
 
-    /// Examples for error messages.
+    /// Some supported GGUF pre-tokenizer names, listed in the error message for an unknown one.
     static let names = [
         "default", "gpt-2", "llama-bpe", "qwen2", "qwen35", "smollm", "starcoder", "refact",
         "command-r", "falcon", "deepseek-llm", "deepseek-coder", "deepseek-v3", "tekken", "gpt-4o",
@@ -188,7 +195,8 @@ struct PatternDialect {
     private var seesLines = false
     private var depth = 0
 
-    /// Returns the PCRE2 equivalent, or nil if the pattern is too long or can't be translated.
+    /// Translates a tokenizer's regular expression from Oniguruma to PCRE2 syntax. Returns nil if
+    /// it is too long or can't be translated.
     static func translated(_ pattern: String) -> String? {
         guard pattern.utf8.count <= Limits.tokenByteCount else { return nil }
         var dialect = PatternDialect(pattern: Array(pattern.unicodeScalars))
@@ -196,7 +204,7 @@ struct PatternDialect {
         return dialect.seesLines ? "(?m)" + result : result
     }
 
-    /// Escapes `text` so that it matches literally.
+    /// Escapes `text` so that it matches literally in a regular expression.
     static func quoted(_ text: String) -> String {
         var result = ""
         for character in text.unicodeScalars {
@@ -248,8 +256,8 @@ struct PatternDialect {
         return parts.joined()
     }
 
-    /// Parses a quantifier such as `{2,3}` after its `{`. Returns just the brace if it is a
-    /// literal.
+    /// Translates a regular expression quantifier such as `{2,3}` to PCRE2, starting after its `{`.
+    /// Returns just the brace if it is a literal.
     private mutating func quantifier() -> String {
         let rest = pattern[index...].prefix(12)
         guard let end = rest.firstIndex(of: "}") else { return "{" }
@@ -261,8 +269,8 @@ struct PatternDialect {
         return "{" + (inside.first == "," ? "0" : "") + text(inside) + "}"
     }
 
-    /// Parses a group's flags. The flag that lets `.` match newlines is `m` in Ruby and `s` in
-    /// PCRE2.
+    /// Translates a regular expression group's inline flags from Ruby to PCRE2 syntax. The flag
+    /// that lets `.` match newlines is `m` in Ruby and `s` in PCRE2.
     private mutating func flags() -> String {
         var result = ""
         while let letter = ["i", "m", "x", "-"].first(where: { skip($0) }) {
@@ -285,7 +293,8 @@ struct PatternDialect {
 
     // MARK: classes
 
-    /// Parses a class after its `[`, and returns an expression that matches one character.
+    /// Translates an Oniguruma character class, starting after its `[`, to a PCRE2 expression that
+    /// matches one character.
     private mutating func members() -> String? {
         depth += 1
         defer { depth -= 1 }
@@ -328,7 +337,7 @@ struct PatternDialect {
         return isNegated ? "(?:(?!\(all))(?s:.))" : all
     }
 
-    /// Parses a POSIX class after its `[:`.
+    /// Translates a POSIX character class such as `[:alpha:]` to PCRE2, starting after its `[:`.
     private mutating func named() -> (items: String, isNegated: Bool)? {
         let isNegated = skip("^")
         for (name, items) in Self.posixNames where skip(name + ":]") { return (items, isNegated) }
@@ -337,10 +346,12 @@ struct PatternDialect {
 
     // MARK: escapes
 
-    /// The translation of an escape sequence, both outside and inside a character class.
+    /// The PCRE2 translation of an Oniguruma escape sequence such as `\w`, both outside and inside
+    /// a character class.
     private struct Escape {
         var outside: String
-        /// Inside a class, the escape adds either these members or every character not in `others`.
+        /// What an escape sequence adds to a regular expression's character class: either the
+        /// characters in `items`, or every character not in `others`.
         var items = ""
         var others: String?
 
@@ -357,7 +368,7 @@ struct PatternDialect {
         }
     }
 
-    /// Parses an escape sequence after its backslash.
+    /// Translates an Oniguruma regular expression escape to PCRE2, starting after its backslash.
     private mutating func escape() -> Escape? {
         guard let letter = next() else { return nil }
         switch letter {
@@ -406,10 +417,11 @@ extension PatternDialect {
     static let space = #"\t-\r\x{85}\p{Z}"#
     static let digits = "0-9A-Fa-f"
     static let word = #"\p{Alphabetic}\p{M}\p{Nd}\p{Pc}"#
-    /// Outside of classes, Oniguruma also counts these six superscripts and fractions as word
-    /// characters.
+    /// Six superscripts and fractions that Oniguruma's `\w` also matches, but only outside of
+    /// character classes.
     static let moreOfWords = #"\x{b2}\x{b3}\x{b9}\x{bc}-\x{be}"#
-    /// The word characters of Rust's regular expressions.
+    /// The characters that `\w` matches in Rust's regular expressions, in PCRE2 character class
+    /// syntax.
     static let rustWord = word + #"\x{200c}\x{200d}"#
 
     static let posixNames = [
@@ -432,7 +444,8 @@ extension PatternDialect {
         "Oriya", "Sinhala", "Tamil", "Telugu", "Thai", "Tibetan",
     ]
 
-    /// Translates a Unicode property name. A leading `^` negates it.
+    /// Translates the Unicode property name in a `\p{…}` escape from Oniguruma to PCRE2. A leading
+    /// `^` negates it.
     static func property(_ name: String) -> String {
         let bare = name.hasPrefix("^") ? String(name.dropFirst()) : name
         let mark = bare == name ? "" : "^"

@@ -9,14 +9,16 @@ struct SentencePieceFile {
     private(set) var tokens: [[UInt8]] = []
     private(set) var scores: [Float] = []
     private(set) var types: [TokenizerModel.TokenType] = []
-    /// The model type. Unigram models omit this field.
+    /// A SentencePiece model's algorithm. The default is unigram, because unigram files omit this
+    /// field.
     private(set) var kind = TokenizerModel.Kind.unigram
     private(set) var unknownID = 0
     private(set) var bosID = 1
     private(set) var eosID = 2
     private(set) var addsSpacePrefix = true
     private(set) var removesExtraSpaces = true
-    /// The replacement table that is applied first, or empty if the model does not normalize text.
+    /// A SentencePiece model's precompiled character replacement table, the first normalization
+    /// step. Empty if the model does not normalize text.
     private(set) var replacementTable: [UInt8] = []
 
     init(_ bytes: [UInt8]) throws(CheckpointError) {
@@ -92,7 +94,7 @@ struct SentencePieceFile {
 
     // MARK: protocol buffers
 
-    /// A field's value, by wire type.
+    /// The value of a protocol buffer field, by wire type.
     private enum FieldValue {
         case varint(UInt64)
         case fixed32(UInt32)
@@ -104,7 +106,7 @@ struct SentencePieceFile {
     private struct Field {
         var number: UInt64
         var value: FieldValue
-        /// The file offset of the field's value.
+        /// The file offset of a protocol buffer field's value, for error messages.
         var offset: Int
     }
 
@@ -146,7 +148,8 @@ struct SentencePieceFile {
 }
 
 extension TokenizerModel {
-    /// Reads `tokenizer.model`, along with any tokens that auxiliary files add.
+    /// Loads a tokenizer from a SentencePiece `tokenizer.model`, along with any tokens that
+    /// auxiliary files add.
     init(sentencePiece region: Region, _ checkpoint: Checkpoint) throws(CheckpointError) {
         let file = try SentencePieceFile(region.bytes)
         self.init(kind: file.kind, tokens: file.tokens, types: file.types)

@@ -2,10 +2,11 @@ import Checkpoints
 import JSON
 import Primitives
 
-/// The preprocessing of sentence-transformers, expressed as normalization steps.
+/// The text preprocessing that the sentence-transformers library applies for embedding models,
+/// expressed as tokenizer normalization steps.
 extension TokenizerModel {
-    /// Applies an encoder's sentence-transformers settings: lowercasing, and the default prompt
-    /// that is prepended to every input.
+    /// Adds an embedding model's sentence-transformers settings to its tokenizer: lowercasing, and
+    /// the default prompt that is prepended to every input.
     mutating func setSentenceRules(_ checkpoint: Checkpoint) throws(CheckpointError) {
         let pooling = checkpoint.metadata[checkpoint.architecture + ".pooling_type"]
         guard checkpoint.architecture == "bert" || pooling != nil else { return }

@@ -1,28 +1,31 @@
 /// Finds special tokens in a text. The text between them is encoded normally.
 struct SpecialTokens: Sendable {
-    /// A piece of the input: plain text, or a special token's ID.
+    /// A segment of a tokenizer's input: either plain text or a special token's ID.
     enum Fragment {
         case plain(ArraySlice<UInt8>)
         case special(Int)
     }
 
-    /// A special token and how it is matched.
+    /// A special token's ID, and the flags that control how it is matched in text.
     private struct Special {
         var id: Int
         var isControl: Bool
         var traits: TokenizerModel.TokenTraits
     }
 
-    /// The distinct texts of special tokens.
+    /// A trie of the distinct texts of a tokenizer's special tokens, for finding them in the input.
     private let trie: TokenTrie
-    /// The tokens for each text in the trie, lowest ID first.
+    /// For each distinct special token text, the tokens that have that text, lowest ID first.
     private var specials: [[Special]] = []
-    /// The distinct token lengths in descending order. Used only with `cutsLongestFirst`.
+    /// The distinct byte lengths of the special tokens, in descending order. Used only when they
+    /// are matched longest first, as in llama.cpp.
     private var byteCounts: [Int] = []
     private let cutsLongestFirst: Bool
 
-    /// - `areNormalized`: whether to find the special tokens with the `isNormalized` trait, or
-    ///   those without it.
+    /// Indexes a tokenizer's special tokens so that they can be found in text.
+    ///
+    /// - `areNormalized`: whether to index the special tokens that are matched after normalization,
+    ///   or those that are matched in the raw text.
     init(_ model: TokenizerModel, _ normalizer: Normalizer, areNormalized: Bool) {
         cutsLongestFirst = model.cutsLongestFirst
         var texts: [[UInt8]] = []
@@ -87,8 +90,8 @@ struct SpecialTokens: Sendable {
         return fragments
     }
 
-    /// Inserts `mark` into every control token that the text spells out, so that none of them
-    /// matches. Returns nil if there are none.
+    /// Escapes user input by inserting `mark` into every control token that it spells out, so that
+    /// none is tokenized as a control token. Returns nil if there are none.
     func separated(_ text: [UInt8], by mark: [UInt8]) -> [UInt8]? {
         var marked: [UInt8] = []
         var (start, index) = (0, 0)
@@ -118,7 +121,8 @@ struct SpecialTokens: Sendable {
             && !(after.unicodeScalars.first.map(UnicodeText.isWordCharacter) ?? false)
     }
 
-    /// Extends `range` over the whitespace that the token strips.
+    /// Extends a special token's matched `range` over the adjacent whitespace that the token is
+    /// configured to strip.
     private func stripped(
         _ special: Special, _ text: ArraySlice<UInt8>, _ range: Range<Int>, from start: Int
     ) -> Range<Int> {
@@ -166,7 +170,8 @@ struct SpecialTokens: Sendable {
 // MARK: llama.cpp's matching order
 
 extension SpecialTokens {
-    /// Matches the longest tokens throughout the text first, then shorter ones in the remainder.
+    /// Splits text at special tokens as llama.cpp does: the longest tokens are matched throughout
+    /// the text first, then shorter ones in the remainder.
     private func longestFirst(_ text: ArraySlice<UInt8>, _ parsesControl: Bool) -> [Fragment] {
         var fragments: [Fragment] = [.plain(text)]
         for byteCount in byteCounts {
@@ -212,9 +217,11 @@ extension SpecialTokens {
 /// tokens with a common prefix are adjacent.
 struct TokenTrie: Sendable {
     private let tokens: [[UInt8]]
-    /// Token IDs sorted by their bytes. Only the last of any duplicates is kept.
+    /// The token IDs of a prefix search index, sorted by the tokens' bytes. Only the last of any
+    /// duplicates is kept.
     private var order: [Int] = []
-    /// For each first byte, the index in `order` where its tokens start, plus a final end index.
+    /// For each byte value, the index in the sorted token list where the tokens that begin with it
+    /// start, plus a final end index.
     private var starts: [Int] = []
 
     init(_ tokens: [[UInt8]], ids: [Int]) {
@@ -256,7 +263,8 @@ struct TokenTrie: Sendable {
         }
     }
 
-    /// Binary search for the first token in `range` whose byte at `index` fails `isBefore`.
+    /// Binary search in a range of the sorted token list, for the first token whose byte at `index`
+    /// fails `isBefore`.
     private func bound(
         _ range: Range<Int>, at index: Int, _ isBefore: (UInt8) -> Bool
     ) -> Int {

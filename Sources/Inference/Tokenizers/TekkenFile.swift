@@ -10,9 +10,9 @@ import Primitives
 struct TekkenFile {
     static let name = "tekken.json"
 
-    /// The chat format versions that have no special tokens around the system prompt.
+    /// The versions of Mistral's chat format that have no special tokens around the system prompt.
     private static let olderVersions = ["v1", "v2", "v3"]
-    /// The default special tokens in ID order, for files that don't list them.
+    /// Mistral's default special tokens in ID order, for `tekken.json` files that don't list them.
     private static let olderSpecials = [
         "<unk>", "<s>", "</s>", "[INST]", "[/INST]", "[AVAILABLE_TOOLS]", "[/AVAILABLE_TOOLS]",
         "[TOOL_RESULTS]", "[/TOOL_RESULTS]", "[TOOL_CALLS]", "[IMG]", "<pad>", "[IMG_BREAK]",
@@ -20,11 +20,12 @@ struct TekkenFile {
         "[TOOL_CONTENT]",
     ]
 
-    /// The pre-tokenizer pattern, before translation to PCRE2.
+    /// The pre-tokenizer's regular expression in `tekken.json`, before translation to PCRE2.
     let pattern: String
-    /// The special tokens in ID order.
+    /// The special tokens of Mistral's Tekken vocabulary, in ID order.
     private(set) var specials: [String]
-    /// The regular tokens in ID order, starting after the special tokens.
+    /// The regular tokens of Mistral's Tekken vocabulary in ID order, starting after the special
+    /// tokens.
     private(set) var tokens: [[UInt8]] = []
     let chatTemplate: String
 
@@ -77,8 +78,9 @@ struct TekkenFile {
         }
     }
 
-    /// Derives the merges: every way to split a token into two others, in token order. Very long
-    /// tokens are skipped, because the work is quadratic in their length.
+    /// Derives BPE merges for a Tekken vocabulary, which lists none: every way to split a token
+    /// into two others, in token order. Very long tokens are skipped, because the work is quadratic
+    /// in their length.
     func merges() throws(CheckpointError) -> [TokenizerModel.Merge] {
         var ids: [ArraySlice<UInt8>: Int] = [:]
         ids.reserveCapacity(tokens.count)
@@ -122,7 +124,7 @@ struct TekkenFile {
 }
 
 extension TokenizerModel {
-    /// Reads `tekken.json`.
+    /// Builds a byte-level BPE tokenizer from Mistral's `tekken.json`.
     init(tekken file: TekkenFile, _ metadata: Metadata) throws(CheckpointError) {
         guard let pattern = PatternDialect.translated(file.pattern) else {
             throw .unsupported(

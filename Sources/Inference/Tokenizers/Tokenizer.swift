@@ -10,11 +10,12 @@ public struct Tokenizer: Sendable {
     /// The special tokens that are matched in the raw text, and those matched after normalization.
     private let specials: SpecialTokens
     private let normalizedSpecials: SpecialTokens
-    /// Control tokens that stay in the output even when special tokens are skipped.
+    /// The control tokens that stay in decoded text even when special tokens are skipped, because
+    /// they delimit reasoning or tool calls.
     private let shownIDs: Set<Int>
 
-    /// Throws if the model is inconsistent, for example with IDs out of range, mismatched counts or
-    /// an invalid pattern.
+    /// Builds a tokenizer from its vocabulary and rules. Throws if they are inconsistent, for
+    /// example with IDs out of range, mismatched counts or an invalid regular expression.
     public init(_ model: TokenizerModel) throws(TokenizerError) {
         try model.check()
         self.model = model
@@ -36,9 +37,11 @@ public struct Tokenizer: Sendable {
     /// - `addSpecial`: add the BOS and EOS tokens that the model expects around a text.
     /// - `parseSpecial`: treat spelled-out control tokens such as `<|im_end|>` as tokens rather
     ///   than as plain text. A rendered chat needs this.
-    /// - `mark`: the character that `separated` inserted into user input, which is removed again.
+    /// - `mark`: the character that was inserted to escape control tokens in user input, which is
+    ///   removed again.
     ///
-    /// If the tokenizer's patterns run out of steps, the rest of the text is treated as one word.
+    /// If the tokenizer's regular expressions hit their step limit, the rest of the text is treated
+    /// as one word.
     public func encode(
         _ text: String, addSpecial: Bool, parseSpecial: Bool, without mark: Unicode.Scalar? = nil
     ) -> [Int] {
@@ -47,8 +50,8 @@ public struct Tokenizer: Sendable {
             text, addSpecial: addSpecial, parseSpecial: parseSpecial, without: mark, &budget)
     }
 
-    /// Like `encode`, but throws if the tokenizer's patterns run out of steps, because the model
-    /// would then see splits that it was not trained on.
+    /// Encodes text as token IDs, but throws if the tokenizer's regular expressions hit their step
+    /// limit, because the model would then see splits that it was not trained on.
     public func encodeWhole(
         _ text: String, addSpecial: Bool, parseSpecial: Bool, without mark: Unicode.Scalar? = nil
     ) throws(TokenizerError) -> [Int] {
@@ -79,7 +82,8 @@ public struct Tokenizer: Sendable {
         return addSpecial ? ids + model.suffixIDs : ids
     }
 
-    /// Truncates an encoded text to `count` tokens, keeping the special tokens at its end.
+    /// Truncates a sequence of token IDs to `count` tokens, keeping the special tokens that the
+    /// tokenizer appends, such as EOS.
     public func shortened(_ ids: [Int], to count: Int) -> [Int] {
         guard ids.count > count else { return ids }
         let end = model.suffixIDs.suffix(count)
@@ -152,7 +156,7 @@ public struct Tokenizer: Sendable {
     }
 
     /// Decodes token IDs to text. Control tokens are spelled out unless `skipSpecial` is set, which
-    /// drops all but those that structure a response. Invalid UTF-8 becomes U+FFFD, and
+    /// drops all but those that delimit reasoning and tool calls. Invalid UTF-8 becomes U+FFFD, and
     /// SentencePiece's leading space is removed.
     public func decode(_ ids: [Int], skipSpecial: Bool) -> String {
         var decoder = StreamingDecoder(self, startsText: true, skipSpecial: skipSpecial)
@@ -225,6 +229,8 @@ public struct StreamingDecoder: Sendable {
     private var dropsSpace: Bool
     private var pending: [UInt8] = []
 
+    /// Creates a decoder that converts generated tokens to text one at a time.
+    ///
     /// - `startsText`: whether the first ID starts the whole text. If so, the leading space that
     ///   the tokenizer added is removed. The continuation of a non-empty prompt keeps its space.
     public init(_ tokenizer: Tokenizer, startsText: Bool, skipSpecial: Bool = true) {
@@ -233,7 +239,8 @@ public struct StreamingDecoder: Sendable {
         dropsSpace = startsText && tokenizer.model.dropsFirstSpace
     }
 
-    /// Returns the text that this token completes, which is empty in the middle of a character.
+    /// Decodes the next generated token and returns the text that it completes, which is empty in
+    /// the middle of a UTF-8 character.
     public mutating func append(_ id: Int) -> String {
         var bytes = tokenizer.bytes(of: id, skipSpecial: skipSpecial)
         if dropsSpace, let first = bytes.first {
@@ -246,7 +253,8 @@ public struct StreamingDecoder: Sendable {
         return String(decoding: pending[..<complete], as: UTF8.self)
     }
 
-    /// Flushes the decoder, returning U+FFFD for an incomplete character.
+    /// Flushes the streaming token decoder at the end of a text, returning U+FFFD for an incomplete
+    /// character.
     public mutating func finish() -> String {
         defer { pending = [] }
         return String(decoding: pending, as: UTF8.self)
@@ -266,11 +274,11 @@ func incompleteByteCount(_ bytes: [UInt8]) -> Int {
 
 /// An error in loading or running a tokenizer.
 public enum TokenizerError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// A part of the model is missing or invalid.
+    /// A part of the tokenizer's definition is missing or invalid.
     case invalid(place: String, expected: String, found: String)
-    /// A tokenizer type or step is not supported.
+    /// The tokenizer uses an algorithm or processing step that is not supported.
     case unsupported(what: String, found: String, supported: [String])
-    /// The tokenizer's patterns ran out of steps on a text.
+    /// The tokenizer's regular expressions exceeded their limit on matching steps for a text.
     case tooSlow
 
     public var description: String {

@@ -6,7 +6,8 @@ import Primitives
 struct TokenizerFile {
     static let name = "tokenizer.json"
 
-    /// A token that is added on top of the model's vocabulary.
+    /// A token that a Hugging Face tokenizer adds on top of its base vocabulary, such as a special
+    /// token.
     struct AddedToken {
         var id: Int
         var text: String
@@ -14,18 +15,18 @@ struct TokenizerFile {
         var traits: TokenizerModel.TokenTraits
     }
 
-    /// The supported values of `model.type`.
+    /// The tokenizer algorithms that are supported as `model.type` in `tokenizer.json`.
     enum ModelType: String, CaseIterable {
         case bytePairs = "BPE"
         case wordPiece = "WordPiece"
         case unigram = "Unigram"
     }
 
-    /// An entry of `model.vocab`.
+    /// A token's text and ID, from the vocabulary (`model.vocab`) in `tokenizer.json`.
     struct Token {
         var text: String
         var id: Int
-        /// The token's score, in unigram models only.
+        /// A token's score, which is its log probability. Only unigram tokenizers have one.
         var score = 0.0
     }
 
@@ -34,6 +35,8 @@ struct TokenizerFile {
     let modelType: ModelType
     let added: [AddedToken]
 
+    /// Reads the algorithm and the added tokens of a Hugging Face `tokenizer.json`.
+    ///
     /// - Parameter configuration: `tokenizer_config.json`. Its `added_tokens_decoder` can add
     ///   tokens, and overrides which tokens are special and which strip whitespace.
     init(_ json: JSONValue, configuration: JSONValue?) throws(CheckpointError) {
@@ -51,7 +54,8 @@ struct TokenizerFile {
         modelType = known
     }
 
-    /// Wraps a legacy vocabulary that was converted to this format.
+    /// Wraps a legacy tokenizer (`vocab.json` or `vocab.txt`) that was converted to
+    /// `tokenizer.json` form.
     init(_ json: JSONValue, _ modelType: ModelType, _ added: [AddedToken]) {
         self.json = json
         model = json["model"] ?? .null
@@ -59,7 +63,8 @@ struct TokenizerFile {
         self.added = added
     }
 
-    /// Infers the model type from its keys when the file omits it, as older BERT files do.
+    /// Infers a tokenizer's algorithm from the keys in `tokenizer.json` when the file omits
+    /// `model.type`, as older BERT files do.
     private static func unnamedType(of model: JSONValue) -> ModelType? {
         if model["merges"] != nil { return .bytePairs }
         if model["continuing_subword_prefix"] != nil || model["max_input_chars_per_word"] != nil {
@@ -91,8 +96,9 @@ struct TokenizerFile {
         return AddedToken(id: id, text: text, isSpecial: isSpecial, traits: traits)
     }
 
-    /// Merges in `added_tokens_decoder`. Existing tokens take on its traits. A new token is skipped
-    /// unless it has the next free ID, because transformers would renumber it.
+    /// Merges the `added_tokens_decoder` of `tokenizer_config.json` into a tokenizer's added
+    /// tokens. Existing tokens take on its flags. A new token is skipped unless it has the next
+    /// free ID, because transformers would renumber it.
     static func merge(
         _ tokens: JSONObject?, into added: inout [AddedToken], _ vocabulary: JSONValue?
     ) {
@@ -129,14 +135,16 @@ struct TokenizerFile {
             supported: supported)
     }
 
-    /// Flattens a step, or arbitrarily nested sequences of steps, into a list.
+    /// Flattens a `tokenizer.json` processing step, such as a normalizer, or arbitrarily nested
+    /// sequences of steps, into a list.
     static func flat(_ step: JSONValue?, _ list: String) -> [JSONValue] {
         guard let step, step != .null else { return [] }
         guard let steps = step[list]?.array else { return [step] }
         return steps.flatMap { flat($0, list) }
     }
 
-    /// The IDs that the post-processor adds before and after every text.
+    /// The token IDs, such as BOS and EOS, that the post-processor in `tokenizer.json` adds before
+    /// and after every text.
     func surroundings() -> (prefix: [Int], suffix: [Int]) {
         var prefix: [Int] = []
         var suffix: [Int] = []
@@ -160,7 +168,7 @@ struct TokenizerFile {
         return (prefix, suffix)
     }
 
-    /// Whether decoding removes the first space.
+    /// Whether the decoder in `tokenizer.json` removes the leading space from decoded text.
     func dropsFirstSpace() -> Bool {
         Self.flat(json["decoder"], "decoders").contains { step in
             switch step["type"]?.string {
@@ -174,8 +182,8 @@ struct TokenizerFile {
         }
     }
 
-    /// The vocabulary without added tokens. The file has either an object that maps text to IDs, or
-    /// a list of texts with scores.
+    /// Reads the vocabulary in `tokenizer.json`, without added tokens. The file has either an
+    /// object that maps text to IDs, or a list of texts with scores.
     func vocabulary() throws(CheckpointError) -> [Token] {
         if modelType == .unigram { return try scoredTokens() }
         guard let vocabulary = model["vocab"]?.object else {
@@ -213,7 +221,7 @@ struct TokenizerFile {
         return tokens
     }
 
-    /// Reads the merges in either form: "a b" or ["a", "b"].
+    /// Reads the BPE merges in `tokenizer.json`, in either form: "a b" or ["a", "b"].
     func mergePairs() throws(CheckpointError) -> [MergePair] {
         guard let merges = model["merges"]?.array else {
             throw Self.wrong("model.merges", "an array", model["merges"]?.kind ?? "no such key")
@@ -236,7 +244,8 @@ struct TokenizerFile {
 extension TokenizerFile {
     private var preTokenizers: [JSONValue] { Self.flat(json["pre_tokenizer"], "pretokenizers") }
 
-    /// Whether the vocabulary is written in the characters of `ByteToUnicode`.
+    /// Whether a `tokenizer.json` is byte-level, with a vocabulary written in GPT-2's printable
+    /// characters for bytes.
     var isByteLevel: Bool {
         (preTokenizers + Self.flat(json["normalizer"], "normalizers")).contains {
             $0["type"]?.string == "ByteLevel"
@@ -351,7 +360,7 @@ extension TokenizerFile {
     }
 
     private static let whitespace = "[\(PatternDialect.space)]"
-    /// Matches Unicode category P and the ASCII symbols.
+    /// A regular expression for punctuation: Unicode category P and the ASCII symbols.
     private static let punctuation = #"[\p{P}$+<=>^`|~]"#
 
     private static func translated(_ pattern: String) throws(CheckpointError) -> String {
@@ -414,8 +423,8 @@ extension TokenizerFile {
 }
 
 extension TokenizerModel {
-    /// Reads `tokenizer.json`, falling back to `tokenizer.model`, then `tekken.json`, then the
-    /// legacy vocabulary files.
+    /// Loads the tokenizer of a Hugging Face model directory from `tokenizer.json`, falling back to
+    /// `tokenizer.model`, then `tekken.json`, then `vocab.json` or `vocab.txt`.
     init(huggingFace checkpoint: Checkpoint) throws(CheckpointError) {
         let configuration = try checkpoint.json(named: "tokenizer_config.json")
         if let json = try checkpoint.json(named: TokenizerFile.name) {
@@ -497,7 +506,7 @@ extension TokenizerModel {
         ignoresMerges = file.model["ignore_merges"]?.bool ?? false
     }
 
-    /// Sets a unigram model's unknown token, which the file gives by ID.
+    /// Sets a unigram tokenizer's unknown token from `unk_id` in `tokenizer.json`.
     private mutating func setUnknown(_ file: TokenizerFile) throws(CheckpointError) {
         guard let value = file.model["unk_id"], value != .null else { return }
         guard let id = value.integer, tokens.indices.contains(id) else {
@@ -551,7 +560,8 @@ extension TokenizerModel {
         if !scores.isEmpty { scores += Array(repeating: -.infinity, count: more) }
     }
 
-    /// Sets the token types and returns the text of each token, indexed by ID.
+    /// Reads the vocabulary of a `tokenizer.json`: sets each token's type, and returns the token
+    /// texts indexed by ID.
     private mutating func setVocabulary(_ file: TokenizerFile) throws(CheckpointError) -> [String] {
         let vocabulary = try file.vocabulary()
         let highest = (vocabulary.map(\.id) + file.added.map(\.id)).max() ?? -1

@@ -17,7 +17,8 @@ extension TokenizerModel {
         try finish(file: checkpoint.metadata.file)
     }
 
-    /// The final loading step for every format. Throws if the tokenizer is inconsistent.
+    /// The final step in loading a tokenizer from any format: adds well-known end-of-turn tokens to
+    /// the EOS IDs, and throws if the tokenizer is inconsistent.
     mutating func finish(file: String) throws(CheckpointError) {
         if kind != .wordPiece { addEndsOfTurns() }
         do throws(TokenizerError) {
@@ -29,8 +30,9 @@ extension TokenizerModel {
         }
     }
 
-    /// Adds the end-of-text, end-of-turn and end-of-message tokens that auxiliary files name. A
-    /// model's configuration often has only the EOS ID from pretraining.
+    /// Adds to the EOS IDs the end-of-text, end-of-turn and end-of-message tokens that a model's
+    /// tokenizer configuration files name. The model's own configuration often has only the EOS ID
+    /// from pretraining.
     private mutating func addNamedEnds(_ checkpoint: Checkpoint) throws(CheckpointError) {
         for name in [AddedTokens.configurationName, AddedTokens.specialName] {
             let file = try checkpoint.json(named: name)
@@ -46,8 +48,8 @@ extension TokenizerModel {
         }
     }
 
-    /// Adds end-of-turn control tokens by their conventional names, since files often list only the
-    /// end-of-text token.
+    /// Adds control tokens with conventional end-of-turn names, such as `<|im_end|>`, to the EOS
+    /// IDs, since model files often list only the end-of-text token.
     private mutating func addEndsOfTurns() {
         let names = Set(SpecialNames.ends.map { Array($0.utf8) })
         for id in tokens.indices where types[id] == .control && names.contains(tokens[id]) {
@@ -63,12 +65,14 @@ extension TokenizerModel {
 }
 
 extension TokenizerModel {
-    /// A character class equivalent to `UnicodeText.isIdeograph`.
+    /// A regular expression character class for the CJK ideographs that BERT treats as separate
+    /// words. It is equivalent to `UnicodeText.isIdeograph`.
     static let ideographs =
         #"[\x{4E00}-\x{9FFF}\x{3400}-\x{4DBF}\x{20000}-\x{2A6DF}\x{2A700}-\x{2B73F}"#
         + #"\x{2B740}-\x{2B81F}\x{2B920}-\x{2CEAF}\x{F900}-\x{FAFF}\x{2F800}-\x{2FA1F}]"#
 
-    /// Decodes byte-level tokens, which files write in the characters of `ByteToUnicode`.
+    /// Sets a byte-level BPE vocabulary from token texts in GPT-2's printable characters,
+    /// converting them back to raw bytes.
     mutating func setTokens(fromUnicode texts: [String]) {
         let byteToUnicode = ByteToUnicode()
         tokens = texts.indices.map { id in
@@ -78,7 +82,7 @@ extension TokenizerModel {
         traits = Array(repeating: [], count: tokens.count)
     }
 
-    /// Sets the merges from lines of the form "left right".
+    /// Sets the tokenizer's BPE merges from lines of the form "left right".
     mutating func setMerges(_ lines: [String], of texts: [String], file: String)
         throws(CheckpointError)
     {
@@ -95,8 +99,8 @@ extension TokenizerModel {
         setMerges(pairs, of: texts)
     }
 
-    /// Sets the merges, skipping any whose parts or result are not tokens, since they can never
-    /// apply.
+    /// Sets the tokenizer's BPE merges, skipping any whose parts or result are not tokens, since
+    /// they can never apply.
     mutating func setMerges(_ pairs: [MergePair], of texts: [String]) {
         var ids: [[UInt8]: Int] = [:]
         ids.reserveCapacity(texts.count)
@@ -113,18 +117,18 @@ extension TokenizerModel {
     }
 }
 
-/// The texts of two tokens that merge into one.
+/// A BPE merge as tokenizer files write it: the texts of two tokens that merge into one.
 struct MergePair {
     let left: [UInt8]
     let right: [UInt8]
 
-    /// Returns nil if either text is empty.
+    /// Creates a BPE merge from the texts of its two tokens. Returns nil if either is empty.
     init?(_ left: some Sequence<UInt8>, _ right: some Sequence<UInt8>) {
         (self.left, self.right) = (Array(left), Array(right))
         if self.left.isEmpty || self.right.isEmpty { return nil }
     }
 
-    /// Parses "left right". The left token may itself start with a space.
+    /// Parses a BPE merge written as "left right". The left token may itself start with a space.
     init?(line: String) {
         let bytes = line.utf8
         guard let space = bytes.dropFirst().firstIndex(of: UInt8(ascii: " ")) else { return nil }
@@ -135,8 +139,8 @@ struct MergePair {
 // MARK: chats
 
 extension TokenizerModel {
-    /// Reads the tool template and the named strings that templates use. Templates over the size
-    /// limit are dropped.
+    /// Reads a checkpoint's chat template for tool use, and the special token strings that chat
+    /// templates refer to, such as `bos_token`. Templates over the size limit are dropped.
     mutating func setChat(_ checkpoint: Checkpoint) throws(CheckpointError) {
         func usable(_ text: String?) -> String? {
             text.flatMap { $0.utf8.count > Limits.chatTemplateByteCount ? nil : $0 }
@@ -167,8 +171,8 @@ extension TokenizerModel {
         [chatTemplate, toolTemplate].contains { $0?.contains(name) ?? false }
     }
 
-    /// Reads `bos_token` and similar keys, whose value is a string, an object with a string, or
-    /// null.
+    /// Reads `bos_token` and similar keys from a tokenizer configuration file. Each value is a
+    /// string, an object with a string, or null.
     private static func texts(in file: JSONObject) -> [(name: String, text: String?)] {
         var texts: [(name: String, text: String?)] = []
         for (name, value) in zip(file.keys, file.values) {
@@ -188,7 +192,8 @@ extension TokenizerModel {
 
 /// The conventional names of special tokens, whose roles tokenizer files often leave unstated.
 enum SpecialNames {
-    /// Tokens that always end a turn or a text, regardless of the file.
+    /// The names of tokens that always end a turn or a text, even if the tokenizer's files don't
+    /// list them as EOS.
     static let ends = [
         "<|eot_id|>", "<|eot|>", "<|im_end|>", "<|ifm|im_end|>", "[e~[", "<|end|>", "<|return|>",
         "<|call|>", "<|flush|>", "<|calls|>",
@@ -197,7 +202,8 @@ enum SpecialNames {
         "<｜end▁of▁sentence｜>", "</s>",
     ]
 
-    /// Fill-in-the-middle tokens, with the metadata keys that can specify them.
+    /// The conventional names of each fill-in-the-middle token, with the GGUF metadata keys that
+    /// can specify it.
     static let fillings: [(keys: [String], names: [String])] = [
         (
             ["fim_pre_token_id", "prefix_token_id"],
@@ -229,7 +235,7 @@ enum SpecialNames {
         (["fim_sep_token_id"], ["<|file_sep|>"]),
     ]
 
-    /// The fill-in-the-middle tokens that also end a text.
+    /// The GGUF metadata keys of the fill-in-the-middle tokens that also end generation.
     static let endingFillings = ["fim_pad_token_id", "fim_rep_token_id", "fim_sep_token_id"]
 
     /// Tokens that structure a response by delimiting reasoning, tool calls, tool names and
@@ -279,7 +285,8 @@ enum SpecialNames {
 /// Files write byte-level vocabularies in these characters.
 struct ByteToUnicode {
     private var bytes: [UInt32: UInt8] = [:]
-    /// The UTF-8 character for each byte.
+    /// For each byte value, the UTF-8 encoding of the printable character that stands for it in
+    /// GPT-2's byte-level BPE.
     private var characters: [[UInt8]] = []
 
     init() {
@@ -299,10 +306,12 @@ struct ByteToUnicode {
         }
     }
 
-    /// Maps bytes to their characters, in UTF-8.
+    /// Maps raw bytes to the printable characters that stand for them in GPT-2's byte-level BPE, in
+    /// UTF-8.
     func encode(_ word: ArraySlice<UInt8>) -> [UInt8] { word.flatMap { characters[Int($0)] } }
 
-    /// Maps characters back to bytes. Returns nil if any character has no byte.
+    /// Maps the printable characters of GPT-2's byte-level BPE back to raw bytes. Returns nil if
+    /// any character stands for no byte.
     func decode(_ text: String) -> [UInt8]? {
         var decoded: [UInt8] = []
         for scalar in text.unicodeScalars {

@@ -22,13 +22,14 @@ public struct TokenizerModel: Hashable, Sendable {
     public enum TokenType: UInt8, Hashable, Sendable {
         case normal = 1
         case unknown = 2
-        /// A token such as BOS, EOS or a chat header. It is never produced from plain text or
-        /// shown.
+        /// A control token, such as BOS, EOS or a chat header. It is never produced from plain text
+        /// or shown in decoded text.
         case control = 3
-        /// A token that is matched as a whole before any other processing.
+        /// A user-defined token, which the tokenizer matches as a whole in the input before any
+        /// other processing.
         case userDefined = 4
         case unused = 5
-        /// One byte, written `<0x0A>`.
+        /// A byte fallback token, which stands for one raw byte and is written like `<0x0A>`.
         case byte = 6
     }
 
@@ -37,13 +38,17 @@ public struct TokenizerModel: Hashable, Sendable {
         public let rawValue: UInt8
         public init(rawValue: UInt8) { self.rawValue = rawValue }
 
-        /// The token strips the whitespace before it.
+        /// A flag for a special token that absorbs the whitespace before it when it is matched in
+        /// text.
         public static let stripsLeft = TokenTraits(rawValue: 1)
-        /// The token strips the whitespace after it.
+        /// A flag for a special token that absorbs the whitespace after it when it is matched in
+        /// text.
         public static let stripsRight = TokenTraits(rawValue: 2)
-        /// The token matches only if no letter or digit is adjacent.
+        /// A flag for a special token that matches only as a whole word, with no letter or digit
+        /// adjacent.
         public static let isWord = TokenTraits(rawValue: 4)
-        /// The token is normalized, and matched in the normalized text.
+        /// A flag for a special token that is itself normalized, and matched in the normalized
+        /// rather than the raw text.
         public static let isNormalized = TokenTraits(rawValue: 8)
         /// A WordPiece continuation such as `##ing`. The `##` is not part of the token's bytes.
         public static let continuesWord = TokenTraits(rawValue: 16)
@@ -63,27 +68,32 @@ public struct TokenizerModel: Hashable, Sendable {
     }
 
     public var kind: Kind
-    /// The tokens, indexed by ID. In byte-level BPE these are raw bytes, or the text of a special
-    /// token. Other kinds store the token's text, with U+2581 for a space and `<0x0A>` for a byte.
+    /// The tokenizer's vocabulary, indexed by token ID. In byte-level BPE, entries are raw bytes,
+    /// or the text of a special token. Other algorithms store the token's text, with U+2581 for a
+    /// space and `<0x0A>` for a byte.
     public var tokens: [[UInt8]]
     public var types: [TokenType]
-    /// The traits of each token, indexed by ID.
+    /// Each token's matching flags, such as whether it strips adjacent whitespace, indexed by token
+    /// ID.
     public var traits: [TokenTraits]
-    /// The scores, indexed by ID. In SentencePiece BPE they have Float32 precision, and higher
-    /// scores merge first. In a unigram model they are log probabilities, or minus infinity for
-    /// tokens outside the model.
+    /// Each token's score, indexed by token ID. In SentencePiece BPE they have Float32 precision,
+    /// and higher scores merge first. In a unigram model they are log probabilities, or minus
+    /// infinity for tokens outside the model.
     public var scores: [Double] = []
-    /// The merges in rank order, for `bytePairs` and `characterPairs` only.
+    /// The BPE merges in rank order. Only tokenizers that merge by rank have them; SentencePiece
+    /// BPE uses scores.
     public var merges: [Merge] = []
     /// The normalization steps for the text between special tokens.
     public var normalizations: [Normalization] = []
-    /// The steps that split normalized text into words.
+    /// The pre-tokenizer steps that split normalized text into words.
     public var splittings: [Splitting] = []
-    /// Whether a word that is itself a token skips merging (Llama 3).
+    /// Whether a word that is itself in the vocabulary becomes that token directly, skipping BPE
+    /// merges, as in Llama 3.
     public var ignoresMerges = false
-    /// Like `ignoresMerges`, but only for words that consist of newlines (Gemma 4).
+    /// Whether a run of newlines that is itself in the vocabulary becomes that token directly,
+    /// skipping BPE merges, as in Gemma 4.
     public var takesLineFeedsWhole = false
-    /// Whether decoding removes a text's leading space.
+    /// Whether the tokenizer removes the leading space when it decodes a text.
     public var dropsFirstSpace = false
     /// Whether adjacent unknown tokens are fused into one.
     public var fusesUnknown = false
@@ -93,18 +103,21 @@ public struct TokenizerModel: Hashable, Sendable {
     /// The longest word that WordPiece encodes, in characters, or 0 for no limit. A longer word
     /// becomes the unknown token.
     public var wordCharacterCount = 0
-    /// The IDs added before and after a text when special tokens are requested.
+    /// The token IDs, such as BOS and EOS, that encoding adds before and after a text when special
+    /// tokens are requested.
     public var prefixIDs: [Int] = []
     public var suffixIDs: [Int] = []
     public var bosID: Int?
     public var unknownID: Int?
-    /// The IDs that end a text or a turn.
+    /// The IDs of the end-of-sequence tokens, which end a text or a chat turn.
     public var eosIDs: [Int] = []
     /// The model's Jinja chat template.
     public var chatTemplate: String?
-    /// A separate template for chats with tools, or nil if `chatTemplate` handles those too.
+    /// A separate chat template for chats with tools, or nil if the main template handles those
+    /// too.
     public var toolTemplate: String?
-    /// The named strings available to templates, sorted by name. If nil, `textsOfIDs` is used.
+    /// The special token strings that chat templates can use, such as `bos_token`, sorted by name.
+    /// If nil, the texts of the BOS, EOS and unknown tokens are used.
     public var templateTexts: [TemplateText]?
 
     public init(kind: Kind, tokens: [[UInt8]], types: [TokenType]) {
@@ -120,7 +133,8 @@ public struct TokenizerModel: Hashable, Sendable {
         return tokens.indices.first { isSpecial($0) && tokens[$0] == bytes }
     }
 
-    /// The control tokens that structure a response (`SpecialNames.marks`).
+    /// The IDs of the control tokens that delimit reasoning and tool calls in a response, and so
+    /// must stay in decoded text.
     var markIDs: Set<Int> {
         let named = tokens.indices.filter { types[$0] == .control && !eosIDs.contains($0) }
             .map { (id: $0, name: String(decoding: tokens[$0], as: UTF8.self)) }
@@ -147,7 +161,7 @@ extension TokenizerModel {
             self.text = text
         }
 
-        /// Orders names by their bytes.
+        /// Orders chat template variables, such as `bos_token`, by the UTF-8 bytes of their names.
         func stands(before other: TemplateText) -> Bool {
             name.utf8.lexicographicallyPrecedes(other.name.utf8)
         }
@@ -158,8 +172,8 @@ extension TokenizerModel {
         }
     }
 
-    /// The texts of the BOS, EOS and unknown tokens, where they exist. These are the default named
-    /// strings for templates.
+    /// The texts of the BOS, EOS and unknown tokens, where they exist. Chat templates get these as
+    /// `bos_token`, `eos_token` and `unk_token` by default.
     var textsOfIDs: [TemplateText] {
         let ids = [("bos_token", bosID), ("eos_token", eosIDs.first), ("unk_token", unknownID)]
         return ids.compactMap { name, id in
@@ -167,14 +181,14 @@ extension TokenizerModel {
         }
     }
 
-    /// The named strings that chat templates receive.
+    /// The special token strings, such as `bos_token`, that chat templates receive as variables.
     var knownTexts: [TemplateText] { templateTexts ?? textsOfIDs }
 }
 
 // MARK: validation
 
 extension TokenizerModel {
-    /// Throws if the model is inconsistent or exceeds a limit.
+    /// Throws if the tokenizer's vocabulary and rules are inconsistent or exceed a limit.
     func check() throws(TokenizerError) {
         let count = tokens.count
         try require(
@@ -282,8 +296,8 @@ extension TokenizerModel {
     }
 }
 
-/// Throws unless `isTrue`. This runs for every token and merge at startup, so the message is built
-/// only on failure.
+/// Throws an invalid-tokenizer error unless `isTrue`. This runs for every token and merge at
+/// startup, so the message is built only on failure.
 private func require(
     _ isTrue: Bool, _ place: @autoclosure () -> String, _ expected: @autoclosure () -> String,
     _ found: @autoclosure () -> String

@@ -4,7 +4,8 @@
 /// A character without a token can be encoded as unknown, scored ten below the lowest token. Ties
 /// go to the first segmentation found, which is the one with the longer last token.
 struct UnigramEncoder: Sendable {
-    /// The last token of a segmentation, with the segmentation's total score.
+    /// A cell of the unigram tokenizer's Viterbi table: the last token of a segmentation, with the
+    /// segmentation's total score.
     private struct Step {
         var id = 0
         var start = -1
@@ -15,7 +16,8 @@ struct UnigramEncoder: Sendable {
     private let scores: [Double]
     private let unknownScore: Double
     private let unknownID: Int?
-    /// The byte fallback token for each byte.
+    /// For each byte value, the ID of the byte fallback token that encodes it, if the vocabulary
+    /// has one.
     private var byteIDs: [Int?] = Array(repeating: nil, count: 256)
 
     init(_ model: TokenizerModel) {
@@ -44,7 +46,8 @@ struct UnigramEncoder: Sendable {
         }
     }
 
-    /// Encodes one word, in which U+2581 stands for spaces.
+    /// Encodes one word as token IDs with the unigram model. Spaces must already be replaced with
+    /// SentencePiece's space marker, U+2581.
     func append(_ word: ArraySlice<UInt8>, to ids: inout [Int]) {
         let steps = bestSteps(word)
         var path: [(id: Int, range: Range<Int>)] = []
@@ -70,8 +73,8 @@ struct UnigramEncoder: Sendable {
         }
     }
 
-    /// For each offset in the word, returns the last step of the best segmentation that ends there.
-    /// An unknown character has ID -1.
+    /// The Viterbi pass of unigram tokenization: for each byte offset in a word, returns the last
+    /// token of the best segmentation that ends there. An unknown character has ID -1.
     private func bestSteps(_ word: ArraySlice<UInt8>) -> [Step] {
         var steps = [Step](repeating: Step(), count: word.count + 1)
         func offer(_ id: Int, _ score: Double, from start: Int, to end: Int) {

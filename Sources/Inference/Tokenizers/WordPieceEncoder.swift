@@ -6,8 +6,8 @@ struct WordPieceEncoder: Sendable {
     private var longestByteCount = 0
     private let characterCount: Int
     private let unknownID: Int?
-    /// Whether to follow llama.cpp, which prefixes word-initial tokens with U+2581 and also matches
-    /// them after a U+2581 inside a word.
+    /// Whether WordPiece encoding follows llama.cpp, which prefixes word-initial tokens with the
+    /// space marker U+2581 and also matches them after a U+2581 inside a word.
     private let readsMarks: Bool
 
     init(_ model: TokenizerModel) {
@@ -25,7 +25,8 @@ struct WordPieceEncoder: Sendable {
         }
     }
 
-    /// Encodes one word, or appends the unknown token if the word can't be encoded.
+    /// Encodes one word as WordPiece token IDs, or appends the unknown token if the word can't be
+    /// encoded.
     func append(_ word: ArraySlice<UInt8>, to ids: inout [Int]) {
         let count = ids.count
         if characterCount == 0 || characterStarts(word).count <= characterCount {
