@@ -5,13 +5,17 @@ internal import Wire
 /// A commitment to a stage's work: one hash chain over its inputs and one over its outputs.
 public struct Transcript: Hashable, Sendable {
     public private(set) var stepCount = 0
-    /// The number of leading steps that arrived as prefix hashes.
+    /// How many of the first steps in a stage's record of its work arrived as prefix cache hashes
+    /// instead of activations.
     public fileprivate(set) var hashedStepCount = 0
     public private(set) var inputChain = Digest(.zero)
     public private(set) var outputChain = Digest(.zero)
 
     public init() {}
 
+    /// Adds one step's input and output activations to the hash chains that commit a stage to its
+    /// work.
+    ///
     /// - Parameter step: The step as the stage ran it, with `isLast` filled in.
     public mutating func add(_ step: Step, output: [UInt8]) {
         var writer = ByteWriter(reserving: step.rows.count + 48)
@@ -27,7 +31,8 @@ public struct Transcript: Hashable, Sendable {
         outputChain = Digest.of(outputChain.bytes + output, for: .token)
     }
 
-    /// Whether the two transcripts have the same inputs but different outputs.
+    /// Whether two hashed records of a stage's work have the same inputs but different outputs,
+    /// which means that one of them is wrong.
     public func contradicts(_ other: Transcript) -> Bool {
         inputChain == other.inputChain && outputChain != other.outputChain
     }
@@ -45,11 +50,12 @@ public struct Attestation: Hashable, Sendable {
     public let request: RequestID
     public let model: Digest
     public let layers: LayerRange
-    /// Affects the output, because some models use different RoPE parameters for long contexts.
+    /// The maximum context length of the request whose work a stage attests. It affects the output,
+    /// because some models use different RoPE parameters for long contexts.
     public let positionLimit: Int
     public let activations: ActivationFormat
     public let transcript: Transcript
-    /// The wire encoding, including the signature.
+    /// A stage's signed statement of its inputs and outputs in wire format, signature included.
     public let encoded: [UInt8]
 
     public init(
@@ -97,7 +103,8 @@ public struct Attestation: Hashable, Sendable {
         encoded = bytes
     }
 
-    /// The transcript that an honest stage would have for these steps and outputs.
+    /// The input and output hash chains that an honest stage would have signed for the given steps
+    /// and their correct outputs.
     public func honestTranscript(of steps: [Step], outputs: [[UInt8]]) -> Transcript {
         var hashes = PrefixHashes(
             entry: request.entry, model: model, layer: layers.lower, activations: activations)
@@ -121,13 +128,15 @@ public struct Attestation: Hashable, Sendable {
     }
 }
 
-/// An attestation together with its inputs. Anyone who has the layers can verify it.
+/// A stage's signed statement of its outputs, together with the input activations. Anyone who has
+/// the layers can recompute them and check the statement.
 public struct Evidence: Hashable, Sendable {
     private static let mark = Array("bored evidence 1\n".utf8)
 
     public let record: NodeRecord
     public let testimony: Attestation
-    /// The steps as a last stage would run them: `resultCount` says which outputs are attested.
+    /// The input steps with which to recompute a stage's signed outputs, as a last stage would run
+    /// them: `resultCount` says which outputs were signed.
     public let steps: [Step]
 
     public init(record: NodeRecord, testimony: Attestation, steps: [Step]) {

@@ -1,6 +1,6 @@
 public import Primitives
 
-/// A model and layer range. Steps of the same group can be batched.
+/// A model and a range of its layers. A stage can batch the steps of requests that share both.
 public struct StepGroup: Hashable, Comparable, Sendable {
     public var model: Digest
     public var layers: LayerRange
@@ -29,42 +29,47 @@ public struct BatchScheduler: Sendable {
     /// A stage's position in the chains that it serves.
     public struct Place: Hashable, Sendable {
         public var isFirst: Bool
-        /// The length of a chain made of stages of this size.
+        /// How many stages a chain would have if each ran as many layers as this node's stage.
         public var stageCount: Int
 
-        /// The position of a stage that runs `layers` out of `layerCount`.
+        /// Estimates a stage's position in its chain from the `layers` that it runs out of the
+        /// model's `layerCount`.
         public init(layers: LayerRange, of layerCount: Int) {
             isFirst = layers.lower == 0
             stageCount = (layerCount + layers.count - 1) / max(1, layers.count)
         }
     }
 
-    /// The scheduling decision for the queued short steps.
+    /// The batch scheduler's decision for a stage's queued decoding steps: run them now, or wait
+    /// for more.
     public enum Plan: Hashable, Sendable {
         case wait(until: Instant)
-        /// Run at most `limit` steps, in arrival order.
+        /// The batch scheduler's decision to run at most `limit` queued decoding steps now, in
+        /// arrival order.
         case run(limit: Int)
     }
 
-    /// The timing history of one decoding request.
+    /// The timing history of one decoding request on a stage, from which the batch scheduler
+    /// predicts its next step.
     struct Member: Sendable {
         var group: StepGroup
         var rowCount: Int
-        /// When the request's queued step arrived; nil if none is queued.
+        /// When a request's queued decoding step arrived at this stage; nil if none is queued.
         var cameAt: Instant?
-        /// When the previous step finished, and the latest gap between a finish and the next
-        /// arrival.
+        /// When a request's previous step finished on this stage, and the latest gap between one
+        /// step's finish and the next one's arrival.
         var leftAt: Instant?
         var away: Interval?
-        /// The duration of the request's last batch.
+        /// How long the last batch that included a given request took to compute on this stage.
         var batchTime = Interval.zero
-        /// The number of the request's last batch.
+        /// The serial number of the last batch that included a given request on this stage.
         var departure: UInt64 = 0
-        /// The arrival groups of the last two steps. Steps that arrive together share a number.
+        /// Which bursts a request's last two steps arrived in, for batching. Steps that reach a
+        /// stage together share a number.
         var arrival: UInt64 = 0
         var earlierArrival: UInt64 = 0
 
-        /// When the request's next step is expected.
+        /// When a decoding request's next step is expected to reach this stage.
         var dueAt: Instant? {
             guard cameAt == nil, let leftAt, let away else { return nil }
             return leftAt + away
@@ -83,8 +88,8 @@ public struct BatchScheduler: Sendable {
 
     // MARK: inputs
 
-    /// Records a queued step. A step of more than `Limits.shortStepRowCount` tokens does not count
-    /// as decoding.
+    /// Tells the batch scheduler that a request's step was queued. A step of more than
+    /// `Limits.shortStepRowCount` tokens does not count as decoding.
     public mutating func came(
         _ id: RequestID, rowCount: Int, group: StepGroup, at now: Instant
     ) {
@@ -100,7 +105,8 @@ public struct BatchScheduler: Sendable {
         members[id] = member
     }
 
-    /// Records that a batch ran for `time` and finished the steps of these requests.
+    /// Tells the batch scheduler that a batch ran for `time` and finished the steps of these
+    /// requests.
     public mutating func ran(_ ids: [RequestID], in time: Interval, at now: Instant) {
         freeSince = now
         departureCount += 1
@@ -114,7 +120,7 @@ public struct BatchScheduler: Sendable {
         }
     }
 
-    /// Records the duration of a batch that held only short steps.
+    /// Records how long a batch of only decoding steps took, to predict the time of later batches.
     public mutating func took(_ time: Interval, rowCount: Int, of group: StepGroup) {
         var known = times[group] ?? BatchTimes()
         known.add(rowCount: rowCount, time)
@@ -122,23 +128,24 @@ public struct BatchScheduler: Sendable {
         times[group] = known
     }
 
-    /// Forgets a request that has ended on this stage.
+    /// Removes a request that has ended on this stage from the batch scheduler.
     public mutating func remove(_ id: RequestID) {
         members[id] = nil
         // The delay statistics of past requests do not predict those of future ones.
         if members.isEmpty { hold = BatchDelay() }
     }
 
-    /// Forgets all requests after the queue was dropped.
+    /// Removes all requests from the batch scheduler after the stage's queue of steps was dropped.
     public mutating func removeAll() {
         members = OrderedTable()
         hold = BatchDelay()
     }
 }
 
-/// Scheduling decisions.
+/// The batch scheduler's decisions on when a stage's queued decoding steps run.
 extension BatchScheduler {
-    /// Decides whether a group's queued short steps run or wait, when no other work is queued.
+    /// Decides whether the queued decoding steps for one model and layer range run now or wait to
+    /// form a larger batch. It applies when no other work is queued.
     public mutating func plan(_ group: StepGroup, _ place: Place, at now: Instant) -> Plan {
         let waiting = members.values.filter { $0.group == group && $0.cameAt != nil }
         guard let first = waiting.compactMap(\.cameAt).min() else { return .run(limit: .max) }
@@ -166,7 +173,7 @@ extension BatchScheduler {
         return .run(limit: size.upperBound)
     }
 
-    /// How long to wait for the rest of a batch.
+    /// How long a stage waits for straggling decoding steps before it runs a batch without them.
     func pause(_ group: StepGroup, rowCount: Int) -> Interval {
         let time = times[group]?.time(rowCount: rowCount) ?? .zero
         return min(
@@ -174,16 +181,17 @@ extension BatchScheduler {
             PipelineSettings.batchPauseHighest)
     }
 
-    /// Whether a request's next step is still expected. It no longer is once it is late by as much
-    /// as its previous absence.
+    /// Whether the batch scheduler still expects a request's next decoding step. It stops once the
+    /// step is overdue by as long as the request's previous gap between steps.
     private func isExpected(_ member: Member, _ pause: Interval, at now: Instant) -> Bool {
         guard let due = member.dueAt, let away = member.away else { return false }
         return now <= due + away + pause
     }
 
-    /// Whether a request's next step is imminent. At the first stage, it is if it is due or a
-    /// request from its last batch has returned. At a later stage, it is if a request that arrived
-    /// with it last time has returned.
+    /// Whether a request's next decoding step is about to arrive, so that a batch should wait for
+    /// it. At the first stage, that is when the step is due or another request from its last batch
+    /// has returned. At a later stage, it is when a request that arrived with it last time has
+    /// returned.
     private func isAtHand(
         _ member: Member, _ waiting: [Member], _ place: Place, at soon: Instant
     ) -> Bool {
@@ -194,24 +202,27 @@ extension BatchScheduler {
         return waiting.contains { $0.leftAt != nil && $0.departure == member.departure }
     }
 
-    /// When `count` of the absent requests should have returned.
+    /// When `count` of the decoding requests with no step queued on this stage should have sent
+    /// one.
     private func moment(of count: Int, among away: [Member]) -> Instant? {
         let moments = away.compactMap(\.dueAt).sorted()
         return moments.count >= count ? moments[count - 1] : nil
     }
 
-    /// The target batch size for the current set of requests.
+    /// The batch size that a stage aims for, given the requests that it is currently decoding.
     private struct Shape {
-        /// The number of requests per batch.
+        /// The target number of decoding requests per batch on a stage.
         var size: ClosedRange<Int>
-        /// The round-trip time of the fastest request.
+        /// The estimated time for a step of the fastest decoding request to travel through its
+        /// whole chain.
         var round: Interval
     }
 
-    /// Finds the fewest batches that come close to the best throughput.
+    /// Splits a stage's decoding requests into the fewest batches that come close to the best
+    /// throughput.
     ///
-    /// A request's round takes at least as long as one stage needs for all batches, and at least as
-    /// long as one batch needs for all stages plus the network.
+    /// A request's round through the chain takes at least as long as one stage needs for all
+    /// batches, and at least as long as one batch needs for all stages plus the network.
     private func shape(_ members: [Member], _ group: StepGroup, _ place: Place) -> Shape {
         let rowCount = members.reduce(0) { $0 + $1.rowCount }
         let ways = members.map { ($0.away ?? .zero) - $0.batchTime * (place.stageCount - 1) }
@@ -235,18 +246,21 @@ extension BatchScheduler {
 /// off further when the batches that they form do not stay together.
 struct BatchDelay: Sendable {
     private var until: Instant?
-    /// The number of batches between two delays.
+    /// How many batches the first stage must run between two deliberate delays that form a larger
+    /// batch.
     private var restCount = PipelineSettings.holdRestLowestCount
     private var batchCount = PipelineSettings.holdRestLowestCount
-    /// Batches since the last delay that were large enough without one.
+    /// How many batches were large enough unaided since the first stage last delayed steps to form
+    /// a larger one.
     private var keptCount = PipelineSettings.holdRestLowestCount
-    /// Delays that may immediately follow a successful one. A later stage keeps requests together
-    /// only if they arrived together before, so each delay extends the batch to one more stage.
+    /// How many more times the first stage may delay steps right after a delay that formed a larger
+    /// batch. A later stage keeps requests together only if they arrived together before, so each
+    /// delay extends the batch to one more stage.
     private var againCount = 0
 
-    /// Returns how long an undersized batch waits for steps expected at `wanted`, or nil if it runs
-    /// now. A follow-up delay lasts until `latest`, because the steps are late by the time that
-    /// they spent waiting for each other at a later stage.
+    /// Returns until when an undersized batch waits for the decoding steps expected at `wanted`, or
+    /// nil if it runs now. A follow-up delay lasts until `latest`, because the steps are late by
+    /// the time that they spent waiting for each other at a later stage.
     mutating func end(
         _ wanted: Instant, latest: Instant, stageCount: Int, at now: Instant
     ) -> Instant? {
@@ -268,7 +282,8 @@ struct BatchDelay: Sendable {
         return until
     }
 
-    /// Records the start of a batch.
+    /// Records that a batch starts and whether it reached its target size, which tells the
+    /// scheduler whether delaying steps helps.
     mutating func begin(isLarge: Bool) {
         if until == nil {
             keptCount += isLarge ? 1 : 0
@@ -280,14 +295,15 @@ struct BatchDelay: Sendable {
     }
 }
 
-/// Estimates the undisturbed duration of small batches by their token count.
+/// Estimates how long a stage needs for a small decoding batch of each token count, when nothing
+/// else competes for the CPU.
 struct BatchTimes: Sendable {
-    /// The lower envelope of the samples: it drops to a shorter sample at once and rises slightly
-    /// with each longer one.
+    /// The estimated compute time for one batch size, as the lower envelope of its samples: it
+    /// drops to a shorter sample at once and rises slightly with each longer one.
     private struct Edge: Sendable {
         var nanoseconds: UInt64
         var sampleCount = 1
-        /// The number of the batch that gave the latest sample.
+        /// The serial number of the last batch that updated the time estimate for one batch size.
         var number: UInt64
     }
 
@@ -295,7 +311,8 @@ struct BatchTimes: Sendable {
         repeating: nil, count: Limits.shortStepRowCount + 1)
     private var batchNumber: UInt64 = 0
 
-    /// Adds a sample. Batches larger than a short step are ignored.
+    /// Adds a batch's measured compute time to the estimate for its token count. Batches with more
+    /// tokens than a decoding step may have are ignored.
     mutating func add(rowCount: Int, _ time: Interval) {
         guard edges.indices.contains(rowCount) else { return }
         batchNumber += 1
@@ -315,7 +332,8 @@ struct BatchTimes: Sendable {
         return edge
     }
 
-    /// The estimate for this size, if it rests on enough recent samples.
+    /// The estimated compute time for a batch of this many tokens, if it rests on enough recent
+    /// samples.
     private func known(_ rowCount: Int) -> UInt64? {
         guard let edge = current(rowCount),
             edge.sampleCount >= PipelineSettings.batchTimeSampleCount
@@ -323,7 +341,7 @@ struct BatchTimes: Sendable {
         return edge.nanoseconds
     }
 
-    /// The expected duration of a batch of `rowCount` tokens; nil without any estimates.
+    /// The expected compute time of a batch of `rowCount` tokens; nil without any estimates.
     ///
     /// Sizes between two known sizes are interpolated. Outside that range the guess is optimistic,
     /// so that those sizes get tried: additional tokens are free, and fewer tokens are

@@ -11,15 +11,17 @@ public struct ChainClient: ~Copyable {
     private let place = InMemory()
     let keys: NodeKeys
     var record: NodeRecord
-    /// Whether this entry may send the same prefix again in a later request.
+    /// Whether this entry may send the same prompt prefix in a later request, so that stages should
+    /// cache it.
     let allowsPrefixCache: Bool
     private var nextNumber: UInt64
-    /// Keyed by request number.
+    /// The state of each inference request that this node is the entry of, by request number.
     var requests = OrderedTable<UInt64, ClientRequest>()
-    /// The senders to the first stages. Mutate them in place: a copy would duplicate many
-    /// megabytes.
+    /// For each request, the sender that buffers activations and passes them to the first stage.
+    /// Mutate them in place: a copy would duplicate many megabytes.
     var senders = OrderedTable<UInt64, HopSender>()
-    /// Closed requests whose receipts are still expected, and the deadline for those receipts.
+    /// Closed requests whose stages have yet to send signed receipts for their work, and the
+    /// deadline for those receipts.
     private var closing = OrderedTable<UInt64, (stages: [AssignedStage], until: Instant)>()
     var events: [PipelineEvent] = []
     var counters = PipelineCounters()
@@ -36,29 +38,30 @@ public struct ChainClient: ~Copyable {
     public mutating func update(record: NodeRecord) { self.record = record }
 
     public var requestCount: Int { requests.count }
-    /// Bytes of activations buffered for retransmission.
+    /// The bytes of activations that the entry keeps so that it can replay them after a failover.
     public var keptByteCount: Int { senders.values.reduce(0) { $0 + $1.keptByteCount } }
 
     mutating func emit(_ event: PipelineEvent) { events.append(event) }
 
     // MARK: calls from the node
 
-    /// Allocates the ID for a new request.
+    /// Allocates the ID for a new inference request that starts at this node.
     public mutating func newRequest() -> RequestID {
         defer { nextNumber += 1 }
         return RequestID(entry: keys.id, number: nextNumber)
     }
 
-    /// Whether a request can take another step now. It can even while lost stages are being
-    /// replaced.
+    /// Whether the entry can send another step (forward pass) of a request now. It can even while
+    /// lost stages are being replaced.
     public func acceptsStep(_ id: RequestID) -> Bool {
         guard let request = requests[id.number], request.hasOpened, !request.isRewinding
         else { return false }
         return request.inFlight.count < Limits.stepsInFlight
     }
 
-    /// Sends activations to the first stage, or buffers them while there is none. Returns false if
-    /// the request is not open or has the maximum number of steps in flight.
+    /// Sends one step's activations from the entry to a request's first stage, or buffers them
+    /// while there is none. Returns false if the request is not open or has the maximum number of
+    /// steps in flight.
     ///
     /// - Parameters:
     ///   - resultCount: The number of trailing tokens whose results are needed.
@@ -100,16 +103,18 @@ public struct ChainClient: ~Copyable {
         return true
     }
 
-    /// Whether a request's steps are still sent as prefix hashes, and for how many tokens they
-    /// were.
+    /// Whether the entry still sends a request's first stage prefix cache hashes instead of
+    /// activations, and for how many tokens it has done so.
     public func prefixCacheUse(of id: RequestID) -> (isHashing: Bool, rowCount: Int) {
         senders[id.number].map { ($0.isHashing, $0.cachedRowCount) } ?? (false, 0)
     }
 
-    /// The latest measured throughput of a request's chain; 0 before its first step completes.
+    /// The latest measured throughput of a request's chain in tokens per second; 0 before its first
+    /// step completes.
     public func rowsPerSecond(of id: RequestID) -> Int { requests[id.number]?.rowsPerSecond ?? 0 }
 
-    /// Ends a request normally. Each stage replies with a hop report and its receipt.
+    /// Ends an inference request normally. Each stage replies with measurements of its outgoing
+    /// network path and a signed receipt for its work.
     public mutating func close(
         _ id: RequestID, paths: PathLookup = { _ in nil }, at now: Instant,
         into outgoing: inout MessageQueue
@@ -126,7 +131,7 @@ public struct ChainClient: ~Copyable {
         closing[id.number] = (request.stages, now + PipelineSettings.receiptTimeout)
     }
 
-    /// Drops a request immediately, without asking for receipts.
+    /// Cancels an inference request on all its stages, without asking for receipts for their work.
     public mutating func cancel(_ id: RequestID, into outgoing: inout MessageQueue) {
         guard let request = remove(id.number) else { return }
         for stage in request.stages + request.successors.values {
@@ -134,7 +139,8 @@ public struct ChainClient: ~Copyable {
         }
     }
 
-    /// Ends a request whose results were wrong, and asks each stage for an attestation.
+    /// Ends a request whose results were wrong, and asks each stage for a signed statement of the
+    /// activations that it received and sent.
     public mutating func question(_ id: RequestID, into outgoing: inout MessageQueue) {
         guard let request = remove(id.number) else { return }
         for stage in request.stages + request.successors.values {
@@ -142,7 +148,8 @@ public struct ChainClient: ~Copyable {
         }
     }
 
-    /// Releases a stage from a request.
+    /// Tells a stage that its part in a request is over, with a message of the given kind. A stage
+    /// that is not serving the request is always sent a cancellation.
     func end(
         _ stage: AssignedStage, _ kind: MessageKind, of id: RequestID,
         into outgoing: inout MessageQueue
@@ -182,7 +189,8 @@ public struct ChainClient: ~Copyable {
         }
     }
 
-    /// Handles the first stage's reply to a replay or a hashed step.
+    /// Handles, at the entry, the first stage's confirmation of replayed activations or its report
+    /// of a prefix cache miss.
     mutating func receive(
         _ message: SeatMessage, _ kind: MessageKind, from peer: NodeID, at now: Instant,
         into outgoing: inout MessageQueue
@@ -194,7 +202,8 @@ public struct ChainClient: ~Copyable {
         }
     }
 
-    /// Handles a packed result from the last stage.
+    /// Unpacks and handles a step's result that the last stage sent in the compact activation
+    /// encoding.
     mutating func receivePacked(_ packed: PackedStep, from peer: NodeID, at now: Instant)
         throws(WireError)
     {
@@ -215,7 +224,7 @@ public struct ChainClient: ~Copyable {
         emit(.hopReport(report))
     }
 
-    /// Handles a result from the last stage.
+    /// Handles a step's result from a request's last stage, and delivers results in step order.
     private mutating func receiveDone(_ step: Step, from peer: NodeID, at now: Instant) {
         guard step.request.entry == keys.id, var request = requests[step.request.number]
         else {
@@ -274,8 +283,8 @@ public struct ChainClient: ~Copyable {
         emit(.receipt(receipt))
     }
 
-    /// Handles a prefix cache miss at the first stage, which now needs the activations of a hashed
-    /// step and of all later steps.
+    /// Handles a prefix cache miss at the first stage, which got only hashes for a step and now
+    /// needs the activations of that step and all later ones.
     private mutating func receiveRowsWanted(
         _ message: SeatMessage, from peer: NodeID, at now: Instant,
         into outgoing: inout MessageQueue
@@ -300,7 +309,8 @@ public struct ChainClient: ~Copyable {
         }
     }
 
-    /// Handles the first stage's confirmation of a replay, which lets more replays follow.
+    /// Handles the first stage's confirmation that it has rebuilt part of its KV cache from
+    /// replayed activations, and replays more.
     private mutating func receiveReplayTaken(
         _ message: SeatMessage, from peer: NodeID, at now: Instant,
         into outgoing: inout MessageQueue
@@ -341,7 +351,8 @@ public struct ChainClient: ~Copyable {
         }
     }
 
-    /// Handles a session that ended or could not be established.
+    /// Fails over the stages, and abandons the migrations, that involve a peer whose session ended
+    /// or could not be established.
     mutating func peerLost(_ peer: NodeID, at now: Instant, into outgoing: inout MessageQueue) {
         stagesLost(peer, at: now)
         successorsLost(peer, into: &outgoing)
@@ -350,55 +361,60 @@ public struct ChainClient: ~Copyable {
 
 /// The client's state for one stage of a request.
 struct AssignedStage: Sendable {
-    /// A stage's lifecycle state.
+    /// A stage's state as its entry sees it: asked to run layers, serving, or lost.
     enum Standing: Hashable, Sendable {
-        /// The offer has not been answered yet.
+        /// The entry has asked a node to run a stage of a request, and the node has not answered
+        /// yet.
         case offered
         case serving
-        /// Awaiting replacement; nothing is sent to the stage.
+        /// A stage has failed and awaits replacement; the entry sends it nothing.
         case lost(LossCause)
     }
 
-    /// The stage's number within the request. Seats are never reused.
+    /// A stage's number within its request (its seat). A replacement stage always gets a new one.
     var seat: Int
     var assignment: StageAssignment
     var standing = Standing.offered
     var offerDigest: Digest
     var offeredAt: Instant
-    /// The step and position at which the stage joins the request.
+    /// The step and token position at which a stage joins a request, which is later than 0 for a
+    /// replacement.
     var resumeIndex: Int
     var resumePosition: Int
-    /// The first step sent after the stage joined the chain. A result for this or a later step
-    /// proves that the stage's KV cache is complete. Set once the chain is connected.
+    /// The index of the first step sent after a stage joined its chain. A result for this or a
+    /// later step proves that the stage's KV cache is complete. Set once the chain is connected.
     var proofIndex: Int
     var isRebuilt: Bool
-    /// Whether the stage has prefix cache entries from this entry's earlier requests.
+    /// Whether a stage has prefix cache data from earlier requests of the same entry node.
     var hasCachedRows = false
-    /// The granted embedding table size; nil if the stage has not announced packed steps.
+    /// The bytes that a first stage has granted for caching token embeddings, so that the entry
+    /// sends each only once; nil if the stage has not announced support for packed activations.
     var tableByteCount: Int?
-    /// Whether the stage got its KV cache by migration. If so, it lacks the replay buffer of the
-    /// stage that it replaced.
+    /// Whether a stage got its KV cache by migration. If so, it lacks the outgoing activations that
+    /// the stage it replaced kept for replay.
     var isSuccessor = false
-    /// The neighboring seats that the stage was told about, and the previous seat that it has
-    /// confirmed. Nil means that it must be told again.
+    /// The numbers of the previous and next stages that the entry last told a stage about, and of
+    /// the previous stage that it has confirmed. Nil means that it must be told again.
     var toldPrevious: Int?
     var confirmedPrevious: Int?
     var toldNext: Int?
-    /// The seat that reported this stage as unreachable.
+    /// The number of the upstream stage that reported a stage as unreachable, if any.
     var accuser: Int?
-    /// When the oldest unanswered status query was sent.
+    /// When the entry sent a stage the oldest status query that is still unanswered.
     var askedAt: Instant?
-    /// While a query is unanswered, when the stage counts as silent unless its session receives a
-    /// packet.
+    /// When a stage with an unanswered status query counts as lost, unless any packet arrives from
+    /// it first.
     var silentAt = Instant.never
-    /// When the stage's latest outage began, and when it recovered.
+    /// When a stage last went silent, and when it came back from that outage.
     var silentSince = Instant.origin
     var revivedAt: Instant?
-    /// The stage's last reported progress, and when it last changed.
+    /// The step and token position that a stage last reported to the entry, and when they last
+    /// changed.
     var progress = StageProgress(nextStepIndex: 0, position: 0)
     var progressAt: Instant
 
-    /// Creates a stage that is about to receive its offer and joins the request at `resume`.
+    /// Creates the entry's state for a stage that it is about to ask to run layers, and that joins
+    /// the request at the step and position `resume`.
     init(
         seat: Int, _ assignment: StageAssignment, resume: (index: Int, position: Int),
         at now: Instant
@@ -420,20 +436,20 @@ struct AssignedStage: Sendable {
     var isServing: Bool { standing == .serving }
 }
 
-/// A stage's progress in a request.
+/// How far a stage has come in a request: its next step, and the positions in its KV cache.
 struct StageProgress: Hashable, Sendable {
     var nextStepIndex: Int
     var position: Int
 }
 
-/// The client's state for one request.
+/// The entry's state for one inference request: its chain, its steps in flight and its timeouts.
 struct ClientRequest: Sendable {
-    /// A request's lifecycle state.
+    /// The state of a request's chain at the entry: being set up, running, or failing over.
     enum Phase: Hashable, Sendable {
-        /// Waiting for all stages of the initial chain to accept.
+        /// A new request is waiting for all stages of its initial chain to accept it.
         case opening
         case running
-        /// Stages are lost, or their replacements are not connected yet.
+        /// A request is failing over: stages are lost, or their replacements are not connected yet.
         case repairing
     }
 
@@ -446,45 +462,51 @@ struct ClientRequest: Sendable {
     var nextSeat = 1
     var phase = Phase.opening
     var hasOpened = false
-    /// The seat to which the entry currently sends its steps.
+    /// The number of the stage to which the entry currently sends a request's steps.
     var toldFirst: Int?
-    /// The seat whose embedding table the entry fills.
+    /// The number of the first stage in which the entry is caching token embeddings, so that it
+    /// sends each only once.
     var tableSeat: Int?
-    /// The replay data is gone. Once the chain is connected, the shell reruns all positions.
+    /// Whether a request must restart from its first token because the activations needed for a
+    /// failover were evicted. The driver reruns all positions once the chain is connected.
     var isRewinding = false
     var nextStepIndex = 0
     var nextPosition = 0
-    /// Steps in flight, oldest first.
+    /// The steps (forward passes) of a request that were sent and have no result yet, oldest first.
     var inFlight: [StepInFlight] = []
-    /// The latest completed step.
+    /// The index and token position of the latest step of a request whose result reached the entry.
     var lastDone: (index: Int, position: Int)?
-    /// Results that arrived out of order.
+    /// Results of a request's steps that reached the entry out of order, by step index.
     var arrived = OrderedTable<Int, Step>()
     var timeout = StepTimeout()
-    /// The chain's throughput while the latest completed step was in flight.
+    /// The throughput of a request's chain in tokens per second, measured over its latest completed
+    /// step.
     var rowsPerSecond = 0
-    /// For each leaving stage, keyed by its seat: when it goes away, and its successor.
+    /// For each stage that is about to leave a request, by stage number: when it goes away, and the
+    /// stage that its KV cache migrates to.
     var leaving = OrderedTable<Int, Instant>()
     var successors = OrderedTable<Int, AssignedStage>()
-    /// When the next status queries are sent.
+    /// When the entry next queries the status of a request's stages.
     var askAt: Instant
-    /// When the request is abandoned unless another step is sent.
+    /// When the entry abandons an idle request, unless another step is sent first.
     var idleDeadline: Instant
 
-    /// A step that has been sent and has no result yet.
+    /// A step (forward pass) that the entry has sent into a chain and that has no result yet.
     struct StepInFlight: Hashable, Sendable {
         var index: Int
         var position: Int
         var rowCount: Int
         var resultCount: Int
         var sentAt: Instant
-        /// Whether the step was resent or sent into a broken chain, so that its round trip is not a
-        /// valid sample.
+        /// Whether a step was resent or sent into a broken chain, so that its time is not a valid
+        /// sample of the chain's round trip.
         var isDisturbed: Bool
-        /// The tokens of this step plus those already in flight when it was sent.
+        /// The tokens of a step plus those already in the chain when it was sent, for measuring
+        /// throughput.
         var rowsInFlight: Int
 
-        /// Whether `step` carries exactly the requested results of this step.
+        /// Whether a result from the last stage has exactly the tokens that the entry requested for
+        /// a step.
         func isAnswered(by step: Step, hiddenSize: Int) -> Bool {
             step.end == position + rowCount && step.resultCount == resultCount
                 && step.rowCount == (resultCount == 0 ? rowCount : resultCount)
@@ -494,12 +516,14 @@ struct ClientRequest: Sendable {
 
     func index(ofSeat seat: Int) -> Int? { stages.firstIndex { $0.seat == seat } }
 
-    /// The oldest step in flight, or the next step if none is in flight.
+    /// The index and token position of a request's oldest step in flight, or of its next step if
+    /// none is in flight.
     var resumePoint: (index: Int, position: Int) {
         inFlight.first.map { ($0.index, $0.position) } ?? (nextStepIndex, nextPosition)
     }
 
-    /// Whether a result or a reply from a stage is outstanding.
+    /// Whether the entry is waiting for a step's result, or for a request's chain to be set up or
+    /// repaired.
     var isWaiting: Bool { !inFlight.isEmpty || phase != .running }
 
     var nextDeadline: Instant {
@@ -512,7 +536,8 @@ struct ClientRequest: Sendable {
 }
 
 extension ClientRequest {
-    /// Records a completed step. Every stage that it passed is alive and has all earlier positions.
+    /// Records that a step completed, which proves that every stage it passed is alive and has all
+    /// earlier positions in its KV cache.
     mutating func proveAlive(by index: Int, at now: Instant) {
         for place in stages.indices where stages[place].isServing {
             stages[place].askedAt = nil

@@ -5,7 +5,7 @@ internal import Wire
 /// The client side of migration. When a stage leaves in the middle of a request, the client names a
 /// successor and links it into the chain once it has received the KV cache.
 extension ChainClient {
-    /// Handles a stage's notice that it is leaving.
+    /// Handles, at the entry, a stage's notice that it is about to leave a request and can migrate.
     mutating func receiveLeaving(_ message: StageLeaving, from peer: NodeID, at now: Instant) {
         let number = message.request.number
         guard message.request.entry == keys.id, let request = requests[number],
@@ -21,7 +21,8 @@ extension ChainClient {
         emit(.leaving(request.id, peer, request.stages[place].layers))
     }
 
-    /// Leaving stages of a request that have no successor yet.
+    /// The stages that are about to leave a request and have no node to migrate their KV cache to
+    /// yet.
     public func leavingStages(of id: RequestID, at now: Instant) -> [StageAssignment] {
         guard let request = requests[id.number] else { return [] }
         return zip(request.leaving.keys, request.leaving.values).compactMap { old, until in
@@ -34,8 +35,9 @@ extension ChainClient {
         }
     }
 
-    /// Offers a leaving stage's layers to a successor, which receives the KV cache. Success is
-    /// reported with `migrated`; otherwise `broken` follows once the stage is gone.
+    /// Starts migrating a leaving stage: asks a successor node to take over its layers and KV
+    /// cache. Success is reported with a `migrated` event; otherwise `broken` follows once the
+    /// stage is gone.
     ///
     /// - Returns: False if no such stage is leaving, or the successor is already in the chain.
     @discardableResult
@@ -61,7 +63,8 @@ extension ChainClient {
         return true
     }
 
-    /// Handles a successor's answer to its offer. Returns false if the sender is not a successor.
+    /// Handles a node's answer to being asked to take over a leaving stage, and starts the KV cache
+    /// transfer if it accepts. Returns false if the sender was not asked.
     mutating func successorAnswered(
         _ answer: StageAnswer, _ bytes: [UInt8], from peer: NodeID,
         into outgoing: inout MessageQueue
@@ -93,8 +96,8 @@ extension ChainClient {
         return true
     }
 
-    /// Handles a successor's status, and links it into the chain once it has the KV cache. Returns
-    /// false if the sender is not a successor.
+    /// Handles a status report from a node that is taking over a leaving stage, and links it into
+    /// the chain once it has the KV cache. Returns false if the sender is not such a node.
     mutating func successorReported(
         _ status: StageStatus, from peer: NodeID, at now: Instant, into outgoing: inout MessageQueue
     ) -> Bool {
@@ -133,7 +136,7 @@ extension ChainClient {
         return true
     }
 
-    /// Drops the successors on a peer whose session ended.
+    /// Abandons the migrations of stages to a peer whose session with the entry ended.
     mutating func successorsLost(_ peer: NodeID, into outgoing: inout MessageQueue) {
         for number in requests.keys {
             guard let request = requests[number] else { continue }
@@ -144,7 +147,8 @@ extension ChainClient {
         }
     }
 
-    /// Drops successors that did not answer a status query in time.
+    /// Abandons a request's stage migrations whose target nodes did not answer a status query in
+    /// time.
     mutating func successorsSilent(
         _ number: UInt64, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -155,7 +159,8 @@ extension ChainClient {
         }
     }
 
-    /// Drops a successor and emits `leaving` again, because there may be time to try another.
+    /// Abandons a stage's migration to a failed target node. Reports the stage as leaving again,
+    /// because there may be time to try another target.
     private mutating func loseSuccessor(
         of old: Int, _ cause: LossCause, _ number: UInt64, into outgoing: inout MessageQueue
     ) {
@@ -173,13 +178,13 @@ extension ChainClient {
 }
 
 extension ClientRequest {
-    /// The seat whose KV cache a successor gets.
+    /// The number of the leaving stage whose KV cache migrates to the stage with the given number.
     func source(ofSuccessor seat: Int) -> Int? {
         zip(successors.keys, successors.values).first { $0.1.seat == seat }?.0
     }
 
-    /// Removes the successors of stages that have been replaced, and returns them so that they can
-    /// be canceled.
+    /// Removes the migration targets of stages that have since been replaced by failover, and
+    /// returns them so that they can be canceled.
     mutating func dropOrphanedSuccessors() -> [AssignedStage] {
         var gone: [AssignedStage] = []
         for (old, successor) in zip(successors.keys, successors.values) {

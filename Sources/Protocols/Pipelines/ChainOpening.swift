@@ -2,17 +2,18 @@ internal import Identity
 public import Primitives
 internal import Wire
 
-/// Chain setup, both for a new request and around replacement stages.
+/// Chain setup at the entry, both for a new request and around replacement stages.
 ///
-/// Each new stage accepts an offer (`assign`, `receiveAnswer`). The downstream stage then confirms
-/// its new predecessor. Only after that is the upstream stage told where to send its results, and
-/// it resends whatever the new stage lacks (`connect`).
+/// Each new stage accepts an offer to run its layers (`assign`, `receiveAnswer`). The downstream
+/// stage then confirms its new predecessor. Only after that is the upstream stage told where to
+/// send its results, and it resends whatever the new stage lacks (`connect`).
 extension ChainClient {
-    /// Opens a request by sending an offer to every stage of `chain`. `opened` or `broken` follows.
+    /// Opens an inference request by asking every stage of `chain` to run its layers. An `opened`
+    /// or `broken` event follows.
     ///
     /// - Parameters:
     ///   - chain: Stages that cover all layers, in order.
-    ///   - positionLimit: The maximum number of positions in the request.
+    ///   - positionLimit: The maximum number of token positions in the request.
     public mutating func open(
         _ id: RequestID, model: Digest, chain: [StageAssignment], hiddenSize: Int,
         positionLimit: Int, activations: ActivationFormat = .f32, at now: Instant,
@@ -32,7 +33,7 @@ extension ChainClient {
 
     // MARK: offers
 
-    /// Replaces the stages in `range` and sends offers to the new ones.
+    /// Replaces a range of stages in a request's chain, and asks the new ones to run their layers.
     mutating func assign(
         _ range: Range<Int>, of request: inout ClientRequest, with assignments: [StageAssignment],
         at now: Instant, into outgoing: inout MessageQueue
@@ -51,7 +52,7 @@ extension ChainClient {
         request.askAt = now + request.timeout.forStep
     }
 
-    /// Sends a stage its offer.
+    /// Sends a node the entry's signed offer to run a stage of a request.
     ///
     /// - Parameter source: For a migration, the leaving stage that supplies the KV cache.
     func offer(
@@ -75,7 +76,7 @@ extension ChainClient {
         outgoing.send(bytes, to: stage.node)
     }
 
-    /// Handles a stage's answer to its offer.
+    /// Handles, at the entry, a node's acceptance or refusal to run a stage of a request.
     mutating func receiveAnswer(
         _ answer: StageAnswer, _ bytes: [UInt8], from peer: NodeID, at now: Instant,
         into outgoing: inout MessageQueue
@@ -114,7 +115,8 @@ extension ChainClient {
         connect(answer.number, at: now, into: &outgoing)
     }
 
-    /// Cancels the acceptance of an obsolete offer, so that the stage frees its slot.
+    /// Cancels a stage that a node accepted but that the entry no longer needs, so that the node
+    /// frees its resources.
     private func decline(
         _ answer: StageAnswer, from peer: NodeID, into outgoing: inout MessageQueue
     ) {
@@ -123,7 +125,7 @@ extension ChainClient {
         outgoing.send(SeatMessage(id, seat: answer.seat).encode(.cancel), to: peer)
     }
 
-    /// Handles a stage's confirmation of its new predecessor.
+    /// Handles a stage's confirmation that it now accepts activations from a new previous stage.
     mutating func receiveRelinked(
         _ message: SeatMessage, from peer: NodeID, at now: Instant,
         into outgoing: inout MessageQueue
@@ -145,8 +147,8 @@ extension ChainClient {
 
     // MARK: connecting neighbors
 
-    /// Relinks the neighbors of new stages, in the order described at the top of this file. When
-    /// that is done, the request is running.
+    /// Links new stages into a request's chain: first the stage after each one confirms its new
+    /// predecessor, then the stage before it is redirected. After that the request is running.
     mutating func connect(_ number: UInt64, at now: Instant, into outgoing: inout MessageQueue) {
         guard var request = requests[number], request.phase != .running,
             !request.stages.contains(where: \.isLost)
@@ -191,7 +193,8 @@ extension ChainClient {
         if isRewound { emit(.rewound(request.id)) }
     }
 
-    /// Tells stages their new predecessor. Each one confirms.
+    /// Tells each stage whose predecessor in the chain has changed which node now sends it
+    /// activations. Each one confirms.
     private func tellPrevious(_ request: inout ClientRequest, into outgoing: inout MessageQueue) {
         for place in request.stages.indices where request.stages[place].isServing {
             let previous = place > 0 ? request.stages[place - 1] : nil
@@ -205,7 +208,8 @@ extension ChainClient {
         }
     }
 
-    /// Tells stages their new next hop. They resend whatever that hop lacks.
+    /// Tells each stage whose next stage has changed where to send its activations. It then resends
+    /// whatever the new recipient lacks.
     private func tellNext(_ request: inout ClientRequest, into outgoing: inout MessageQueue) {
         for place in request.stages.indices {
             let hop = request.hop(behind: place)
@@ -217,8 +221,8 @@ extension ChainClient {
         }
     }
 
-    /// Resends the entry's steps to a new first stage. Returns false if they are no longer
-    /// buffered.
+    /// Resends the entry's buffered activations to a request's new first stage. Returns false if
+    /// they are no longer buffered.
     private mutating func tellFirst(
         _ request: inout ClientRequest, into outgoing: inout MessageQueue
     ) -> Bool {
@@ -236,7 +240,8 @@ extension ChainClient {
 }
 
 extension ClientRequest {
-    /// The hop that receives the output of the stage at `place`. Place -1 is the entry.
+    /// Where the stage at index `place` of a chain sends its output, and from which step on. Index
+    /// -1 is the entry.
     func hop(behind place: Int) -> StageHop {
         guard place + 1 < stages.count else {
             return StageHop(record: nil, seat: 0, resumeIndex: resumePoint.index)

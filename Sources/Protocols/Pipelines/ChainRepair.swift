@@ -2,11 +2,11 @@ internal import Identity
 public import Primitives
 internal import Wire
 
-/// Failure detection and failover.
+/// Failure detection and failover for the stages of a chain, at the entry.
 ///
 /// A stage is lost when it reports a failure, its session ends, its path stays silent after a step
-/// is overdue, or it stops making progress (`lose`). The node receives `broken` and supplies
-/// replacements with `replace`. They are set up like the stages of a new chain
+/// is overdue, or it stops making progress (`lose`). The node receives a `broken` event and
+/// supplies replacements with `replace`. They are set up like the stages of a new chain
 /// (ChainOpening.swift).
 extension ChainClient {
     // MARK: failure detection
@@ -72,7 +72,8 @@ extension ChainClient {
         }
     }
 
-    /// Marks silent and stuck stages as lost, and sends the next status queries if they are due.
+    /// Marks a request's stages that are silent or make no progress as lost, and queries the
+    /// stages' status again if that is due.
     mutating func checkStages(
         of number: UInt64, paths: PathLookup, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -88,7 +89,8 @@ extension ChainClient {
         successorsSilent(number, at: now, into: &outgoing)
     }
 
-    /// Sends a status query to every stage, including those that were lost to silence.
+    /// Sends a status query to every stage of a request, including those given up as silent, which
+    /// may come back.
     private mutating func ask(
         _ request: inout ClientRequest, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -115,7 +117,8 @@ extension ChainClient {
                 ? PipelineSettings.askInterval : PipelineSettings.keepAliveInterval)
     }
 
-    /// Handles a stage's reply to a status query.
+    /// Handles, at the entry, a stage's report of its progress in a request, and revives the stage
+    /// if it had gone silent.
     mutating func receiveStatus(
         _ status: StageStatus, from peer: NodeID, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -153,7 +156,8 @@ extension ChainClient {
         connect(number, at: now, into: &outgoing)
     }
 
-    /// Marks stages as lost and notifies the node, which supplies replacements with `replace`.
+    /// Marks stages of a request's chain as lost and notifies the node, which supplies replacements
+    /// with `replace`.
     mutating func lose(
         _ places: [Int], _ cause: LossCause, of request: inout ClientRequest, at now: Instant
     ) {
@@ -178,8 +182,8 @@ extension ChainClient {
         emit(.broken(request.id, losses))
     }
 
-    /// Gives up all stages because a new stage needs activations that are no longer buffered. Every
-    /// position is rerun on a new chain.
+    /// Restarts a request from its first token on a new chain, because a replacement stage needs
+    /// activations that are no longer buffered.
     mutating func rewind(_ number: UInt64, at now: Instant) {
         guard var request = requests[number] else { return }
         counters.requestsRewound += 1
@@ -198,38 +202,40 @@ extension ChainClient {
 
     // MARK: replacing
 
-    /// A request's current chain; empty if it has none.
+    /// The nodes and layer ranges of a request's current chain, in order; empty if it has none.
     public func chain(of id: RequestID) -> [StageAssignment] {
         requests[id.number]?.stages.map(\.assignment) ?? []
     }
 
-    /// Stages that went silent during a request, and since when. Each still has its KV cache if it
-    /// comes back.
+    /// The stages that went silent during a request, and since when. Each still has its KV cache if
+    /// it comes back.
     public func silentStages(of id: RequestID) -> [(node: NodeID, since: Instant)] {
         guard let request = requests[id.number], request.hasOpened else { return [] }
         return request.stages.filter { $0.standing == .lost(.silent) }
             .map { ($0.node, $0.silentSince) }
     }
 
-    /// Whether a request has a chain, even a broken one.
+    /// Whether a request has been assigned a chain of stages, even one that has since lost some.
     public func hasChain(_ id: RequestID) -> Bool { requests.contains(id.number) }
 
     /// Whether a request's chain has been fully connected at least once.
     public func hasOpened(_ id: RequestID) -> Bool { requests[id.number]?.hasOpened ?? false }
 
-    /// The runs of lost stages in a chain, each widened by `reach` healthy stages on either side.
+    /// The runs of adjacent lost stages in a request's chain, which need replacing. Each run is
+    /// widened by `reach` healthy stages on either side.
     public func gaps(of id: RequestID, reach: Int = 0) -> [ChainGap] {
         requests[id.number]?.gaps(reach: reach) ?? []
     }
 
-    /// Reassigns a part of a chain, lost or not. The new stages rebuild their KV caches from the
-    /// previous stage's replay buffer. `repaired` or another `broken` follows.
+    /// Reassigns some layers of a request's chain to new stages, whether or not the old ones are
+    /// lost. The new stages rebuild their KV caches from the activations that the previous stage
+    /// kept. A `repaired` or another `broken` event follows.
     ///
     /// - Parameters:
     ///   - layers: A range that starts and ends at stage boundaries.
     ///   - assignments: Stages that cover exactly these layers, in order.
-    /// - Returns: False if the range does not match the chain, or the limit on stages or seats
-    ///   would be exceeded.
+    /// - Returns: False if the range does not match the chain, or the limit on stages or stage
+    ///   numbers would be exceeded.
     @discardableResult
     public mutating func replace(
         _ id: RequestID, layers: LayerRange, with assignments: [StageAssignment], at now: Instant,
@@ -260,7 +266,7 @@ extension ChainClient {
     }
 
     /// Releases all stages of a chain that is blocked by a missing stage, so that other requests
-    /// can use them. All layers then form one gap for `replace`.
+    /// can use them. The whole chain must then be reassigned with `replace`.
     public mutating func giveBack(_ id: RequestID, into outgoing: inout MessageQueue) {
         guard var request = requests[id.number] else { return }
         for place in request.stages.indices where !request.stages[place].isLost {
@@ -280,13 +286,15 @@ extension ChainClient {
 }
 
 extension ClientRequest {
-    /// Marks the chain as broken or changing, and excludes the steps in flight from timing.
+    /// Marks a request's chain as broken or changing, and excludes its steps in flight from
+    /// round-trip time estimates.
     mutating func disturb() {
         phase = hasOpened ? .repairing : .opening
         for index in inFlight.indices { inFlight[index].isDisturbed = true }
     }
 
-    /// Any packet is a sign of life, also one that only acknowledges data.
+    /// Updates when each stage with an unanswered status query counts as lost. Any packet from it
+    /// is a sign of life, even one that only acknowledges data.
     mutating func updateSilenceDeadlines(_ paths: PathLookup) {
         func deadline(of stage: AssignedStage) -> Instant {
             guard let askedAt = stage.askedAt else { return .never }
@@ -304,7 +312,8 @@ extension ClientRequest {
         stages.indices.filter { stages[$0].askedAt != nil && stages[$0].silentAt <= now }
     }
 
-    /// Whether an outage at either endpoint explains why a hop's session ended.
+    /// Whether a recent network outage at either of two adjacent stages explains why the session
+    /// between them ended, so that they can be reconnected instead of replaced.
     func excusesHop(behind place: Int, at now: Instant) -> Bool {
         stages[place...place + 1].contains { stage in
             stage.standing == .lost(.silent)
@@ -312,8 +321,9 @@ extension ClientRequest {
         }
     }
 
-    /// Live stages that have left an offer or a status query unanswered for too long, and the stage
-    /// that has held the oldest step for too long.
+    /// The chain indices of stages that are alive but stuck: those that have left the entry's offer
+    /// or status query unanswered for too long, and the one that has held the oldest step for too
+    /// long.
     func stuckPlaces(at now: Instant) -> [Int] {
         var stuck = stages.indices.filter { place in
             let stage = stages[place]
@@ -334,8 +344,8 @@ extension ClientRequest {
         return stuck
     }
 
-    /// Reinstates a silent stage that replied before it was replaced. Anything that may have been
-    /// lost on its two hops is resent.
+    /// Reinstates a stage that went silent but replied before it was replaced. Any activations to
+    /// or from it that may have been lost are resent.
     mutating func revive(_ place: Int, isOpen: Bool, at now: Instant) {
         stages[place].standing = isOpen ? .serving : .offered
         stages[place].revivedAt = now
@@ -363,9 +373,10 @@ extension ClientRequest {
         }
     }
 
-    /// Where new stages upstream of `place` must resume: at the oldest step in flight, or earlier
-    /// if a downstream stage is still rebuilding. With nothing in flight they resume at the last
-    /// completed step, because it is not yet known which of its draft tokens were accepted.
+    /// The step and token position at which replacement stages upstream of chain index `place` must
+    /// resume: the oldest step in flight, or earlier if a downstream stage is still rebuilding its
+    /// KV cache. With nothing in flight they resume at the last completed step, because it is not
+    /// yet known which of its draft tokens were accepted.
     func resumePoint(before place: Int) -> (index: Int, position: Int) {
         var point = inFlight.isEmpty ? lastDone ?? resumePoint : resumePoint
         for stage in stages[place...] where !stage.isRebuilt && stage.resumeIndex < point.index {
@@ -376,7 +387,8 @@ extension ClientRequest {
 }
 
 extension ChainClient {
-    /// Asks a node to load layers that a request lacks. That node receives `layersWanted`.
+    /// Asks a node to load layers for which a running request has no holder. That node receives a
+    /// `layersWanted` event.
     public func askToHold(
         _ layers: LayerRange, of model: Digest, by node: NodeID, into outgoing: inout MessageQueue
     ) {
@@ -384,12 +396,12 @@ extension ChainClient {
     }
 }
 
-/// A run of adjacent stages that must be replaced.
+/// A run of adjacent stages in a request's chain that must be replaced in a failover.
 public struct ChainGap: Hashable, Sendable {
-    /// The stages' indices in the chain.
+    /// The indices, in a request's chain, of a run of adjacent stages that must be replaced.
     public var places: Range<Int>
     public var layers: LayerRange
-    /// The neighboring stages; nil means the entry.
+    /// The nodes just before and after a run of stages that must be replaced; nil means the entry.
     public var previous: NodeID?
     public var next: NodeID?
 }

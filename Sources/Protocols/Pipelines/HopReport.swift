@@ -1,12 +1,14 @@
 public import Primitives
 internal import Wire
 
-/// Path measurements from the sender of one hop in a chain. They are informational only.
+/// The rate, packet loss and round-trip time of the network path from one node of a chain to the
+/// next, as measured by the sender. They are informational only.
 public struct HopReport: Hashable, Sendable {
     public var request: RequestID
     public var from: NodeID
     public var to: NodeID
-    /// Nil if too little was sent to measure it.
+    /// The measured rate of the network path between two nodes of a chain; nil if too little was
+    /// sent to measure it.
     public var bytesPerSecond: Int?
     public var lossPerMillion: Int
     public var roundTrip: Interval

@@ -8,15 +8,18 @@ internal import Primitives
 /// stage's sender returns results to the entry.
 struct HopSender: Sendable {
     private let request: RequestID
-    /// The sender's own seat; 0 is the entry's.
+    /// The number, within a request, of the stage that sends activations onward; 0 for the entry.
     private let seat: Int
     private var kept: ReplayBuffer
-    /// The prefix hashes so far, while the next stage is sent hashes instead of activations.
+    /// The prefix cache hashes of a request's activations so far, while the next stage is sent
+    /// those hashes instead of the activations.
     private var hashes: PrefixHashes?
-    /// Whether the next stage may still ask for activations that it got only as hashes.
+    /// Whether the next stage may still ask for activations that it got only as prefix cache
+    /// hashes.
     private var hasHashed = false
     private var packer: RowPacker
-    /// The number of tokens for which the hashes sufficed.
+    /// The number of tokens for which the next stage got only prefix cache hashes and has not asked
+    /// for the activations.
     private(set) var cachedRowCount = 0
 
     init(_ request: RequestID, seat: Int, hop: StageHop, activations: ActivationFormat) {
@@ -31,33 +34,37 @@ struct HopSender: Sendable {
 
     var isHashing: Bool { hashes != nil }
 
-    /// The size of the first stage's embedding table; nil if it does not read packed steps.
+    /// Starts an empty table of the token embeddings cached at a new first stage, of the size that
+    /// it granted; nil if that stage does not read packed activations.
     mutating func beginTable(byteCount: Int?) { packer.beginTable(byteCount: byteCount) }
 
-    /// Allows hashes to be sent instead of activations, starting at position 0.
+    /// Allows prefix cache hashes to be sent to the next stage instead of activations, starting at
+    /// position 0.
     mutating func beginHashing(_ hashes: PrefixHashes) { self.hashes = hashes }
 
-    /// Starts in the middle of a request, after activations that another node sent.
+    /// Starts sending a request's activations midway, after a migration: another node sent those
+    /// before this position and step.
     mutating func begin(position: Int, index: Int) { kept.begin(position: position, index: index) }
 
-    /// Buffers a step that has already been sent.
+    /// Keeps a step's activations, which have already been sent on, for replay after a failover.
     mutating func keep(_ step: Step, _ budget: inout RowBudget) { kept.keep(step, &budget) }
 
-    /// Discards buffered activations from `position` on.
+    /// Discards the activations kept for failover replay from token position `position` on.
     mutating func cut(at position: Int) { kept.cut(at: position) }
 
-    /// The buffered steps from `index` on.
+    /// The steps whose activations are still buffered for resending, from step number `index` on.
     func steps(from index: Int) -> [Step] { kept.steps(of: request, seat: seat, from: index) }
 
     // MARK: sending
 
-    /// Buffers a step, and sends it unless the next stage already has it.
+    /// Buffers a step's activations for failover, and sends them unless the next stage already has
+    /// them.
     ///
     /// - Parameters:
     ///   - mayBeCached: Whether the next stage may have cached the prefix up to the end of this
     ///     step.
     ///   - isHeldBack: Whether there is currently no next stage to send to.
-    /// - Returns: The number of tokens that were sent as hashes.
+    /// - Returns: The number of tokens that were sent as prefix cache hashes.
     mutating func send(
         _ step: Step, mayBeCached: Bool, isHeldBack: Bool = false, _ budget: inout RowBudget,
         into outgoing: inout MessageQueue
@@ -70,8 +77,8 @@ struct HopSender: Sendable {
         return step.hashes.count
     }
 
-    /// Switches to a new next stage and resends what it lacks. Returns false if that data is no
-    /// longer buffered.
+    /// Redirects a request's activations to a new next stage and resends those that it lacks.
+    /// Returns false if they are no longer buffered.
     mutating func aim(at hop: StageHop, into outgoing: inout MessageQueue) -> Bool {
         kept.aim(at: hop)
         packer.forgetSentRows()
@@ -81,31 +88,32 @@ struct HopSender: Sendable {
         return replay(into: &outgoing)
     }
 
-    /// Sends as many replays as the window allows. Returns false if their data is no longer
-    /// buffered.
+    /// Replays buffered activations so that a replacement stage can rebuild its KV cache, up to the
+    /// limit on unconfirmed messages. Returns false if they are no longer buffered.
     mutating func replay(into outgoing: inout MessageQueue) -> Bool {
         guard kept.hasReplays else { return false }
         while let step = kept.nextReplay(of: request, seat: seat) { put(step, into: &outgoing) }
         return true
     }
 
-    /// Records the next stage's confirmation and sends more replays. Returns false if their data is
-    /// no longer buffered.
+    /// Records that a replacement stage has rebuilt its KV cache up to `position`, and replays more
+    /// activations to it. Returns false if they are no longer buffered.
     mutating func confirmReplay(upTo position: Int, into outgoing: inout MessageQueue) -> Bool {
         kept.confirm(upTo: position)
         return replay(into: &outgoing)
     }
 
-    /// The outcome of a request for the activations of a hashed step.
+    /// The outcome of the next stage asking for a step's activations after a prefix cache miss.
     enum WishOutcome {
         case sent
-        /// No hashed steps are outstanding.
+        /// The next stage asked for activations after a prefix cache miss, but no step that it got
+        /// only as hashes is outstanding.
         case unasked
         case notKept
     }
 
     /// Handles a prefix cache miss at the next stage: resends step `index` and all later steps with
-    /// their activations, and stops hashing.
+    /// their activations, and stops sending hashes in their place.
     mutating func sendRows(from index: Int, into outgoing: inout MessageQueue) -> WishOutcome {
         guard hasHashed else { return .unasked }
         (hashes, hasHashed) = (nil, false)
@@ -116,8 +124,8 @@ struct HopSender: Sendable {
         return .sent
     }
 
-    /// Replaces a step's activations with hashes if it may be cached and all earlier steps were
-    /// hashed too.
+    /// Replaces a step's activations with prefix cache hashes if the next stage may have it cached
+    /// and all earlier steps were sent as hashes too.
     private mutating func hashed(_ step: Step, _ mayBeCached: Bool) -> Step {
         guard mayBeCached, !step.isReplay, hashes?.digests.count == step.position,
             kept.lastIndex == step.index
@@ -138,34 +146,36 @@ struct HopSender: Sendable {
     }
 }
 
-/// The memory available for replay buffers, in bytes.
+/// The memory available for keeping sent activations for replay after a failover, in bytes.
 struct RowBudget: Hashable, Sendable {
     var perRequest: Int
-    /// The bytes still free across all requests.
+    /// The bytes still free, across all requests, for keeping sent activations for failover replay.
     var left: Int
 }
 
-/// The activations that one hop has sent for a request, kept so that they can be resent to a
-/// replacement of the recipient.
+/// The activations that a stage or the entry has sent for a request, kept so that they can be
+/// resent to a replacement of the recipient.
 ///
-/// They are stored in position order. The oldest are evicted when the budget is exceeded.
+/// They are stored in position order. The oldest are evicted when the memory budget is exceeded.
 struct ReplayBuffer: Sendable {
-    /// The output of one step or replay.
+    /// One step's outgoing activations, as kept in the buffer for replay after a failover.
     private struct Part: Sendable {
-        /// The step's index; nil for a replay.
+        /// The number of the step that buffered activations came from; nil if they were recomputed
+        /// in a failover replay.
         var index: Int?
         var position: Int
         var rowCount: Int
         var resultCount: Int
         var stageMicroseconds: [UInt32]
         var rows: [UInt8]
-        /// Either empty or one per token.
+        /// The compactly encoded token embeddings kept with buffered activations: none, or one per
+        /// token.
         var embeddings: [PackedRow]
 
         var end: Int { position + rowCount }
 
-        /// Discards the activations from `position` on. A part sent to the entry holds only the
-        /// trailing `resultCount` tokens.
+        /// Discards one buffered step's activations from token position `position` on. A step sent
+        /// to the entry holds only its trailing `resultCount` tokens.
         mutating func cut(at position: Int, toEntry: Bool) {
             let heldCount = toEntry ? resultCount : rowCount
             let leftCount = max(0, heldCount - (end - position))
@@ -180,27 +190,30 @@ struct ReplayBuffer: Sendable {
 
     private var parts: [Part] = []
     private(set) var byteCount = 0
-    /// The end of the evicted positions, and the last evicted step.
+    /// How much has been evicted from the activations kept for failover replay: the end of the
+    /// evicted token positions, and the last evicted step.
     private var forgottenPosition = 0
     private var forgottenIndex = -1
     private(set) var hop: StageHop
-    /// The next position to replay.
+    /// The next token position whose activations are to be replayed to a replacement stage.
     private var cursor = 0
-    /// The end positions of unconfirmed replays, oldest first.
+    /// The end position of each message of replayed activations that the replacement stage has not
+    /// confirmed yet, oldest first.
     private var replayEnds: [Int] = []
 
     init(hop: StageHop) { self.hop = hop }
 
     private var end: Int { parts.last?.end ?? forgottenPosition }
 
-    /// Whether every step that the hop needs is still buffered.
+    /// Whether the activations of every step that the next stage still has to run are buffered.
     var hasSteps: Bool { forgottenIndex < hop.resumeIndex }
-    /// Whether everything that remains to be replayed is still buffered.
+    /// Whether all activations that a replacement stage still needs to rebuild its KV cache are
+    /// buffered.
     var hasReplays: Bool { hop.replayPosition <= cursor || forgottenPosition <= cursor }
-    /// The index of the last buffered step.
+    /// The number of the newest step whose activations are buffered for failover replay.
     var lastIndex: Int? { parts.last?.index }
 
-    /// Buffers a step, replacing any positions that it overwrites.
+    /// Buffers a step's activations for failover replay, replacing any at the same token positions.
     mutating func keep(_ step: Step, _ budget: inout RowBudget) {
         let before = byteCount
         keep(step, limit: min(budget.perRequest, before + budget.left))
@@ -228,7 +241,8 @@ struct ReplayBuffer: Sendable {
                 embeddings: step.embeddings))
     }
 
-    /// Discards the activations from `position` on, which belong to rejected draft tokens.
+    /// Discards the buffered activations from token position `position` on, which belong to
+    /// rejected draft tokens.
     mutating func cut(at position: Int) {
         while let last = parts.last, last.position >= position {
             byteCount -= last.rows.count
@@ -241,7 +255,8 @@ struct ReplayBuffer: Sendable {
         parts.append(last)
     }
 
-    /// Evicts the oldest `count` parts, and records `step` as evicted without buffering it.
+    /// Evicts the oldest `count` steps from the activations kept for failover replay, and records
+    /// `step` as evicted without buffering it.
     private mutating func forget(_ count: Int, and step: Step?) {
         for part in parts[..<count] {
             byteCount -= part.rows.count
@@ -255,25 +270,28 @@ struct ReplayBuffer: Sendable {
         }
     }
 
-    /// Starts after positions that were buffered on another node.
+    /// Starts the buffer of activations for failover replay in the middle of a request, after
+    /// positions that another node buffered.
     mutating func begin(position: Int, index: Int) {
         forgottenPosition = position
         forgottenIndex = index - 1
     }
 
-    /// Switches to a new recipient, whose replay starts at position 0.
+    /// Points the buffered activations at a replacement stage, and restarts their replay at
+    /// position 0.
     mutating func aim(at hop: StageHop) {
         self.hop = hop
         cursor = 0
         replayEnds = []
     }
 
-    /// The buffered steps that the hop needs resent as steps rather than replays.
+    /// The buffered steps that a new next stage must run as live steps, rather than only to rebuild
+    /// its KV cache.
     func steps(of request: RequestID, seat: Int) -> [Step] {
         steps(of: request, seat: seat, from: hop.resumeIndex)
     }
 
-    /// The buffered steps from index `first` on.
+    /// The steps whose activations are still buffered for resending, from step number `first` on.
     func steps(of request: RequestID, seat: Int, from first: Int) -> [Step] {
         // The steps needed are the newest ones, so search from the end.
         var found: [Step] = []
@@ -289,8 +307,9 @@ struct ReplayBuffer: Sendable {
         return found.reversed()
     }
 
-    /// The next replay; nil if the window is full, the data has not arrived yet, or the replay is
-    /// complete.
+    /// The next message of buffered activations from which a replacement stage rebuilds its KV
+    /// cache; nil if too many are unconfirmed, the activations have not arrived yet, or the replay
+    /// is complete.
     mutating func nextReplay(of request: RequestID, seat: Int) -> Step? {
         let limit = min(end, hop.replayPosition)
         // The entry gets no replays.
@@ -319,7 +338,8 @@ struct ReplayBuffer: Sendable {
         return replay
     }
 
-    /// Records that the recipient has all positions below `position`.
+    /// Records that a replacement stage has rebuilt its KV cache for all positions below
+    /// `position`.
     mutating func confirm(upTo position: Int) { replayEnds.removeAll { $0 <= position } }
 
     private func partIndex(at position: Int) -> Int? {

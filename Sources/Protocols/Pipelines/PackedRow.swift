@@ -5,7 +5,8 @@ public import Primitives
 /// Packing never rounds. The leading values that are exact in a smaller form are stored in that
 /// form, and the rest stay Float32. Hashes and kernels always work on the unpacked values.
 public struct PackedRow: Hashable, Sendable {
-    /// The encoding of a row's leading values, stored in its first byte.
+    /// The number format of the leading values in one token's packed activation vector, stored in
+    /// its first byte.
     enum Form: UInt8 {
         case float32 = 0
         case bfloat16 = 1
@@ -23,7 +24,8 @@ public struct PackedRow: Hashable, Sendable {
 
     // MARK: packing
 
-    /// Packs a row that was rounded to `format`. Any other row is packed as far as it fits exactly.
+    /// Losslessly packs one token's Float32 activations that were rounded to `format`. Any other
+    /// vector is packed as far as its values fit that format exactly.
     public init(_ row: Span<UInt8>, roundedTo format: ActivationFormat) {
         var body: [UInt8] = []
         body.reserveCapacity(format.byteCount(of: row.count / 4))
@@ -34,7 +36,8 @@ public struct PackedRow: Hashable, Sendable {
         }
     }
 
-    /// Packs a row that starts with `embedding` multiplied by `scale`.
+    /// Losslessly packs one token's activation vector that starts with its `embedding` multiplied
+    /// by `scale`, using the model's own storage format for the embedding.
     public init(_ row: Span<UInt8>, embedding: StoredEmbedding, scale: Float) {
         var writer = ByteWriter(reserving: row.count / 2 + 8)
         writer.write(scale.bitPattern)
@@ -72,6 +75,7 @@ public struct PackedRow: Hashable, Sendable {
         return body.count / 2
     }
 
+    /// Packs Float32 activations that were already rounded to 8-bit blocks back into those blocks.
     /// After rounding, each block's largest magnitude is 127 times its scale, so the scale can be
     /// recovered.
     private static func packQ8(_ row: Span<UInt8>, into body: inout [UInt8]) -> Int {
@@ -129,11 +133,11 @@ public struct PackedRow: Hashable, Sendable {
 
     // MARK: unpacking
 
-    /// Wraps bytes from the wire. `unpack` validates them.
+    /// Wraps one token's packed activations as received from the wire. `unpack` validates them.
     public init(unchecked bytes: [UInt8]) { self.bytes = bytes }
 
-    /// Returns the row's `width` values as little-endian Float32. Throws if the encoding is
-    /// invalid.
+    /// Unpacks one token's activations into `width` little-endian Float32 values. Throws if the
+    /// encoding is invalid.
     public func unpack(width: Int) throws(WireError) -> [UInt8] {
         var reader = ByteReader(bytes)
         guard let form = Form(rawValue: try reader.readUInt8()) else { throw .invalid }
@@ -163,8 +167,8 @@ public struct PackedRow: Hashable, Sendable {
         return rest.isEmpty ? row : row + rest
     }
 
-    /// Converts a Float16 exactly, avoiding a library call on CPUs whose baseline has no conversion
-    /// instruction.
+    /// Converts the bits of a Float16 to a Float32 exactly, avoiding a library call on CPUs whose
+    /// baseline has no conversion instruction.
     @inline(always)
     private static func number(ofHalf half: UInt32) -> Float {
         let (sign, magnitude) = ((half & 0x8000) << 16, half & 0x7FFF)
@@ -221,7 +225,7 @@ public struct PackedRow: Hashable, Sendable {
 }
 
 extension Span<UInt8> {
-    /// The little-endian Float32 with this index.
+    /// Reads the value at an index from bytes that hold an array of little-endian Float32.
     @inline(always)
     fileprivate func number(at index: Int) -> Float {
         var bits: UInt32 = 0

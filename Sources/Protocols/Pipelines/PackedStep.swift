@@ -1,19 +1,23 @@
 internal import Primitives
 internal import Wire
 
-/// A step, replay or result with packed activations (see packed steps in Protocol.md).
+/// A pipeline message (a step, a failover replay or a result) whose activations are in a compact,
+/// lossless encoding (see packed steps in Protocol.md).
 struct PackedStep: Sendable {
-    /// One token's row, either inline or as a reference to the receiver's embedding table.
+    /// One token's activations in a compactly encoded step: either inline, or a reference to an
+    /// embedding that the receiving stage has cached.
     enum Row: Sendable {
         case literal(PackedRow)
-        /// The receiver also keeps the row in this slot of its embedding table.
+        /// A token's embedding sent inline, which the receiving stage also caches in the given
+        /// table slot so that repeats need only a reference.
         case defined(slot: Int, PackedRow)
         case repeated(slot: Int)
     }
 
-    /// The step without its activations.
+    /// The header of a compactly encoded pipeline step: all its fields except the activations.
     var step: Step
-    /// The kind of the unpacked message: `step`, `replay` or `stepDone`.
+    /// The kind of pipeline message that a compactly encoded step stands for: `step`, `replay` or
+    /// `stepDone`.
     var kind: MessageKind
     var rows: [Row]
 
@@ -35,7 +39,8 @@ struct PackedStep: Sendable {
         return writer.bytes
     }
 
-    /// Unpacks the step. Returns nil while a slot that it refers to is still empty.
+    /// Expands a step's compactly encoded activations to Float32. Returns nil while a cached
+    /// embedding that it refers to has not arrived.
     func unpack(width: Int, slots: OrderedTable<Int, PackedRow> = OrderedTable())
         throws(WireError) -> Step?
     {
@@ -67,7 +72,8 @@ struct PackedStep: Sendable {
 }
 
 extension PackedStep {
-    /// Reads the message after its first kind byte.
+    /// Parses a pipeline step with compactly encoded activations, starting after the message's kind
+    /// byte.
     init(from reader: inout ByteReader) throws(WireError) {
         guard let kind = MessageKind(rawValue: try reader.readUInt8()),
             kind == .step || kind == .replay || kind == .stepDone
@@ -88,25 +94,28 @@ extension PackedStep {
     }
 }
 
-/// Packs the activations that a hop sends, and deduplicates embeddings.
+/// Compactly encodes the activations that a node sends along a chain, and replaces repeated token
+/// embeddings with references.
 struct RowPacker: Sendable {
     private let format: ActivationFormat
-    /// The bytes free in the receiver's embedding table; nil if the receiver has not announced
-    /// packed steps.
+    /// The bytes free in the first stage's cache of token embeddings; nil if that stage has not
+    /// announced support for packed activations.
     private var tableRoom: Int?
-    /// Never iterate over this: dictionary order would make runs nondeterministic.
+    /// The table slot of each token embedding that the first stage has cached. Never iterate over
+    /// this: dictionary order would make runs nondeterministic.
     private var slots: [PackedRow: Int] = [:]
     private var slotCount = 0
 
     init(_ format: ActivationFormat) { self.format = format }
 
-    /// Starts an empty table of the size that a new first stage has granted.
+    /// Starts an empty table of the token embeddings cached at a new first stage, of the size that
+    /// it granted.
     mutating func beginTable(byteCount: Int?) {
         (tableRoom, slots, slotCount) = (byteCount, [:], 0)
     }
 
-    /// Forgets which rows were sent, since they may have been lost with a session. Their slots stay
-    /// taken.
+    /// Forgets which token embeddings the first stage has cached, since they may have been lost
+    /// with a session. Their table slots stay taken.
     mutating func forgetSentRows() { slots = [:] }
 
     mutating func encode(_ step: Step, isDone: Bool) -> [UInt8] {
@@ -141,20 +150,24 @@ struct RowPacker: Sendable {
     }
 }
 
-/// Unpacks the steps that a hop receives, and holds the table of embeddings sent by the entry.
+/// Expands the compactly encoded activations that a stage receives, and caches the entry's token
+/// embeddings so that repeats can be sent as references.
 struct RowUnpacker: Sendable {
-    /// The table size that this stage has granted; nil unless the sender is a link-aware entry.
+    /// The bytes that this stage has granted for caching the entry's token embeddings; nil unless
+    /// its steps come directly from an entry that supports this.
     let grantedByteCount: Int?
     private var slots = OrderedTable<Int, PackedRow>()
     private var usedByteCount = 0
-    /// Steps that overtook the step that defines their slots, oldest first.
+    /// Steps that refer to a cached token embedding but overtook the step that carries it, oldest
+    /// first.
     private var early: [PackedStep] = []
 
     init(grantedByteCount: Int?) { self.grantedByteCount = grantedByteCount }
 
     var earlyByteCount: Int { early.reduce(0) { $0 + $1.byteCount } }
 
-    /// Adds a packed step, and returns the steps that can now be unpacked.
+    /// Takes a received step with compactly encoded activations, and returns all steps that can now
+    /// be expanded because the embeddings they refer to have arrived.
     mutating func take(_ step: PackedStep, width: Int) throws(WireError) -> [Step] {
         for case .defined(let slot, let row) in step.rows {
             usedByteCount += row.bytes.count

@@ -12,14 +12,17 @@ public struct PipelineCore: ~Copyable, MessageCore {
     private let keptByteLimit: Int
     private var events = Ring<PipelineEvent>(capacity: Limits.pipelineEventCount)
 
+    /// Creates a node's state machine for pipeline-parallel inference.
+    ///
     /// - Parameters:
-    ///   - firstNumber: Greater than any request number that this node has used. The shell passes
+    ///   - firstNumber: Greater than any request number that this node has used. The driver passes
     ///     wall-clock milliseconds.
     ///   - allowsPrefixCache: Whether this entry may prompt again. If not, stages cache nothing for
     ///     it.
-    ///   - keptByteLimit: The size limit of one request's replay buffer.
-    ///   - bufferByteLimit: The limit for all replay buffers together, and separately for all
-    ///     queued steps.
+    ///   - keptByteLimit: The size limit of the activations that one request keeps for failover
+    ///     replay.
+    ///   - bufferByteLimit: The limit for such activations over all requests, and separately for
+    ///     all queued steps.
     public init(
         keys: NodeKeys, record: NodeRecord, puzzleBitCount: Int, firstNumber: UInt64,
         allowsPrefixCache: Bool = true, keptByteLimit: Int = Limits.keptByteCount,
@@ -33,19 +36,22 @@ public struct PipelineCore: ~Copyable, MessageCore {
         self.keptByteLimit = keptByteLimit
     }
 
-    /// The replay buffer budget, which the client and the server share.
+    /// The memory budget for activations kept for failover replay, which this node's own requests
+    /// share with the stages that it runs.
     private var budget: RowBudget {
         let keptByteCount = client.keptByteCount + server.keptByteCount
         return RowBudget(
             perRequest: keptByteLimit, left: max(0, server.bufferByteLimit - keptByteCount))
     }
 
-    /// Sends activations to the first stage, or buffers them while there is none. Returns false if
-    /// the request is not open or has the maximum number of steps in flight.
+    /// Sends one step's activations from the entry to a request's first stage, or buffers them
+    /// while there is none. Returns false if the request is not open or has the maximum number of
+    /// steps in flight.
     ///
     /// - Parameters:
     ///   - resultCount: The number of trailing tokens whose results are needed.
-    ///   - embeddings: If `rows` are embeddings, the same rows in the model's storage format.
+    ///   - embeddings: If the activations are token embeddings, the same in the model's storage
+    ///     format.
     ///   - mayBeCached: Whether the prefix up to the end of this step may be in the prefix cache.
     public mutating func step(
         _ id: RequestID, position: Int, rowCount: Int, resultCount: Int, rows: [UInt8],
@@ -58,7 +64,8 @@ public struct PipelineCore: ~Copyable, MessageCore {
             into: &outgoing)
     }
 
-    /// Delivers the result of a `StageWork` item from the shell.
+    /// Hands a stage the driver's result of work that it asked for, such as computing a step or
+    /// allocating a KV cache.
     ///
     /// - Returns: Whether the request still exists. If not, its KV cache is no longer needed.
     @discardableResult
@@ -69,7 +76,7 @@ public struct PipelineCore: ~Copyable, MessageCore {
         return server.finish(result, at: now, into: &outgoing)
     }
 
-    /// The sum of the client's and the server's counters.
+    /// This node's pipeline counters, summed over its two roles as an entry and as a stage.
     public var counters: PipelineCounters { client.counters + server.counters }
 
     public var nextDeadline: Instant { min(client.nextDeadline, server.nextDeadline) }
@@ -79,7 +86,8 @@ public struct PipelineCore: ~Copyable, MessageCore {
         return events.popFirst()
     }
 
-    /// Moves both sides' events into one queue. Calling this after each input keeps them in order.
+    /// Moves the pipeline events of this node's entry and stage roles into one queue. Calling this
+    /// after each input keeps them in order.
     private mutating func collectEvents() {
         for event in client.events { append(event) }
         client.events.removeAll(keepingCapacity: true)
@@ -98,7 +106,8 @@ public struct PipelineCore: ~Copyable, MessageCore {
         receive(bytes, from: Party(peer), at: now, into: &outgoing)
     }
 
-    /// Handles a message from a peer whose network is known.
+    /// Dispatches a pipeline message to this node's entry or stage role. The sender comes with its
+    /// network, against whose quota its requests are counted.
     public mutating func receive(
         _ bytes: [UInt8], from party: Party, paths: PathLookup = { _ in nil }, at now: Instant,
         into outgoing: inout MessageQueue
@@ -150,7 +159,11 @@ public struct PipelineCore: ~Copyable, MessageCore {
         fire(at: now, paths: { _ in nil }, into: &outgoing)
     }
 
-    /// - Parameter paths: Used to distinguish slow stages from dead ones.
+    /// Runs the pipeline's due timers: status queries, failure detection and the expiry of
+    /// requests.
+    ///
+    /// - Parameter paths: Looks up network path measurements, to distinguish slow stages from dead
+    ///   ones.
     public mutating func fire(at now: Instant, paths: PathLookup, into outgoing: inout MessageQueue)
     {
         client.fire(at: now, paths: paths, into: &outgoing)
@@ -170,7 +183,8 @@ public struct PipelineCore: ~Copyable, MessageCore {
             }
     }
 
-    /// Handles a session that ended or could not be established.
+    /// Tells the pipeline that the session with a peer ended or could not be established, which
+    /// breaks the requests that depend on it.
     public mutating func peerLost(
         _ peer: NodeID, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -180,7 +194,8 @@ public struct PipelineCore: ~Copyable, MessageCore {
     }
 }
 
-/// Counters for pipeline activity and for dropped or refused messages.
+/// Counters for pipeline-parallel inference: stages, steps, failovers and dropped or refused
+/// messages.
 public struct PipelineCounters: NamedCounters, Hashable {
     public var malformed: UInt64 = 0
     public var unsigned: UInt64 = 0
@@ -191,16 +206,18 @@ public struct PipelineCounters: NamedCounters, Hashable {
     public var stepsRun: UInt64 = 0
     public var stepsRefused: UInt64 = 0
     public var stagesExpired: UInt64 = 0
-    /// Steps and replays that arrived as duplicates.
+    /// Counts pipeline messages with activations (steps and failover replays) that were duplicates.
     public var oldRows: UInt64 = 0
-    /// Tokens sent only as hashes, and prefix cache misses reported by the next stage.
+    /// Counts tokens sent as prefix cache hashes instead of activations, and prefix cache misses
+    /// reported by the next stage.
     public var rowsHashed: UInt64 = 0
     public var hashesUnknown: UInt64 = 0
     public var stagesLost: UInt64 = 0
     public var stagesRevived: UInt64 = 0
     public var requestsRepaired: UInt64 = 0
     public var requestsRewound: UInt64 = 0
-    /// Migrations in this entry's requests, and KV cache bytes sent and received by this node.
+    /// Counts stage migrations in this node's own requests, and the KV cache bytes that it sent and
+    /// received in migrations.
     public var migrations: UInt64 = 0
     public var cacheBytesGiven: UInt64 = 0
     public var cacheBytesTaken: UInt64 = 0

@@ -1,64 +1,76 @@
 public import Identity
 public import Primitives
 
-/// A notification or work item that `PipelineCore` hands to its node.
+/// An event or a work item that the state machine for pipeline-parallel inference hands to its
+/// node.
 public enum PipelineEvent: Sendable {
     // Client events.
 
-    /// All stages of the initial chain have accepted.
+    /// All stages of a new request's chain have accepted it, so the entry can start sending steps.
     case opened(RequestID)
-    /// A step is late and the stages are being queried. One of them may be lost soon.
+    /// A request's step is late, and the entry is querying its stages. One of them may be lost
+    /// soon.
     case overdue(RequestID)
-    /// Stages are lost: the node calls `replace` for each of `gaps(of:)`, or `cancel`.
+    /// A request has lost stages of its chain. The node must assign replacements for each gap
+    /// (`gaps(of:)`, `replace`) or cancel the request.
     case broken(RequestID, [StageLoss])
-    /// The chain is connected again, and steps resume automatically.
+    /// A request's chain is connected again after a failover, and its steps resume automatically.
     case repaired(RequestID)
-    /// The chain is connected again but its KV caches are empty: rerun all positions from 0.
+    /// A request's chain is connected again after a failover, but its KV caches are empty, so the
+    /// entry must rerun all tokens from position 0.
     case rewound(RequestID)
-    /// A stage is about to leave. If the node knows a successor, it calls `migrate`.
+    /// A stage is about to leave a request. If the entry knows another node for its layers, it
+    /// calls `migrate` to move the KV cache there.
     case leaving(RequestID, NodeID, LayerRange)
-    /// A successor failed. If there is time to try another, `leaving` follows.
+    /// The node chosen to take over a leaving stage has failed. If there is time to try another, a
+    /// `leaving` event follows.
     case successorLost(RequestID, NodeID, LossCause)
-    /// A successor has received the KV cache and replaced a leaving stage.
+    /// A stage has migrated: another node has received its KV cache and replaced it in the chain.
     case migrated(RequestID, from: NodeID, to: NodeID)
-    /// The last stage returned a step's result.
+    /// The last stage of a chain returned a step's output activations to the entry.
     case stepDone(Step)
-    /// The request ended without completing.
+    /// An inference request ended without completing, for the given reason.
     case failed(RequestID, RequestFailure)
-    /// A stage's signed receipt, after the request was closed.
+    /// A stage sent its signed summary of the work that it did for a request, after the request
+    /// closed.
     case receipt(StageReceipt)
-    /// A hop's path measurements, after the request was closed.
+    /// Measurements of the network path between two nodes of a request's chain, reported after the
+    /// request closed.
     case hopReport(HopReport)
-    /// A peer's attestation of its work on a request. The signature has not been verified.
+    /// A stage sent a signed statement of the activations that it received and produced for a
+    /// request. The signature has not been verified.
     case testimony(Attestation, from: NodeID)
 
     // Server events.
 
-    /// Work for the shell, which reports the result with `finish`.
+    /// Work that a stage asks the driver to do, such as running layers or allocating a KV cache.
+    /// The driver reports the result with `finish`.
     case stage(StageWork)
-    /// A peer that a stage is about to send to. The node connects ahead of time.
+    /// A stage is about to send activations or its KV cache to this peer, so the node should
+    /// connect ahead of time.
     case meet(NodeRecord)
-    /// An entry has lost all known holders of these layers during a request.
+    /// Another node asks this one to load layers, because its running request has lost all known
+    /// holders of them.
     case layersWanted(model: Digest, layers: LayerRange)
 }
 
-/// The reason why a request lost a stage.
+/// The reason why a request's chain lost one of its stages.
 public enum LossCause: Hashable, Sendable {
-    /// The stage refused the offer.
+    /// A stage is lost because its node refused the entry's offer to run the layers.
     case refused(RefusalReason)
-    /// The stage reported a failure.
+    /// A stage is lost because it reported that it cannot continue the request.
     case failed(RefusalReason)
-    /// The stage's session with the entry or with the previous stage ended.
+    /// A stage is lost because its session with the entry or with the previous stage ended.
     case unreachable
-    /// The stage did not reply in time.
+    /// A stage is lost because it did not answer the entry's status query in time.
     case silent
-    /// The stage replies but makes no progress.
+    /// A stage is lost because, although its node is alive, it makes no progress on the request.
     case stuck
-    /// The stage was healthy, but its layers were reassigned or must be rerun.
+    /// The entry gave up a healthy stage, because its layers were reassigned or must be rerun.
     case givenUp
 }
 
-/// A stage that a request lost.
+/// A stage that a request's chain lost: its node, its layers and the cause.
 public struct StageLoss: Hashable, Sendable {
     public var node: NodeID
     public var layers: LayerRange
@@ -73,8 +85,8 @@ public struct StageLoss: Hashable, Sendable {
 
 /// The reason why a request ended without completing.
 public enum RequestFailure: Hashable, Sendable {
-    /// A stage was lost and no replacement was found.
+    /// A request failed because it lost a stage and no replacement was found.
     case stageLost(StageLoss)
-    /// No step was sent for too long.
+    /// A request was abandoned because its entry sent no step for too long.
     case abandoned
 }

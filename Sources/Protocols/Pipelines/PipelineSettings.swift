@@ -1,51 +1,61 @@
 public import Primitives
 
-/// Timeouts and tuning constants for failure detection, failover and batching.
+/// Timeouts and tuning constants for pipeline-parallel inference: failure detection, failover and
+/// batching.
 public enum PipelineSettings {
-    /// The maximum number of unconfirmed replays on one hop, and the maximum size of each.
+    /// When activations are replayed to a replacement stage: the most messages that may be
+    /// unconfirmed, and the maximum size of each.
     static let replayWindowCount = 4
     static let replayByteCount = 1_024 * 1_024
-    /// A live stage that leaves its offer unanswered for this long is lost.
+    /// A node that is alive but leaves the entry's offer to run a stage unanswered for this long
+    /// counts as lost.
     static let openTimeout = Interval.seconds(10)
-    /// The bounds of the step timeout, after which an entry queries its stages, and its value
-    /// before the first step completes.
+    /// The bounds of how long an entry waits for a step's result before it queries its stages, and
+    /// that timeout's value before the first step completes.
     static let stepTimeoutLowest = Interval.milliseconds(100)
     static let stepTimeoutHighest = Interval.seconds(2)
     static let stepTimeoutInitial = Interval.milliseconds(500)
     /// The bounds of the time in which a stage must answer a status query before it is lost.
     static let answerTimeoutLowest = Interval.milliseconds(400)
     static let answerTimeoutHighest = Interval.seconds(3)
-    /// A stage with a session gets at least this many of its path's probe timeouts.
+    /// A stage that has a session with the entry may stay silent for at least this many of the
+    /// transport's probe timeouts (PTO) before it counts as lost.
     static let silenceProbeCount = 6
-    /// For this long after a stage's outage, a broken hop beside it is reconnected, not replaced.
+    /// For this long after a stage returns from a network outage, a broken connection to a
+    /// neighboring stage is reestablished instead of causing a failover.
     static let revivalGraceTime = Interval.seconds(15)
-    /// The interval between status queries while a step is overdue.
+    /// The interval at which an entry queries the status of its stages while a step is overdue.
     static let askInterval = Interval.milliseconds(500)
-    /// The interval between status queries for an idle request. They serve as keepalives.
+    /// The interval at which an entry queries the stages of an idle request, as a keepalive.
     static let keepAliveInterval = Interval.seconds(10)
-    /// A stage that replies but makes no progress for this long is lost.
+    /// A stage that answers the entry's status queries but makes no progress for this long counts
+    /// as lost.
     public static let stuckTimeout = Interval.seconds(60)
-    /// A running request is abandoned after this long without a step.
+    /// The entry abandons a running request after this long without a step (forward pass).
     static let requestIdleTimeout = Interval.minutes(5)
     /// A stage frees a request after this long without a message about it.
     public static let stageIdleTimeout = Interval.seconds(45)
-    /// How long a closed request waits for its stages' receipts.
+    /// How long the entry of a closed request waits for its stages' signed receipts for their work.
     static let receiptTimeout = Interval.seconds(2)
-    /// Fewer batches are preferred if they lose at most 1/n of the best throughput.
+    /// The batch scheduler prefers fewer, larger batches if they lose at most 1/n of the best
+    /// throughput, where n is this value.
     static let freeRowDivisor = 8
-    /// The number of samples needed before the estimate for a batch size is used.
+    /// How many timings of a batch size the batch scheduler needs before it uses their estimate.
     public static let batchTimeSampleCount = 8
-    /// Each slower batch raises the estimated batch time by at most 1/n.
+    /// A batch that runs slower than estimated raises the estimated time for its size by at most
+    /// 1/n, where n is this value.
     static let batchTimeRiseDivisor = 32
-    /// The estimate for a batch size expires after this many batches without a sample.
+    /// The estimated compute time for a batch size expires after this many batches without a
+    /// sample.
     static let batchTimeMemoryCount = 4_096
-    /// A batch waits for stragglers for 1/n of its own duration, clamped to these bounds.
+    /// A stage waits for straggling decoding steps for 1/n of a batch's compute time, where n is
+    /// this value, clamped to the two bounds that follow.
     static let batchPauseDivisor = 16
     static let batchPauseLowest = Interval.microseconds(500)
     public static let batchPauseHighest = Interval.milliseconds(5)
-    /// The longest delay used to form a larger batch, and the number of batches between delays.
-    /// That number starts at the lower bound and backs off to the upper one while delays do not
-    /// help.
+    /// The longest time for which a first stage delays steps to form a larger batch, and the bounds
+    /// of the number of batches between such delays. That number starts at the lower bound and
+    /// backs off to the upper one while delays do not help.
     public static let holdTime = Interval.milliseconds(200)
     static let holdRestLowestCount = 8
     static let holdRestHighestCount = 256

@@ -2,7 +2,7 @@ public import Identity
 public import Primitives
 internal import Wire
 
-/// Identifies a request by its entry and a number that the entry never reuses.
+/// Identifies an inference request by its entry node and a number that the entry never reuses.
 public struct RequestID: Hashable, Comparable, Sendable, CustomStringConvertible {
     public var entry: NodeID
     public var number: UInt64
@@ -30,23 +30,28 @@ public struct RequestID: Hashable, Comparable, Sendable, CustomStringConvertible
 
 /// The reason why a stage refuses or abandons a request. The raw values go on the wire.
 public enum RefusalReason: UInt8, Sendable, CaseIterable {
-    /// The layers are not loaded here.
+    /// A node refuses to run a stage because it does not have the requested layers loaded.
     case layersNotHeld = 1
-    /// The node has reached its limit of requests or queued steps.
+    /// A node refuses or abandons a stage because it has reached its limit of requests or queued
+    /// steps.
     case busy = 2
-    /// The KV cache does not fit in the memory that the owner lends.
+    /// A node refuses or abandons a stage because the request's KV cache does not fit in the memory
+    /// that the computer's owner lends.
     case memory = 3
-    /// The offer is inconsistent, or conflicts with the existing request.
+    /// A node refuses to run a stage because the entry's offer is inconsistent, or conflicts with
+    /// the stage that it already runs for that request.
     case badOffer = 4
-    /// The owner is back, or the node is shutting down.
+    /// A node refuses or abandons a stage because its computer is no longer idle, or it is shutting
+    /// down.
     case leaving = 5
-    /// The next stage can't be reached.
+    /// A stage reports to the entry that it can't reach the next stage of the chain.
     case nextUnreachable = 6
-    /// The layers could not be computed.
+    /// A stage abandons a request because running its layers on a step failed.
     case computeFailed = 7
-    /// The stage does not know the request: it was freed or never opened.
+    /// A stage got a step for a request that it does not know: it was freed or never opened.
     case unknownRequest = 8
-    /// The activations needed for a resend have been evicted from the replay buffer.
+    /// A stage can't replay its output to a replacement of the next stage, because it has evicted
+    /// those activations from its buffer.
     case rowsNotKept = 9
 }
 
@@ -69,28 +74,34 @@ public struct StageOffer: Hashable, Sendable {
     public var entryRecord: NodeRecord
     public var model: Digest
     public var layers: LayerRange
-    /// The stage's number within the request. Seats are numbered from 1 in the order of their
-    /// offers. If a node gets two offers for one request, the higher seat replaces the lower.
+    /// The number that an offered stage gets within its request (its seat), counted from 1 in the
+    /// order of the entry's offers. If a node gets two offers for one request, the higher number
+    /// wins.
     public var seat: Int
-    /// The number of floats per position.
+    /// The model's hidden size: the number of floats in each token's activation vector.
     public var hiddenSize: Int
-    /// The number of positions that the stage's KV cache must be able to hold.
+    /// The number of token positions that a stage's KV cache must be able to hold for a request.
     public var positionLimit: Int
-    /// The index of the first step that the stage will receive.
+    /// The index of the first step of a request that a newly joining stage will receive.
     public var resumeIndex: Int
-    /// The position at which that step starts. Earlier positions arrive as replays.
+    /// The token position at which a newly joining stage's first step starts. It rebuilds its KV
+    /// cache for earlier positions from replayed activations.
     public var resumePosition: Int
-    /// The node that sends the steps, and its seat. For the first stage, the entry and seat 0.
+    /// The node that sends a stage its input activations, and that node's stage number in the
+    /// request. For the first stage, these are the entry and 0.
     public var previous: NodeID
     public var previousSeat: Int
-    /// Where the results go.
+    /// Where a stage sends its output activations: to the next stage, or back to the entry.
     public var next: StageHop
-    /// For a migration, the stage being replaced. Its KV cache is transferred instead of replays.
+    /// For a migration, the node whose stage is being taken over. It transfers its KV cache, so no
+    /// activations are replayed.
     public var source: NodeID?
-    /// Whether the entry may send the same prefix again, which makes caching it worthwhile.
+    /// Whether the entry may send the same prompt prefix again, which makes it worthwhile for a
+    /// stage to cache it.
     public var allowsPrefixCache: Bool
     public var activations = ActivationFormat.f32
-    /// The party charged for the request. The stage fills this in; it is not on the wire.
+    /// The peer and network against whose quota a stage counts a request. The stage fills this in;
+    /// it is not on the wire.
     public var party: Party?
 
     func encode(keys: NodeKeys) -> [UInt8] {
@@ -116,7 +127,8 @@ public struct StageOffer: Hashable, Sendable {
         return writer.bytes
     }
 
-    /// Reads an offer after its kind byte. Use `isSigned` to verify the signature.
+    /// Parses an entry's offer to run a stage, starting after the message's kind byte. Use
+    /// `isSigned` to verify the signature.
     init(from reader: inout ByteReader) throws(WireError) {
         entryRecord = try reader.readRecord()
         request = RequestID(entry: entryRecord.id, number: try reader.readUInt64())
@@ -176,17 +188,20 @@ func isSigned(_ message: [UInt8], by key: PublicKey, suite: CryptoSuite) -> Bool
             Signature(Array(message.suffix(64))), of: Array(message.dropLast(64)), by: key)
 }
 
-/// A stage's signed answer to an offer.
+/// A node's signed acceptance or refusal of an entry's offer to run a stage of a request.
 struct StageAnswer: Hashable, Sendable {
     var number: UInt64
     var seat: Int
-    /// The BLAKE2b-256 hash of the offer, which binds the answer to its exact bytes.
+    /// The BLAKE2b-256 hash of an entry's offer to run a stage, which binds the node's signed
+    /// answer to the offer's exact bytes.
     var offerDigest: Digest
-    /// Nil if the stage accepts.
+    /// Why a node refuses to run a stage of a request; nil if it accepts.
     var refusal: RefusalReason?
-    /// Whether the stage has prefix cache entries from this entry's earlier requests.
+    /// Whether a node that accepts a stage has prefix cache data from the same entry's earlier
+    /// requests.
     var hasCachedRows = false
-    /// The embedding table size granted by a first stage that reads packed steps.
+    /// The bytes that a first stage grants for caching token embeddings, so that the entry sends
+    /// each only once. Nil unless the stage reads packed activations.
     var tableByteCount: Int?
 
     static func digest(ofOffer bytes: [UInt8]) -> Digest { Digest.of(bytes, for: .token) }
@@ -236,15 +251,16 @@ struct StageAnswer: Hashable, Sendable {
     }
 }
 
-/// The destination of a stage's output, as given in an offer or a relink.
+/// Where a stage sends its output activations, as the entry specifies at setup or in a failover.
 ///
-/// Steps from `resumeIndex` on are sent as steps. Positions below `replayPosition` are sent as
+/// Steps from `resumeIndex` on are sent as live steps. Positions below `replayPosition` are sent as
 /// replays, from which the recipient rebuilds its KV cache. Nothing else is sent, because the
 /// recipient already has it.
 public struct StageHop: Hashable, Sendable {
-    /// The recipient; nil for the last stage, whose results go to the entry.
+    /// The node that receives a stage's output activations; nil for the last stage, whose results
+    /// go to the entry.
     public var record: NodeRecord?
-    /// The recipient's seat; 0 is the entry.
+    /// The number, within a request, of the stage that receives another's output; 0 is the entry.
     public var seat: Int
     public var resumeIndex: Int
     public var replayPosition: Int
@@ -274,13 +290,14 @@ public struct StageHop: Hashable, Sendable {
     }
 }
 
-/// The entry's message that tells a stage about a new neighbor.
+/// The entry's message that tells a stage about a new previous or next stage in its chain.
 struct StageRelink: Hashable, Sendable {
-    /// The neighbor that has changed.
+    /// Which of a stage's neighbors in the chain has changed: the previous stage or the next.
     enum Side: Hashable, Sendable {
-        /// Steps now come from this node and seat. The stage confirms with `stageRelinked`.
+        /// Tells a stage that its input activations now come from this node and stage number. The
+        /// stage confirms with `stageRelinked`.
         case previous(NodeID, seat: Int)
-        /// Results now go to this hop.
+        /// Tells a stage to send its output activations to a new destination.
         case next(StageHop)
     }
 
@@ -321,14 +338,17 @@ extension StageRelink {
     }
 }
 
-/// The shared layout of small control messages: a request, a seat and an optional number.
+/// The shared layout of the pipeline's small control messages: a request, a stage's number within
+/// it (its seat) and an optional value.
 struct SeatMessage: Hashable, Sendable {
     var request: RequestID
-    /// The recipient's seat (`closeStage`, `cancel`, `askStage`, `replayTaken`, `rowsWanted`) or
-    /// the sender's (`stageRelinked`).
+    /// The number of the stage that a pipeline control message concerns: the recipient
+    /// (`closeStage`, `cancel`, `askStage`, `replayTaken`, `rowsWanted`) or the sender
+    /// (`stageRelinked`).
     var seat: Int
-    /// The new previous seat for `stageRelinked`, the position reached for `replayTaken` and
-    /// `cacheTaken`, the step index for `rowsWanted`, and 0 otherwise.
+    /// The value in a pipeline control message: the new previous stage's number for
+    /// `stageRelinked`, the token position reached for `replayTaken` and `cacheTaken`, the step
+    /// index for `rowsWanted`, and 0 otherwise.
     var number = 0
 
     func encode(_ kind: MessageKind) -> [UInt8] {
@@ -365,12 +385,14 @@ struct SeatMessage: Hashable, Sendable {
 
 /// A stage's reply to a status query from the entry.
 struct StageStatus: Hashable, Sendable {
-    /// The stage's current activity. The raw values go on the wire.
+    /// What a stage is doing for a request, as reported to the entry. The raw values go on the
+    /// wire.
     enum Phase: UInt8, Sendable {
-        /// The stage does not know the request, or now holds a different seat in it.
+        /// A queried node does not know the request, or now runs a different stage of it.
         case unknown = 0
         case opening = 1
-        /// The KV cache is still being rebuilt from replays or migrated.
+        /// A replacement stage is still rebuilding its KV cache from replayed activations, or
+        /// receiving it by migration.
         case rebuilding = 2
         case waiting = 3
         case computing = 4
@@ -379,9 +401,9 @@ struct StageStatus: Hashable, Sendable {
     var request: RequestID
     var seat: Int
     var phase: Phase
-    /// The next step that the stage will run.
+    /// The index of the next step (forward pass) that a stage will run for a request.
     var nextStepIndex: Int
-    /// The number of positions in the stage's KV cache.
+    /// The number of token positions in a stage's KV cache for a request.
     var position: Int
 
     func encode() -> [UInt8] {
@@ -417,10 +439,11 @@ public struct StageReceipt: Hashable, Sendable {
     public var stepCount: Int
     public var positionCount: Int
     public var computeMicroseconds: UInt64
-    /// A hash chain over all outputs: `link = H(link, output rows)`, starting from 32 zero bytes.
+    /// A hash chain over all of a stage's output activations for a request: `link = H(link,
+    /// output)`, starting from 32 zero bytes.
     public var outputChain: Digest
     public var activations = ActivationFormat.f32
-    /// The wire encoding, including the signature.
+    /// A stage's receipt for its work on a request in wire format, including the signature.
     public var encoded: [UInt8] = []
 
     init(request: RequestID, model: Digest, layers: LayerRange, seat: Int) {
@@ -434,7 +457,10 @@ public struct StageReceipt: Hashable, Sendable {
         outputChain = Digest(.zero)
     }
 
-    /// - Parameter transcript: The transcript up to and including this step.
+    /// Adds a computed step to a stage's receipt, the signed summary of its work on a request.
+    ///
+    /// - Parameter transcript: The stage's input and output hash chains, up to and including this
+    ///   step.
     mutating func add(_ step: Step, _ transcript: Transcript, microseconds: UInt32) {
         stepCount += 1
         positionCount += step.rowCount
@@ -481,7 +507,7 @@ public struct StageReceipt: Hashable, Sendable {
     }
 }
 
-/// An entry's plea that a node load layers whose holders a running request has lost.
+/// An entry's message that asks a node to load layers whose holders a running request has lost.
 struct LayersWanted: Hashable, Sendable {
     var model: Digest
     var layers: LayerRange
@@ -511,7 +537,7 @@ extension LayersWanted {
 struct StageLeaving: Hashable, Sendable {
     var request: RequestID
     var seat: Int
-    /// How long the stage will keep the request's state.
+    /// How long a stage that is about to leave will keep a request's KV cache for migration.
     var milliseconds: Int
 
     func encode() -> [UInt8] {
@@ -539,7 +565,8 @@ struct BeginMigration: Hashable, Sendable {
     var seat: Int
     var successor: NodeRecord
     var successorSeat: Int
-    /// The oldest step in flight. The successor also receives the results from this step on.
+    /// The index of a request's oldest step in flight when a stage migrates. The node that takes
+    /// over also receives the stage's outputs from this step on.
     var resumeIndex: Int
 
     func encode() -> [UInt8] {
@@ -568,7 +595,7 @@ extension BeginMigration {
 /// A range of a KV cache, sent from a leaving stage to its successor.
 struct CachePart: Hashable, Sendable {
     var request: RequestID
-    /// The successor's seat.
+    /// The number, within a request, of the stage that receives a part of a migrating KV cache.
     var seat: Int
     var position: Int
     var bytes: [UInt8]
@@ -594,16 +621,19 @@ extension CachePart {
     }
 }
 
-/// The last message of a migration: the leaving stage has stopped, and the successor takes over.
+/// The last message of a KV cache migration: the leaving stage has stopped, and the receiving node
+/// takes over.
 struct EndMigration: Hashable, Sendable {
     var request: RequestID
-    /// The successor's seat.
+    /// The number, within a request, of the stage that takes over at the end of a KV cache
+    /// migration.
     var seat: Int
-    /// The number of positions that the successor has once all parts have arrived.
+    /// The number of token positions in a migrated KV cache once all its parts have arrived.
     var position: Int
-    /// The first step that the successor runs.
+    /// The index of the first step that a stage's new node runs after a KV cache migration.
     var nextStepIndex: Int
-    /// Results that may have been lost with the leaving stage, oldest first.
+    /// A migrating stage's latest outputs, oldest first. They may not have been delivered, so the
+    /// node that takes over can resend them.
     var results: [Step]
 
     func encode() -> [UInt8] {

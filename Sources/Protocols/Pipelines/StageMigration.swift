@@ -5,7 +5,8 @@ internal import Wire
 /// The source side of migration. A leaving stage notifies the entry, streams its KV cache to the
 /// successor while it keeps serving, then runs its last step and hands over.
 extension StageServer {
-    /// Starts migrating all stages on this node: notifies their entries and refuses new offers.
+    /// Starts migrating all stages on this node to other nodes: notifies their entries and refuses
+    /// new requests.
     ///
     /// - Parameters:
     ///   - computeUntil: No step starts after this time.
@@ -62,7 +63,8 @@ extension StageServer {
         continueMigration(id, into: &outgoing)
     }
 
-    /// Advances a migration by exporting the next cache part or sending the final message.
+    /// Advances a leaving stage's migration by exporting the next part of its KV cache, or by
+    /// sending the message that hands the stage over.
     mutating func continueMigration(_ id: RequestID, into outgoing: inout MessageQueue) {
         guard let request = requests[id], let migration = request.migrationOut,
             let successor = migration.successor, !migration.isExporting, !migration.hasEnded
@@ -93,7 +95,8 @@ extension StageServer {
         outgoing.send(end.encode(), to: successor.node, priority: .activation)
     }
 
-    /// Asks the shell to export the next positions or states, if the send window has room.
+    /// Asks the driver to export the next part of a migrating KV cache or recurrent state, unless
+    /// too many parts are unconfirmed.
     private mutating func export(_ id: RequestID, from position: Int, upTo end: Int) {
         guard let migration = requests[id]?.migrationOut,
             migration.partsUnderWay.count < Limits.cachePartWindowCount
@@ -102,7 +105,8 @@ extension StageServer {
         emit(.stage(.exportCache(id, from: position, upTo: end)))
     }
 
-    /// The results that may not have been delivered; empty if they do not fit in one message.
+    /// A migrating stage's recent outputs that may not have been delivered, to pass to the node
+    /// that takes over; empty if they do not fit in one message.
     private func results(of id: RequestID, from index: Int, upTo end: Int) -> [Step] {
         let steps = senders[id]?.steps(from: index) ?? []
         let byteCount = steps.reduce(0) { $0 + $1.rows.count }
@@ -112,7 +116,8 @@ extension StageServer {
         return steps
     }
 
-    /// Handles an exported cache part from the shell. `bytes` is nil if the export failed.
+    /// Sends a part of a migrating KV cache, which the driver has just exported, to the node that
+    /// takes over. `bytes` is nil if the export failed.
     mutating func cacheExported(
         _ id: RequestID, from position: Int, upTo end: Int, bytes: [UInt8]?,
         into outgoing: inout MessageQueue
@@ -147,7 +152,8 @@ extension StageServer {
         continueMigration(id, into: &outgoing)
     }
 
-    /// Handles the successor's confirmation of cache parts.
+    /// Handles a node's confirmation that it has imported parts of a migrating KV cache, and sends
+    /// more.
     mutating func receiveCacheTaken(
         _ message: SeatMessage, from peer: NodeID, into outgoing: inout MessageQueue
     ) {
@@ -164,7 +170,8 @@ extension StageServer {
         continueMigration(id, into: &outgoing)
     }
 
-    /// Freezes or aborts leaving stages whose deadlines have passed.
+    /// Enforces the deadlines of migrating stages: first they stop starting steps, and later their
+    /// requests are aborted.
     mutating func expireMigrations(at now: Instant, into outgoing: inout MessageQueue) {
         for id in requests.keys {
             guard let migration = requests[id]?.migrationOut else { continue }
@@ -178,7 +185,8 @@ extension StageServer {
     }
 }
 
-/// The successor side of migration: imports the KV cache part by part, then takes over the request.
+/// The receiving side of a stage's migration: imports the KV cache part by part, then takes over
+/// the request.
 extension StageServer {
     mutating func receiveCachePart(
         _ part: CachePart, from peer: NodeID, at now: Instant, into outgoing: inout MessageQueue
@@ -229,7 +237,8 @@ extension StageServer {
         importNext(id, into: &outgoing)
     }
 
-    /// Imports the next part, or takes over the request once the cache is complete.
+    /// Imports the next received part of a migrating KV cache, or takes over the stage once the
+    /// cache is complete.
     private mutating func importNext(_ id: RequestID, into outgoing: inout MessageQueue) {
         guard let request = requests[id], request.phase == .ready,
             let migration = request.migrationIn, !migration.isImporting
@@ -268,7 +277,8 @@ extension StageServer {
         outgoing.send(status.encode(), to: id.entry)
     }
 
-    /// Handles a finished import. `position` is the new end of the cache, or nil on failure.
+    /// Handles the driver's finished import of a part of a migrating KV cache. `position` is the
+    /// new end of the cache, or nil on failure.
     mutating func cacheImported(
         _ id: RequestID, position: Int?, into outgoing: inout MessageQueue
     ) {
@@ -298,40 +308,45 @@ extension StageServer {
     }
 }
 
-/// The state of a migration on the leaving stage.
+/// The progress of a KV cache migration, on the stage that is leaving.
 struct MigrationOut: Hashable, Sendable {
-    /// The node that receives the KV cache.
+    /// The node that receives a leaving stage's KV cache and takes over its layers.
     struct Successor: Hashable, Sendable {
         var node: NodeID
         var seat: Int
         var resumeIndex: Int
     }
 
-    /// No step starts after this time.
+    /// The time after which a stage that is migrating to another node starts no more steps.
     var computeUntil: Instant
-    /// The request is dropped at this time.
+    /// When a leaving stage drops a request whose KV cache has not finished migrating.
     var until: Instant
     var successor: Successor?
-    /// The number of positions sent to the successor.
+    /// How many token positions of its KV cache a leaving stage has sent to the node that takes
+    /// over.
     var sentPosition = 0
-    /// The number of recurrent state parts sent. They follow all positions.
+    /// How many parts of its recurrent state a migrating stage has sent. They follow the whole KV
+    /// cache.
     var sentStateCount = 0
-    /// The end positions of unconfirmed parts, oldest first.
+    /// The end position of each sent part of a migrating KV cache that is not confirmed yet, oldest
+    /// first.
     var partsUnderWay: [Int] = []
     var isExporting = false
-    /// Whether the stage has stopped starting steps and leaves them to the successor.
+    /// Whether a migrating stage has stopped starting steps, leaving them to the node that takes
+    /// over.
     var isFrozen = false
     var hasEnded = false
 }
 
-/// The state of a migration on the successor.
+/// The progress of a KV cache migration, on the node that takes over the stage.
 struct MigrationIn: Sendable {
     var source: NodeID
-    /// Parts waiting to be imported, by position. They can arrive out of order.
+    /// Received parts of a migrating KV cache that wait to be imported, by token position. They can
+    /// arrive out of order.
     var parts = OrderedTable<Int, [UInt8]>()
-    /// The number of recurrent state parts imported.
+    /// How many parts of a migrating stage's recurrent state this node has imported.
     var stateCount = 0
     var isImporting = false
-    /// The source's final message, once it has arrived.
+    /// The leaving stage's final message of a KV cache migration, once it has arrived.
     var end: EndMigration?
 }

@@ -1,56 +1,64 @@
 internal import Primitives
 
-/// A stage's state for one request.
+/// A stage's state for one inference request: its neighbors, queued steps and KV cache position.
 struct StageRequest: Sendable {
-    /// The shell's current activity for the request.
+    /// What the driver is doing for a request on this stage: allocating its KV cache, computing a
+    /// step, or nothing.
     enum Phase: Hashable, Sendable {
-        /// The shell is allocating the KV cache.
+        /// The driver is allocating the KV cache for a request that is new to this stage.
         case opening
         case ready
-        /// The shell is running a step that starts at this position.
+        /// The driver is running this stage's layers on a step that starts at the given token
+        /// position.
         case computing(position: Int)
     }
 
     var offer: StageOffer
     var offerDigest: Digest
     var place: Place
-    /// The size of the activations currently handed to the shell.
+    /// The bytes of a request's activations that this stage has handed to the driver to compute.
     var handedByteCount = 0
     var phase = Phase.opening
-    /// The current upstream node and seat. They come from the offer until the stage is relinked.
+    /// The node that sends a stage its input activations, and that node's stage number in the
+    /// request. A failover or migration upstream changes them.
     var previous: NodeID
     var previousSeat: Int
-    /// The next step to run.
+    /// The index of the next step (forward pass) that this stage runs for a request.
     var nextStepIndex: Int
-    /// Whether the running step carries hashes instead of activations.
+    /// Whether the step that a stage is running carries prefix cache hashes instead of activations.
     private(set) var runsHashes = false
-    /// Set after a prefix cache miss: activations are expected, and further hashed steps are
-    /// dropped.
+    /// Set on a stage after a prefix cache miss: it now expects activations, and drops further
+    /// steps that carry only hashes.
     private var wantsRows = false
-    /// The position of the step that the shell has queued behind the running one.
+    /// The token position of a request's step that the driver has queued behind the one it is
+    /// computing.
     var followingPosition: Int?
-    /// The number of positions in the KV cache.
+    /// The number of token positions in this stage's KV cache for a request.
     var position = 0 {
         didSet { isRebuilt = isRebuilt || position >= offer.resumePosition }
     }
-    /// The positions that can no longer be overwritten: those before the most recently started
-    /// step. That step's own tokens may be drafts that get rejected.
+    /// How many positions of a stage's KV cache can no longer be overwritten: those before the most
+    /// recently started step. That step's own tokens may be drafts that get rejected.
     var settledPosition = 0
-    /// The number of parts in which the recurrent states are migrated.
+    /// The number of parts in which a stage's recurrent states are sent when it migrates.
     var statePartCount = 0
-    /// Stays true even if a step rolls back draft tokens.
+    /// Whether a stage's KV cache has caught up to where the stage joined the request. It stays
+    /// true even if a step rolls back draft tokens.
     private var isRebuilt = false
-    /// Queued steps by index and queued replays by position. Messages can arrive out of order.
+    /// A request's steps queued on this stage by index, and its queued failover replays by token
+    /// position. Messages can arrive out of order.
     var waiting = OrderedTable<Int, Step>()
     var waitingReplays = OrderedTable<Int, Step>()
     var receipt: StageReceipt
     var transcript = Transcript()
     var unpacker: RowUnpacker
-    /// When the stage frees the request unless it hears from the entry or the previous stage.
+    /// When a stage frees a request unless it hears from the entry or the previous stage first.
     var deadline: Instant
-    /// Set while this node is leaving. The request either migrates or is dropped.
+    /// The migration of a request's KV cache to another node, set while this node is leaving. The
+    /// request either migrates or is dropped.
     var migrationOut: MigrationOut?
-    /// Set while the KV cache is arriving from the stage that this one replaces.
+    /// The migration of a request's KV cache to this node, set while it arrives from the leaving
+    /// stage.
     var migrationIn: MigrationIn?
 
     init(_ offer: StageOffer, digest: Digest, place: Place, tableByteCount: Int?, deadline: Instant)
@@ -72,9 +80,9 @@ struct StageRequest: Sendable {
     var seat: Int { offer.seat }
     var isRebuilding: Bool { !isRebuilt && position < offer.resumePosition }
 
-    /// Dequeues the step after the running one, so that the shell can start it without waiting for
-    /// the core. Returns nil if running ahead could change the meaning of other steps, or if the
-    /// running step may produce no result.
+    /// Dequeues a request's step after the one being computed, so that the driver can start it
+    /// without waiting for the core. Returns nil if running ahead could change the meaning of other
+    /// steps, or if the running step may produce no result.
     mutating func takeFollowing() -> Step? {
         guard case .computing = phase, followingPosition == nil, !isRebuilding, migrationOut == nil,
             !runsHashes, waiting[nextStepIndex + 1]?.isHashed == false,
@@ -84,7 +92,8 @@ struct StageRequest: Sendable {
         return step
     }
 
-    /// Records that the shell is running a step at `position`, or is idle if that is nil.
+    /// Records that the driver is computing a request's step at token position `position`, or none
+    /// of its steps if that is nil.
     mutating func begin(at position: Int?, isHashed: Bool = false) {
         followingPosition = nil
         runsHashes = isHashed
@@ -92,8 +101,8 @@ struct StageRequest: Sendable {
         if let position { settledPosition = position }
     }
 
-    /// Handles a prefix cache miss. The running step and all queued hashed steps must wait for
-    /// their activations.
+    /// Handles a prefix cache miss on this stage. The running step and all queued steps that carry
+    /// only hashes must wait for their activations.
     ///
     /// - Returns: Whether the activations of the next step have already arrived.
     mutating func forgetHashes() -> Bool {
@@ -103,8 +112,8 @@ struct StageRequest: Sendable {
         return waiting.contains(nextStepIndex)
     }
 
-    /// Whether a step has already been run or received. A step with activations supersedes its
-    /// hashed form, even while the hashes are being looked up.
+    /// Whether a stage has already run or received a step. A step with activations supersedes the
+    /// same step sent as prefix cache hashes, even while those are being looked up.
     func isOld(_ step: Step) -> Bool {
         if step.isHashed, wantsRows { return true }
         let waitsAlready = waiting[step.index].map { step.isHashed || !$0.isHashed } ?? false
@@ -112,13 +121,14 @@ struct StageRequest: Sendable {
         return step.index < nextStepIndex + handedCount || waitsAlready
     }
 
-    /// The number of steps handed to the shell, starting at `nextStepIndex`.
+    /// How many of a request's steps this stage has handed to the driver to compute: 0, 1 or 2.
     var handedCount: Int {
         guard case .computing = phase, !isRebuilding else { return 0 }
         return followingPosition == nil ? 1 : 2
     }
 
-    /// Dequeues the next work: replays until the cache is rebuilt, then steps.
+    /// Dequeues a stage's next work for a request: replayed activations until its KV cache is
+    /// rebuilt, then live steps.
     mutating func takeNext() -> Step? {
         guard isRebuilding else { return waiting.remove(nextStepIndex) }
         while let start = waitingReplays.keys.first, start <= position,

@@ -5,24 +5,28 @@ public import Wire
 /// The server side of the pipeline protocol: runs this node's stages for any entry, including
 /// itself.
 ///
-/// It accepts offers, orders steps and forwards results to the next stage. It does no computation:
-/// it emits `StageWork` for the real or simulated shell, which returns a `StageResult`.
-/// StageMigration.swift hands the KV cache of a leaving stage to another node.
+/// It accepts entries' offers, orders steps and forwards results to the next stage. It does no
+/// computation: it emits `StageWork` for the real or simulated driver, which returns a
+/// `StageResult`. StageMigration.swift hands the KV cache of a leaving stage to another node.
 public struct StageServer: ~Copyable {
     private let place = InMemory()
     let keys: NodeKeys
     let puzzleBitCount: Int
-    /// The size limit for queued steps across all requests.
+    /// The limit in bytes on the activations queued on this node's stages, across all requests.
     let bufferByteLimit: Int
     var requests = OrderedTable<RequestID, StageRequest>()
-    /// The senders to the next stages. Mutate them in place: a copy would duplicate many megabytes.
+    /// For each request, the sender that buffers this stage's output and passes it to the next
+    /// stage. Mutate them in place: a copy would duplicate many megabytes.
     var senders = OrderedTable<RequestID, HopSender>()
-    /// The layers that can run here. The node updates this when it loads or unloads layers.
+    /// The model layers that this node has loaded, and so can run as stages. The node updates this
+    /// when it loads or unloads layers.
     private var holdings: [Holding] = []
-    /// False while the owner is back or the node is leaving. New offers are then refused.
+    /// Whether this node accepts new stages. False while its computer is not idle or the node is
+    /// leaving.
     var acceptsStages = true
     private var servesOthers = true
-    /// The replay buffer budget. `PipelineCore` sets it before each input.
+    /// The memory budget for the output activations that this node's stages keep for failover
+    /// replay. `PipelineCore` sets it before each input.
     var budget = RowBudget(perRequest: 0, left: 0)
     var events: [PipelineEvent] = []
     var counters = PipelineCounters()
@@ -33,6 +37,8 @@ public struct StageServer: ~Copyable {
         self.puzzleBitCount = puzzleBitCount
     }
 
+    /// Sets which model layers this node has loaded, and whether it accepts new stages for them.
+    ///
     /// - Parameter servesOthers: False if the layers are reserved for this node's own requests.
     public mutating func setHoldings(
         _ holdings: [Holding], acceptsStages: Bool, servesOthers: Bool = true
@@ -42,20 +48,21 @@ public struct StageServer: ~Copyable {
         self.servesOthers = servesOthers
     }
 
-    /// The number of requests being served.
+    /// The number of inference requests for which this node is running a stage.
     public var stageCount: Int { requests.count }
 
-    /// The number of requests being served for one model.
+    /// The number of inference requests for one model for which this node is running a stage.
     public func stageCount(of model: Digest) -> Int {
         requests.values.count { $0.offer.model == model }
     }
 
-    /// Bytes of activations buffered for retransmission.
+    /// The bytes of output activations that this node's stages keep for replay after a failover.
     public var keptByteCount: Int { senders.values.reduce(0) { $0 + $1.keptByteCount } }
 
     mutating func emit(_ event: PipelineEvent) { events.append(event) }
 
-    /// Handles the result of a `StageWork` item from the shell.
+    /// Handles the driver's result of work that a stage asked for, such as computing a step or
+    /// allocating a KV cache.
     ///
     /// - Returns: Whether the request still exists. If not, its KV cache is no longer needed.
     mutating func finish(
@@ -110,7 +117,8 @@ public struct StageServer: ~Copyable {
         }
     }
 
-    /// Handles a control message from the entry, the next stage or a successor.
+    /// Handles a control message to a stage from its entry, the next stage, or the node that it is
+    /// migrating to.
     mutating func receive(
         _ message: SeatMessage, _ kind: MessageKind, from peer: NodeID, at now: Instant,
         into outgoing: inout MessageQueue
@@ -145,7 +153,8 @@ public struct StageServer: ~Copyable {
         expireMigrations(at: now, into: &outgoing)
     }
 
-    /// Aborts all stages on this node, because the owner is back or the node is leaving.
+    /// Aborts all stages on this node and refuses new ones, because its computer is no longer idle
+    /// or the node is leaving.
     public mutating func refuseAll(into outgoing: inout MessageQueue) {
         acceptsStages = false
         while let id = requests.keys.last { abort(id, reason: .leaving, into: &outgoing) }
@@ -223,7 +232,8 @@ public struct StageServer: ~Copyable {
         outgoing.send(answer.encode(keys: keys), to: offer.request.entry)
     }
 
-    /// Answers the offer once the shell has allocated the KV cache or refused to.
+    /// Answers an entry's offer to run a stage, once the driver has allocated the KV cache or
+    /// refused to.
     ///
     /// - Parameter hasCachedRows: Whether the prefix cache has data from this entry.
     private mutating func cacheOpened(
@@ -245,7 +255,8 @@ public struct StageServer: ~Copyable {
 
     // MARK: running steps
 
-    /// Handles a packed step or replay from the previous stage.
+    /// Expands and queues compactly encoded activations from the previous stage, for a step or a
+    /// failover replay.
     mutating func receivePacked(
         _ packed: PackedStep, from peer: NodeID, at now: Instant, into outgoing: inout MessageQueue
     ) throws(WireError) {
@@ -263,7 +274,7 @@ public struct StageServer: ~Copyable {
         for step in try steps.get() { receiveRows(step, from: peer, at: now, into: &outgoing) }
     }
 
-    /// Handles a step or replay from the previous stage.
+    /// Validates and queues activations from the previous stage, for a step or a failover replay.
     mutating func receiveRows(
         _ step: Step, from peer: NodeID, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -309,7 +320,8 @@ public struct StageServer: ~Copyable {
         runNext(of: id, into: &outgoing)
     }
 
-    /// Whether a step or replay duplicates one that the stage has run or queued.
+    /// Whether incoming activations, for a step or a failover replay, duplicate ones that this
+    /// stage has run or queued.
     private func isOld(_ step: Step, for request: StageRequest) -> Bool {
         if step.isReplay {
             let known = request.waitingReplays[step.position]
@@ -319,7 +331,8 @@ public struct StageServer: ~Copyable {
         return request.isOld(step)
     }
 
-    /// Hands available steps to the shell: one to run now and one to follow it.
+    /// Hands a request's queued steps to the driver to compute: one to run now and one to follow
+    /// it.
     mutating func runNext(of id: RequestID, into outgoing: inout MessageQueue) {
         guard let request = requests[id], request.phase != .opening,
             request.migrationIn == nil, request.migrationOut?.isFrozen != true
@@ -338,7 +351,8 @@ public struct StageServer: ~Copyable {
         if let next { _ = hand(next, of: id, into: &outgoing) }
     }
 
-    /// Hands a step to the shell. Returns false if the stage was aborted instead.
+    /// Asks the driver to run this stage's layers on a step. Returns false if the stage was aborted
+    /// instead.
     private mutating func hand(_ step: Step, of id: RequestID, into outgoing: inout MessageQueue)
         -> Bool
     {
@@ -353,8 +367,8 @@ public struct StageServer: ~Copyable {
         return true
     }
 
-    /// Aborts the stage and returns false if a step would overwrite positions already sent to a
-    /// successor. A correct entry never rolls back that far.
+    /// Aborts a migrating stage and returns false if a step would overwrite KV cache positions that
+    /// were already sent to the node taking over. A correct entry never rolls back that far.
     private mutating func isAheadOfSuccessor(
         _ position: Int, of id: RequestID, into outgoing: inout MessageQueue
     ) -> Bool {
@@ -365,7 +379,8 @@ public struct StageServer: ~Copyable {
         return true
     }
 
-    /// Handles a computed step from the shell. `output` is nil if the step did not complete.
+    /// Handles a step that the driver has run through this stage's layers, and forwards its output.
+    /// `output` is nil if the step did not complete.
     private mutating func computed(
         _ step: Step, output: [UInt8]?, microseconds: UInt32, at now: Instant,
         into outgoing: inout MessageQueue
@@ -435,8 +450,8 @@ public struct StageServer: ~Copyable {
         continueMigration(id, into: &outgoing)
     }
 
-    /// Handles a prefix cache miss at the next stage, which now needs the activations of a hashed
-    /// step and of all later steps.
+    /// Handles a prefix cache miss at the next stage, which got only hashes for a step and now
+    /// needs the activations of that step and all later ones.
     private mutating func receiveRowsWanted(
         _ message: SeatMessage, from peer: NodeID, into outgoing: inout MessageQueue
     ) {
@@ -456,10 +471,11 @@ public struct StageServer: ~Copyable {
 
     // MARK: forwarding and relinking
 
-    /// Buffers a result, and forwards it unless the next stage already has it.
+    /// Buffers this stage's output activations for failover, and forwards them unless the next
+    /// stage already has them.
     ///
-    /// - Parameter mayBeCached: Whether it was a prefix cache hit here, and so may be one there
-    ///   too.
+    /// - Parameter mayBeCached: Whether the step was a prefix cache hit here, and so may be one
+    ///   there too.
     private mutating func sendOn(
         _ result: Step, mayBeCached: Bool, of id: RequestID, into outgoing: inout MessageQueue
     ) {
@@ -479,7 +495,7 @@ public struct StageServer: ~Copyable {
         outgoing.send(failure.encode(), to: id.entry)
     }
 
-    /// Handles the entry's notice of a new neighbor.
+    /// Handles the entry's notice that this stage has a new previous or next stage in the chain.
     mutating func receiveRelink(
         _ relink: StageRelink, from peer: NodeID, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -518,14 +534,16 @@ public struct StageServer: ~Copyable {
         }
     }
 
-    /// Tells the previous stage that a replay has been run or was not needed.
+    /// Tells the previous stage that the activations it replayed to rebuild this stage's KV cache
+    /// have been run or were not needed.
     func confirmReplay(_ step: Step, of request: StageRequest, into outgoing: inout MessageQueue) {
         let message = SeatMessage(
             request.offer.request, seat: request.previousSeat, number: step.end)
         outgoing.send(message.encode(.replayTaken), to: request.previous)
     }
 
-    /// Handles the next stage's confirmation of a replay, which lets more replays follow.
+    /// Handles the next stage's confirmation that it has rebuilt part of its KV cache from replayed
+    /// activations, and replays more.
     mutating func receiveReplayTaken(
         _ message: SeatMessage, from peer: NodeID, into outgoing: inout MessageQueue
     ) {
@@ -541,7 +559,8 @@ public struct StageServer: ~Copyable {
         if !isServed { reportRowsNotKept(id, into: &outgoing) }
     }
 
-    /// Answers the entry's status query, which also serves as a keepalive.
+    /// Answers an entry's query for this stage's progress in a request. The query also serves as a
+    /// keepalive.
     mutating func receiveQuestion(
         _ message: SeatMessage, from peer: NodeID, at now: Instant,
         into outgoing: inout MessageQueue
@@ -558,8 +577,8 @@ public struct StageServer: ~Copyable {
         outgoing.send(status.encode(), to: peer)
     }
 
-    /// Drops the requests of a lost entry, and reports a lost next stage so that its entry can
-    /// replace it.
+    /// Handles the loss of a peer's session on this node's stages. Drops the requests that the peer
+    /// was the entry of, and reports it to the entry wherever it was the next stage.
     mutating func peerLost(_ peer: NodeID, into outgoing: inout MessageQueue) {
         for id in requests.keys {
             guard let request = requests[id] else { continue }
@@ -590,8 +609,9 @@ public struct StageServer: ~Copyable {
         forget(message.request)
     }
 
-    /// Ends a request and sends an attestation. A stage that got its KV cache by migration cannot
-    /// vouch for it and sends none.
+    /// Ends a request on this stage, and sends the entry a signed statement of the activations
+    /// received and produced. A stage that got its KV cache by migration cannot vouch for it and
+    /// sends none.
     private mutating func testify(
         _ message: SeatMessage, to peer: NodeID, into outgoing: inout MessageQueue
     ) {
@@ -612,8 +632,8 @@ public struct StageServer: ~Copyable {
         forget(message.request)
     }
 
-    /// The request that a message refers to; nil unless `peer` is its entry and the seat is
-    /// current.
+    /// This stage's state for the request that a control message refers to; nil unless `peer` is
+    /// its entry and the message has the current stage number.
     func request(of message: SeatMessage, from peer: NodeID) -> StageRequest? {
         guard message.request.entry == peer, let request = requests[message.request],
             request.seat == message.seat
@@ -621,7 +641,7 @@ public struct StageServer: ~Copyable {
         return request
     }
 
-    /// Forgets a request and tells the shell to free its KV cache.
+    /// Removes a request from this stage and tells the driver to free its KV cache.
     mutating func forget(_ id: RequestID) {
         guard remove(id) != nil else { return }
         emit(.stage(.closeCache(id)))

@@ -1,8 +1,8 @@
 internal import Identity
 public import Primitives
 
-/// A request's slot on a stage. When slots or memory run short, they are shared evenly between
-/// parties, and idle slots are reclaimed.
+/// A request's slot among the limited number that a node serves. When slots or memory run short,
+/// they are shared evenly between clients and their networks, and idle slots are reclaimed.
 public struct Place: Sendable {
     public let party: Party
     private let takenAt: Instant
@@ -14,11 +14,11 @@ public struct Place: Sendable {
         unusedAt = now + Limits.unusedPlaceTimes.new
     }
 
-    /// Records that a step was run.
+    /// Records that a request ran a step on this stage, which keeps it from being evicted as idle.
     public mutating func use(at now: Instant) { unusedAt = now + Limits.unusedPlaceTimes.begun }
 
-    /// Picks the slot to evict for `party`: an idle one, or else the newest slot of a party that
-    /// holds more than `party` would.
+    /// Picks the request that a full stage evicts to admit one from `party` (a client and its
+    /// network): an idle request, or else the newest of a party that has more than `party` would.
     public static func yielding(
         among places: [Place], to party: Party, wanting: Int, at now: Instant
     ) -> Int? {
@@ -30,8 +30,8 @@ public struct Place: Sendable {
 }
 
 extension StageServer {
-    /// Finds a slot for one more request, evicting another if that is fair. The evicted request's
-    /// entry queues it again.
+    /// Makes room on this node for one more request's stage, evicting another request if that is
+    /// fair. The evicted request's entry queues it again.
     mutating func makePlace(
         for party: Party, at now: Instant, into outgoing: inout MessageQueue
     ) -> Bool {
@@ -44,9 +44,9 @@ extension StageServer {
         return true
     }
 
-    /// The embedding table size for a request; nil unless this is the first stage of a link-aware
-    /// entry. Tables share half a buffer and each gets at most a quarter of the remainder, so a
-    /// grant never has to be revoked.
+    /// The bytes that a first stage grants a request for caching token embeddings; nil for later
+    /// stages, or if the entry does not support this. All grants share half of the step buffer
+    /// limit and each gets at most a quarter of the remainder, so a grant never has to be revoked.
     func tableGrant(for offer: StageOffer) -> Int? {
         guard offer.previousSeat == 0, offer.entryRecord.isLinkAware, offer.request.entry != keys.id
         else { return nil }
@@ -57,8 +57,8 @@ extension StageServer {
         return min(left / 4, Limits.embeddingTableByteCount) / unit * unit
     }
 
-    /// Frees buffer space for `byteCount` queued bytes by aborting requests. Returns false if
-    /// request `id` itself was aborted.
+    /// Frees memory to queue `byteCount` more bytes for a request on this stage, by aborting
+    /// requests. Returns false if request `id` itself was aborted.
     mutating func makeRoom(
         for byteCount: Int, of id: RequestID, into outgoing: inout MessageQueue
     ) -> Bool {

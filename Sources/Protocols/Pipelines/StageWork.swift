@@ -1,37 +1,43 @@
 internal import Primitives
 
-/// Work that a stage hands to its shell, which owns the layers and KV caches. The shell answers
+/// Work that a stage hands to its driver, which owns the layers and KV caches. The driver answers
 /// every case except `closeCache` with a `StageResult`.
 public enum StageWork: Sendable {
-    /// Allocate a request's KV cache.
+    /// Asks the driver to allocate the KV cache for a request that is new to this stage.
     case openCache(StageOffer)
-    /// Run the stage's layers on a step's activations.
+    /// Asks the driver to run a stage's layers on a step's activations.
     case compute(StageOffer, Step)
-    /// Read the keys and values of as many of these positions as fit in
-    /// `Limits.cachePartByteCount`, and at least one. Positions at or above the request's position
-    /// limit denote parts of the recurrent states.
+    /// Asks the driver to read a range of positions from a request's KV cache for migration: as
+    /// many as fit in `Limits.cachePartByteCount`, and at least one. Positions at or above the
+    /// request's position limit denote parts of the recurrent states.
     case exportCache(RequestID, from: Int, upTo: Int)
-    /// Append positions to a KV cache.
+    /// Asks the driver to append keys and values that arrived by migration to a request's KV cache.
     case importCache(RequestID, from: Int, bytes: [UInt8])
-    /// Free a request's KV cache.
+    /// Asks the driver to free a request's KV cache on this stage.
     case closeCache(RequestID)
 }
 
-/// The shell's answer to a `StageWork` item.
+/// The driver's answer to work that a stage asked for, such as computing a step or allocating a KV
+/// cache.
 public enum StageResult: Sendable {
-    /// `hasCachedRows` says whether the prefix cache has data from the same entry. `statePartCount`
-    /// is the number of parts in which the recurrent states are migrated.
+    /// The driver has allocated a request's KV cache, or refused to. `hasCachedRows` says whether
+    /// the prefix cache has data from the same entry. `statePartCount` is the number of parts in
+    /// which the recurrent states are migrated.
     case cacheOpened(
         RequestID, refusal: RefusalReason?, hasCachedRows: Bool, statePartCount: Int = 0)
-    /// The request's KV cache was evicted in favor of an older request.
+    /// The driver evicted a request's KV cache on this stage in favor of an older request.
     case cacheDropped(RequestID)
-    /// `output` is nil if the step could not be run.
+    /// The driver has run a stage's layers on a step. `output` has the resulting activations, or is
+    /// nil if the step could not be run.
     case computed(Step, output: [UInt8]?, microseconds: UInt32)
-    /// A hashed step missed the prefix cache.
+    /// A step that carried only prefix hashes missed the stage's prefix cache, so its activations
+    /// are needed.
     case rowsNotKnown(Step)
-    /// `bytes` is nil if the positions could not be read.
+    /// The driver has read a range of a request's KV cache for migration. `bytes` is nil if that
+    /// failed.
     case cacheExported(RequestID, from: Int, upTo: Int, bytes: [UInt8]?)
-    /// `position` is the new end of the cache, or nil if the bytes did not fit.
+    /// The driver has appended a migrated part to a request's KV cache. `position` is the new end
+    /// of the cache, or nil if the bytes did not fit.
     case cacheImported(RequestID, position: Int?)
 
     public var request: RequestID {

@@ -6,36 +6,43 @@ internal import Wire
 /// token, as little-endian Float32.
 public struct Step: Hashable, Sendable {
     public var request: RequestID
-    /// The sender's seat, 0 for the entry. When handed to the shell, the seat that runs the step.
+    /// The number, within a request, of the stage that sent a step, or 0 for the entry. When the
+    /// step is handed to the driver, it is that of the stage that runs it.
     public var seat: Int
-    /// The step's number within the request, from 0. Each stage runs steps in this order. A replay
-    /// has the index of the step that follows it.
+    /// A step's (forward pass's) number within its request, from 0. Each stage runs steps in this
+    /// order. A failover replay has the number of the step that follows it.
     public var index: Int
-    /// The position of the first row.
+    /// The position in the request's token sequence of the first token in a pipeline step.
     public var position: Int
     public var rowCount: Int
-    /// The number of trailing tokens whose results the entry needs. A result holds only these rows.
-    /// If the count is 0, an empty result confirms that the tokens are in all KV caches.
+    /// The number of a step's trailing tokens whose output activations the entry needs. The last
+    /// stage returns only these. If it is 0, an empty result confirms that the tokens are in all KV
+    /// caches.
     public var resultCount: Int
-    /// The compute time of each stage so far, in chain order. Clients report it as compute time.
+    /// The time that each stage so far has spent computing a step, in chain order. Clients report
+    /// it as compute time.
     public var stageMicroseconds: [UInt32]
-    /// `rowCount` rows of `hiddenSize` floats. Empty in a hashed step, and in a result whose
-    /// `resultCount` is 0.
+    /// A step's activations: one vector of `hiddenSize` floats per token. Empty if the step carries
+    /// prefix cache hashes instead, or is a result of which the entry needs no tokens.
     public var rows: [UInt8]
-    /// Prefix hashes that replace the rows, for a stage that may have their outputs cached.
+    /// Prefix cache hashes that a step carries instead of activations, for a stage that may have
+    /// the outputs cached.
     public var hashes: [Digest] = []
-    /// At the entry, each row's embedding in the model's storage format. May be empty.
+    /// At the entry, the embedding of each token of a step in the model's storage format. May be
+    /// empty.
     public var embeddings: [PackedRow] = []
-    /// Whether another node has already run these tokens. A replay only rebuilds a KV cache, and
-    /// its output is forwarded only to stages that are rebuilding too.
+    /// Whether a step is a failover replay of tokens that another node has already run. It only
+    /// rebuilds a KV cache, and its output is forwarded only to stages that are rebuilding too.
     public var isReplay: Bool
-    /// When handed to the shell, whether the output goes to the entry.
+    /// Whether the stage that computes a step is the last, so that its output goes to the entry.
+    /// Set when the step is handed to the driver.
     public var isLast = false
 
-    /// Whether the step carries hashes instead of rows.
+    /// Whether a step carries prefix cache hashes instead of activations.
     public var isHashed: Bool { !hashes.isEmpty }
 
-    /// A nil `resultCount` requests the results of all tokens.
+    /// Creates a pipeline step from the activations of consecutive tokens. A nil `resultCount`
+    /// requests the outputs of all its tokens.
     public init(
         request: RequestID, seat: Int = 0, index: Int, position: Int, rowCount: Int,
         resultCount: Int? = nil, stageMicroseconds: [UInt32] = [], rows: [UInt8],
@@ -52,13 +59,14 @@ public struct Step: Hashable, Sendable {
         self.rows = rows
     }
 
-    /// The most tokens that one step can carry, given the message size limit and the header.
+    /// The most tokens whose activations fit in one pipeline step, given the message size limit.
     public static func rowCountMaximum(hiddenSize: Int) -> Int {
         let room = Limits.messageByteCount - Limits.stepHeaderByteCount
         return max(1, min(Limits.rowsPerStep, room / (4 * hiddenSize)))
     }
 
-    /// Encodes the step for the next stage or, if `isDone`, as a result for the entry.
+    /// Encodes a step's activations as a message for the next stage or, if `isDone`, as a result
+    /// for the entry.
     func encode(isDone: Bool) -> [UInt8] {
         var writer = ByteWriter(reserving: rows.count + 64)
         writeHeader(kind(isDone: isDone), into: &writer)
@@ -83,7 +91,7 @@ public struct Step: Hashable, Sendable {
         for time in stageMicroseconds { writer.write(time) }
     }
 
-    /// A copy with `hashes` instead of rows.
+    /// A copy of a pipeline step that carries the given prefix cache hashes instead of activations.
     func hashed(_ hashes: [Digest]) -> Step {
         var step = self
         step.hashes = hashes
@@ -91,7 +99,7 @@ public struct Step: Hashable, Sendable {
         return step
     }
 
-    /// A copy without the rows before position `start`.
+    /// A copy of a pipeline step without the activations of the tokens before position `start`.
     func dropping(below start: Int) -> Step {
         guard start > position else { return self }
         var rest = self
@@ -103,8 +111,8 @@ public struct Step: Hashable, Sendable {
         return rest
     }
 
-    /// The outgoing step that carries `output`: all tokens for the next stage, or only the
-    /// requested ones for the entry.
+    /// The step that a stage sends on with its output activations: all tokens for the next stage,
+    /// or only the requested ones for the entry.
     func result(_ output: [UInt8], microseconds: UInt32) -> Step {
         var result = self
         result.rows = output
@@ -116,12 +124,13 @@ public struct Step: Hashable, Sendable {
         return result
     }
 
-    /// The number of trailing tokens for which the stage must produce output.
+    /// The number of a step's trailing tokens for which a stage must produce output activations.
     public var outputCount: Int { isLast ? resultCount : rowCount }
 
     var end: Int { position + rowCount }
 
-    /// Reads the fields between the kind byte and the rows.
+    /// Parses a pipeline step's header: the fields between the message's kind byte and the
+    /// activations.
     init(header reader: inout ByteReader, _ kind: MessageKind) throws(WireError) {
         isReplay = kind == .replay
         request = try RequestID(from: &reader)
@@ -139,7 +148,8 @@ public struct Step: Hashable, Sendable {
         guard rowCount > 0 else { throw .invalid }
     }
 
-    /// Reads a step after its kind byte. The rest of the message is the rows or their hashes.
+    /// Parses a pipeline step, starting after the message's kind byte. Its header is followed by
+    /// the activations or their prefix cache hashes.
     init(from reader: inout ByteReader, _ kind: MessageKind) throws(WireError) {
         try self.init(header: &reader, kind)
         if kind == .hashedStep {
@@ -156,10 +166,12 @@ public struct Step: Hashable, Sendable {
 /// A stage's notice to the entry that a step will not complete.
 struct StepFailure: Hashable, Sendable {
     var request: RequestID
-    /// The stage's own seat; 0 if it does not know the request.
+    /// The number, within a request, of the stage that reports a failure; 0 if it does not know the
+    /// request.
     var seat: Int
     var reason: RefusalReason
-    /// For `nextUnreachable`, the seat that can't be reached.
+    /// When a stage reports that it can't reach the next stage, that next stage's number in the
+    /// request.
     var nextSeat = 0
 
     func encode() -> [UInt8] {
@@ -189,27 +201,29 @@ struct StepFailure: Hashable, Sendable {
     }
 }
 
-/// The prefix cache keys for a request's input to one layer. Each hash covers all rows up to and
-/// including its position.
+/// The prefix cache keys for a request's input to one layer. Each hash covers the activations of
+/// all tokens up to and including its position.
 ///
 /// Equal hashes imply equal activations from the same entry, so a stage that cached an earlier
 /// request needs only the hashes. Different entries never share a hash, so that response times
 /// cannot reveal one client's prompt to another.
 public struct PrefixHashes: Sendable {
-    /// The seed of the hash chain.
+    /// The seed of the hash chain that gives a request's prefix cache keys. It depends on the
+    /// entry, model, layer and activation format.
     public let origin: Digest
-    /// Indexed by position.
+    /// A request's prefix cache keys, one hash per token position.
     public private(set) var digests: [Digest] = []
 
-    /// Starts the hashes for the input to `layer`. The activation format is part of the seed,
-    /// because the same embeddings give different results in different formats.
+    /// Starts the prefix cache keys for a request's input to `layer`. The activation format is part
+    /// of the seed, because the same embeddings give different results in different formats.
     public init(entry: NodeID, model: Digest, layer: Int, activations: ActivationFormat = .f32) {
         let format = activations == .f32 ? [] : [activations.rawValue]
         let scope = Digest.of(entry.bytes + model.bytes + format, for: .prefix)
         origin = Digest.of(scope, layer, for: .prefix)
     }
 
-    /// Appends a step, by hashing its rows or adopting the hashes that it carries.
+    /// Extends a request's prefix cache keys by one step, by hashing its activations or adopting
+    /// the hashes that it carries.
     public mutating func add(_ step: Step) {
         if step.isHashed {
             digests += step.hashes
@@ -218,7 +232,8 @@ public struct PrefixHashes: Sendable {
         }
     }
 
-    /// Hashes the next rows.
+    /// Extends a request's prefix cache keys by hashing the activations of the next `rowCount`
+    /// tokens.
     public mutating func add(rows: [UInt8], rowCount: Int) {
         let rowByteCount = rows.count / rowCount
         for row in 0..<rowCount {
@@ -227,7 +242,7 @@ public struct PrefixHashes: Sendable {
         }
     }
 
-    /// Forgets the rows from `position` on.
+    /// Drops a request's prefix cache keys from token position `position` on.
     public mutating func truncate(to position: Int) {
         digests.removeLast(max(0, digests.count - position))
     }

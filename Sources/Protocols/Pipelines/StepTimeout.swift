@@ -4,11 +4,12 @@ internal import Primitives
 /// it.
 struct StepTimeout: Sendable {
     private var roundTrip = RoundTripEstimator()
-    /// How many times the answer timeout has been doubled.
+    /// How many times the entry has doubled its timeout for a stage's answer while opening a
+    /// request.
     private var doublingCount = 0
 
-    /// Adds the round-trip time of an undisturbed step. Following Karn's algorithm, resent steps
-    /// are not sampled.
+    /// Adds one step's round-trip time through a chain to the estimate. Following Karn's algorithm,
+    /// resent steps are not sampled.
     mutating func add(_ sample: Interval) {
         roundTrip.add(sample)
         doublingCount = 0
@@ -19,20 +20,21 @@ struct StepTimeout: Sendable {
             ? roundTrip.smoothed + roundTrip.variation * 4 : PipelineSettings.stepTimeoutInitial
     }
 
-    /// How long a step may take before the stages are queried.
+    /// How long the entry waits for a step's result before it queries the status of the chain's
+    /// stages.
     var forStep: Interval {
         min(max(expected, PipelineSettings.stepTimeoutLowest), PipelineSettings.stepTimeoutHighest)
     }
 
-    /// How long a queried stage may stay silent before it is lost. This allows its session several
-    /// probes.
+    /// How long a stage may stay silent after the entry's status query before it counts as lost.
+    /// This leaves its transport session time for several retransmissions.
     func forSilence(on path: PathStatus, isOpening: Bool) -> Interval {
         let probes = path.probeTimeout * PipelineSettings.silenceProbeCount
         return max(probes, isOpening ? forAnswer : PipelineSettings.answerTimeoutLowest)
     }
 
-    /// The silence timeout for a stage without a session, whose path is unknown. The whole chain's
-    /// round trip is an upper bound for any one stage.
+    /// How long the entry waits for an answer from a stage that it has no session with, and so no
+    /// round-trip time for. The whole chain's round trip is an upper bound for any one stage.
     var forAnswer: Interval {
         min(
             max(expected * 2, PipelineSettings.answerTimeoutLowest),
@@ -40,6 +42,7 @@ struct StepTimeout: Sendable {
             * (1 << doublingCount)
     }
 
-    /// Backs off after a stage failed to answer while a request was opening.
+    /// Doubles the entry's timeout for answers from stages, after one failed to answer while a
+    /// request was opening.
     mutating func doubleAnswerTime() { doublingCount = min(doublingCount + 1, 3) }
 }
