@@ -58,7 +58,8 @@ struct FailureDetector: Sendable {
     private var links = OrderedTable<NodeID, Link>()
     private var relays = OrderedTable<UInt32, Relay>()
     private var lastNumber: UInt32
-    /// Lifeguard's local health multiplier. 0 is healthy; timeouts are scaled by `health + 1`.
+    /// How unhealthy this node itself seems to the failure detector (Lifeguard's local health). 0
+    /// is healthy; probe timeouts are scaled by `health + 1`.
     private var health = 0
 
     init(firstNumber: UInt32) { lastNumber = firstNumber }

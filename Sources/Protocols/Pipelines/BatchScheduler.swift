@@ -26,7 +26,8 @@ public struct StepGroup: Hashable, Comparable, Sendable {
 /// One batch per stage keeps all stages busy. When extra tokens cost no time, fewer and larger
 /// batches give the same throughput with less memory traffic.
 public struct BatchScheduler: Sendable {
-    /// A stage's position in the chains that it serves.
+    /// What batching needs to know about a stage's position: whether it is first in its chains, and
+    /// how long they are.
     public struct Place: Hashable, Sendable {
         public var isFirst: Bool
         /// How many stages a chain would have if each ran as many layers as this node's stage.

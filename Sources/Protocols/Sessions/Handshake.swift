@@ -476,7 +476,7 @@ extension SessionCore {
         return true
     }
 
-    /// Drops the old session's state because the peer has started a new one.
+    /// Drops the state of the old session with a peer that has started a new one.
     private mutating func discard(_ slot: Int) {
         empty(slot)
         context.events.append(.closed(sessions.entries[slot].id, .replaced))

@@ -34,7 +34,7 @@ struct FragmentPlan {
     }
 }
 
-/// The outgoing messages of one priority for one peer, in FIFO order.
+/// A session's send queue: the outgoing messages of one priority for one peer, in FIFO order.
 struct OutgoingQueue {
     let priority: Priority
     private var messages = GrowingRing(

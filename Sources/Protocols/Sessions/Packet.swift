@@ -36,7 +36,8 @@ enum ProtocolConstants {
     static let initialRoundTrip = Interval.milliseconds(333)
     static let activationAckDelay = Interval.milliseconds(1)
     static let ackDelay = Interval.milliseconds(5)
-    /// How far message IDs may run ahead of the oldest unfinished message of the same priority.
+    /// The transport's message window: how far a session's message IDs may run ahead of its oldest
+    /// unfinished message of the same priority.
     static let messageWindow: UInt64 = 1_024
     static let ackRangeCount = 32
     /// The minimum number of ack frames that repeat a range of packet numbers before it is omitted.

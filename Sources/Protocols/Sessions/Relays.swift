@@ -46,7 +46,7 @@ struct RelayedPaths {
     /// One of this node's relay circuits to a peer, together with the address of the relay.
     private struct Path {
         var path: RelayedPath
-        /// The relay's address, updated when the session with the relay migrates.
+        /// The address of the relay that carries a circuit, updated if the relay moves.
         var relayAddress: PeerAddress
     }
 
