@@ -182,8 +182,8 @@ extension SessionCore {
     /// peer's key, but a joining node knows only an address. The reply is self-signed, so this is
     /// trust on first use.
     ///
-    /// - Parameter isHearsay: Whether the address came from a node record rather than from this
-    ///   computer's owner.
+    /// - Parameter isHearsay: Whether the address came from another node's record rather than from
+    ///   the list of bootstrap peers.
     public mutating func inquire(
         _ address: PeerAddress, isHearsay: Bool = false, at now: Instant, into outbox: inout Outbox
     ) {
