@@ -16,7 +16,7 @@ public struct Signature: Hashable, Sendable {
 /// for simulations of thousands of nodes, where curve arithmetic would dominate the run time.
 ///
 /// The simulated suite provides no security, since anyone who knows a public key can sign with it,
-/// and every shell rejects it. It only preserves sizes and control flow.
+/// and real nodes never use it. It only preserves sizes and control flow.
 public enum CryptoSuite: Sendable {
     case sodium
     case simulated

@@ -539,8 +539,8 @@ public enum Limits {
     public static let shapeByteCount = 8 * 1_024
     /// The maximum size of a model's encoded tokenizer. Larger ones are rejected at import.
     public static let tokenizerByteCount = 64 * 1_024 * 1_024
-    /// The maximum number of bytes of generated text that are held back because they could be the
-    /// start of a stop string.
+    /// The maximum length of a stop string in bytes, and so of the generated text that is held back
+    /// because it could be the start of one. Longer stop strings are rejected.
     public static let stopStringByteCount = 256
     /// The maximum number of top logprobs that a request can ask for per token. More are rejected.
     public static let likelihoodCount = 20

@@ -4,7 +4,8 @@ public struct PathStatus: Hashable, Sendable {
     public var heardAt: Instant
     /// When the last fragment of a model download arrived from this peer.
     public var bulkReceivedAt = Instant.origin
-    /// How long an acknowledgement may take before the session sends a probe.
+    /// How long a session waits for an acknowledgment before it sends a probe to detect packet
+    /// loss.
     public var probeTimeout: Interval
     public var roundTrip: Interval
     /// The send rate to the peer, or nil until there was enough traffic to measure it.

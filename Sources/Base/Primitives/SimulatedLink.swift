@@ -3,7 +3,7 @@
 public struct SimulatedLink: Hashable, Sendable {
     /// The one-way latency of a simulated network link.
     public var latency: Interval
-    /// The maximum random extra latency, which can reorder datagrams.
+    /// The maximum random extra latency on a simulated link, which can reorder datagrams.
     public var jitter: Interval
     /// The probability that a datagram is lost, in parts per million.
     public var lossPerMillion: Int

@@ -6,16 +6,16 @@ public struct DNSName: Hashable, Sendable {
 
     public init(labels: [String]) { self.labels = labels.map { $0.lowercased() } }
 
-    /// Parses a dotted name such as `_bored._udp.local`.
+    /// Parses a dotted DNS name such as `_bored._udp.local`.
     public init(_ text: String) { self.init(labels: text.split(separator: ".").map(String.init)) }
 
-    /// The name with `label` prepended.
+    /// Returns the subdomain that results from prepending `label` to this DNS name.
     public func child(_ label: String) -> DNSName { DNSName(labels: [label] + labels) }
 }
 
 /// A multicast DNS message (RFC 6762), limited to what DNS-SD (RFC 6763) needs.
 public struct DNSMessage: Hashable, Sendable {
-    /// The supported record types, from RFCs 1035, 2782 and 3596.
+    /// The supported DNS record types, from RFCs 1035, 2782 and 3596.
     public enum Kind: UInt16, Sendable {
         case address4 = 1
         case pointer = 12
@@ -25,10 +25,10 @@ public struct DNSMessage: Hashable, Sendable {
         case any = 255
     }
 
-    /// A query for the records of one name and type.
+    /// A DNS question, which asks for the records of one name and type.
     public struct Question: Hashable, Sendable {
         public var name: DNSName
-        /// Nil for an unsupported record type.
+        /// The record type that a DNS question asks for, or nil if it is unsupported.
         public var kind: Kind?
 
         public init(_ name: DNSName, _ kind: Kind) {
@@ -47,7 +47,7 @@ public struct DNSMessage: Hashable, Sendable {
         case pointer(DNSName)
         case service(port: UInt16, host: DNSName)
         case text([String])
-        /// An A or AAAA record. The port is always 0.
+        /// The IP address in a DNS A or AAAA record. Its port is always 0.
         case address(PeerAddress)
 
         var kind: Kind {
@@ -60,13 +60,13 @@ public struct DNSMessage: Hashable, Sendable {
         }
     }
 
-    /// A resource record.
+    /// A DNS resource record: a name, a time to live and typed data.
     public struct Record: Hashable, Sendable {
         public var name: DNSName
         /// Whether no other host has records of this name and type (the cache-flush bit, RFC 6762
         /// section 10.2).
         public var isUnique: Bool
-        /// The time to live. 0 withdraws the record.
+        /// A DNS record's time to live, in seconds. In mDNS, 0 withdraws the record.
         public var seconds: UInt32
         public var content: Content
 
@@ -82,13 +82,15 @@ public struct DNSMessage: Hashable, Sendable {
         }
     }
 
-    /// Zero, except in legacy unicast queries and their responses.
+    /// The DNS message ID. In mDNS it is zero, except in legacy unicast queries and their
+    /// responses.
     public var id: UInt16 = 0
     public var isAnswer: Bool
     public var questions: [Question] = []
-    /// In a query, these are the known answers.
+    /// The answer section of a DNS message. In an mDNS query, it lists the answers that the querier
+    /// already knows.
     public var answers: [Record] = []
-    /// The additional section: records that the querier is likely to need next.
+    /// The additional section of a DNS response: records that the querier is likely to need next.
     public var additions: [Record] = []
 
     public init(isAnswer: Bool) { self.isAnswer = isAnswer }
@@ -97,7 +99,7 @@ public struct DNSMessage: Hashable, Sendable {
 // MARK: reading
 
 extension DNSMessage {
-    /// Decodes a message, skipping records of unsupported types.
+    /// Decodes a DNS message, skipping records of unsupported types.
     public init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = DNSReader(bytes)
         id = try reader.readUInt16()
@@ -123,7 +125,7 @@ extension DNSMessage {
     }
 }
 
-/// Reads big-endian fields and compressed names (RFC 1035 section 4.1.4).
+/// Reads the big-endian fields and compressed names of a DNS message (RFC 1035 section 4.1.4).
 private struct DNSReader {
     private let bytes: [UInt8]
     private var index = 0
@@ -177,7 +179,8 @@ private struct DNSReader {
         return DNSName(labels: labels)
     }
 
-    /// Returns nil for a record of an unsupported type, or of a class other than IN.
+    /// Reads one DNS resource record. Returns nil if it has an unsupported type, or a class other
+    /// than IN.
     mutating func readRecord() throws(WireError) -> DNSMessage.Record? {
         let name = try readName()
         let kind = DNSMessage.Kind(rawValue: try readUInt16())
@@ -242,7 +245,8 @@ extension DNSMessage {
     }
 }
 
-/// Writes big-endian fields, and compresses names by pointing to earlier suffixes.
+/// Writes the big-endian fields of a DNS message, and compresses names by pointing to earlier
+/// suffixes.
 private struct DNSWriter {
     private(set) var bytes: [UInt8] = []
     private var places: [[String]: Int] = [:]

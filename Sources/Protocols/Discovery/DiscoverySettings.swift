@@ -1,44 +1,48 @@
 public import Primitives
 
-/// The timing of mDNS discovery. Section numbers refer to RFC 6762.
+/// The delays, intervals and record lifetimes of mDNS peer discovery (RFC 6762).
 public enum DiscoverySettings {
-    /// The random delay before a response or a node's first message, which avoids collisions with
-    /// other hosts (sections 5.2 and 6).
+    /// The range of the random delay before an mDNS response or a node's first mDNS message, which
+    /// avoids collisions with other hosts (RFC 6762 sections 5.2 and 6).
     static let delays = Interval.milliseconds(20)...Interval.milliseconds(120)
-    /// The minimum interval between multicasts of a node's records (section 6).
+    /// The minimum interval between multicasts of a node's mDNS records (RFC 6762 section 6).
     static let answerInterval = Interval.seconds(1)
-    /// The number of unsolicited announcements on joining a network (section 8.3).
+    /// The number of unsolicited mDNS announcements that a node sends on joining a network (RFC
+    /// 6762 section 8.3).
     static let announcementCount = 2
-    /// The initial and maximum interval between queries, which doubles each time (section 5.2).
+    /// The initial and maximum interval between mDNS queries, which doubles each time (RFC 6762
+    /// section 5.2).
     static let questionInterval = Interval.seconds(1)
     static let questionIntervalMaximum = Interval.minutes(60)
-    /// The next query interval, given the previous one.
+    /// The next interval between mDNS queries: twice the previous one, within the minimum and
+    /// maximum.
     public static func wait(after last: Interval) -> Interval {
         min(max(last * 2, questionInterval), questionIntervalMaximum)
     }
-    /// A node that has not searched for this long had peers in the meantime, and restarts its
-    /// backoff.
+    /// The time without an mDNS search after which a node resets its query backoff, since it must
+    /// have had peers in the meantime.
     public static let forgetTime = Interval.minutes(1)
-    /// The number of queries from a node that already has peers, allowing for Wi-Fi loss. A node
-    /// without peers keeps querying.
+    /// The number of mDNS queries that a node sends if it already has peers, allowing for Wi-Fi
+    /// loss. A node without peers keeps querying.
     static let questionCount = 3
-    /// How long after a query a node with peers accepts responses. It has no need for later ones.
+    /// How long after an mDNS query a node that already has peers accepts responses. It has no need
+    /// for later ones.
     static let answerTime = Interval.seconds(2)
-    /// How long a record is cached while the rest of its node's records are awaited.
+    /// How long an mDNS record is cached while the other records of the same node are awaited.
     static let recordCacheTime = Interval.seconds(5)
 
-    /// The TTLs of host records and of all other records (section 10), and of legacy unicast
-    /// responses (section 6.7).
+    /// The TTLs of mDNS host records and of all other records (RFC 6762 section 10), and of legacy
+    /// unicast responses (section 6.7).
     static let hostSeconds: UInt32 = 120
     static let serviceSeconds: UInt32 = 4_500
     static let plainSeconds: UInt32 = 10
 
-    /// How long an ephemeral client waits for a first response if discovery is optional, and if it
-    /// is required. In the second case it repeats its query after `secondQuestionTime`.
+    /// How long an ephemeral client waits for a first mDNS response if local discovery is optional,
+    /// and if it is required. In the second case it repeats its query after `secondQuestionTime`.
     public static let lookTime = Interval.milliseconds(300)
     public static let searchTime = Interval.milliseconds(1_500)
     public static let secondQuestionTime = Interval.seconds(1)
-    /// How long to collect more responses after the first, since that node may be behind a
-    /// firewall.
+    /// How long a client collects more mDNS responses after the first, since the node that answered
+    /// first may be behind a firewall.
     public static let gatherTime = Interval.milliseconds(30)
 }

@@ -5,11 +5,11 @@ public import Primitives
 public enum InvitationError: Error, Hashable, Sendable {
     /// The text contains nothing that looks like an invite code.
     case absent
-    /// The code is truncated.
+    /// The invite code is truncated.
     case short
-    /// A character is wrong or missing.
+    /// The invite code has a wrong or missing character.
     case damaged
-    /// The code uses an unsupported format version.
+    /// The invite code uses an unsupported format version.
     case unknownVersion
 }
 
@@ -30,11 +30,14 @@ public struct Invitation: Hashable, Sendable {
     public static let publicSwarm = "public"
 
     public var swarm: String
-    /// The addresses to dial, most likely first.
+    /// The addresses in an invite code at which to dial the inviting node, the most likely to work
+    /// first.
     public var addresses: [PeerAddress]
-    /// The new member's certificate, if the swarm is a fleet.
+    /// The membership certificate that an invite code gives its recipient, if the swarm is a
+    /// private fleet.
     public var certificate: Certificate?
-    /// The seed of the member's signing key. Anyone who has it can act as that member.
+    /// The seed of the new fleet member's signing key, if the invite code carries one. Anyone who
+    /// has it can act as that member.
     public var secret: Bytes32?
 
     public init(swarm: String, addresses: [PeerAddress]) {
@@ -46,7 +49,7 @@ public struct Invitation: Hashable, Sendable {
     private static let version: UInt8 = 1
     private static let checksumByteCount = 4
 
-    /// The kind byte of an encoded field.
+    /// The type tag of a field in an invite code's binary encoding.
     private enum Field: UInt8 {
         case swarm = 1
         case address = 2
@@ -194,7 +197,7 @@ private enum Base32 {
         return String(decoding: result, as: UTF8.self)
     }
 
-    /// Decodes up to the first character that is not in the alphabet.
+    /// Decodes Base32 text up to the first character that is not in the alphabet.
     static func bytes(_ text: ArraySlice<UInt8>) -> [UInt8] {
         var (result, buffer, bitCount): ([UInt8], UInt64, Int) = ([], 0, 0)
         for letter in text {

@@ -7,7 +7,8 @@ public import Primitives
 /// Probing (section 8.1) is skipped, as section 8 advises for names that are known to be unique.
 /// These names derive from the node's key.
 public struct LocalDiscovery: Sendable {
-    /// An outgoing message on one link: multicast if `target` is nil, otherwise unicast.
+    /// An outgoing mDNS message on one local network: multicast if `target` is nil, otherwise
+    /// unicast.
     public struct Datagram: Hashable, Sendable {
         public var link: Int
         public var target: PeerAddress?
@@ -18,15 +19,16 @@ public struct LocalDiscovery: Sendable {
     private struct Link: Sendable {
         var addresses: [PeerAddress]
         var announcementsLeft = DiscoverySettings.announcementCount
-        /// When the node's records are next multicast; `never` if no response is pending.
+        /// When this node next multicasts its mDNS records on a network; `never` if no response is
+        /// pending.
         var nextAnswer: Instant
         var earliestAnswer = Instant.origin
         var resolver: ServiceResolver
-        /// When to query for the records that responses have left out.
+        /// When to send an mDNS query for the records that other nodes' responses have left out.
         var nextFollowUp = Instant.never
     }
 
-    /// A unicast response and the time at which it is due.
+    /// A pending unicast mDNS response and the time at which to send it.
     private struct Reply: Sendable {
         var datagram: Datagram
         var moment: Instant
@@ -43,14 +45,18 @@ public struct LocalDiscovery: Sendable {
     private var questionCount = 0
     private var questionWait = Interval.zero
     private var lastQuestion = Instant.origin
-    /// Whether the node has no peers.
+    /// Whether the node has no peers, in which case it keeps sending mDNS queries.
     private var isAlone = true
     private var found: [PeerAddress] = []
-    /// All addresses reported since the current search began.
+    /// The node addresses that the current mDNS search has already reported, so that none is
+    /// reported twice.
     private var told: [PeerAddress] = []
 
+    /// Creates a node's mDNS responder and browser, which are silent until they are given a
+    /// network.
+    ///
     /// - Parameters:
-    ///   - label: The node's unique name, made of letters, digits and hyphens.
+    ///   - label: The node's unique DNS-SD instance name, made of letters, digits and hyphens.
     ///   - port: The port on which the node listens.
     public init(label: String, port: UInt16, swarm: LocalSwarm, seed: UInt64) {
         self.swarm = swarm
@@ -62,7 +68,8 @@ public struct LocalDiscovery: Sendable {
 
     // MARK: inputs
 
-    /// Sets the networks that the machine is on, each given by the machine's addresses in it.
+    /// Sets the local networks on which mDNS runs, each given by the machine's addresses in it, and
+    /// starts a new search for peers.
     public mutating func change(to networks: [[PeerAddress]], at now: Instant) {
         let resolver = ServiceResolver(swarm: swarm, ownInstance: instance)
         links = networks.map { Link(addresses: $0, nextAnswer: now + delay(), resolver: resolver) }
@@ -70,15 +77,16 @@ public struct LocalDiscovery: Sendable {
         askAnew(at: now)
     }
 
-    /// Records that the node has lost its last peer or gained its first.
+    /// Tells mDNS discovery that the node has gained its first peer, or has lost its last, which
+    /// starts a new search.
     public mutating func change(isAlone: Bool, at now: Instant) {
         guard isAlone != self.isAlone else { return }
         self.isAlone = isAlone
         if isAlone { askAnew(at: now) }
     }
 
-    /// Handles a message from a network. Messages that cannot be decoded are ignored, whether they
-    /// are malformed or meant for other software.
+    /// Handles an mDNS message from a local network. Messages that cannot be decoded are ignored,
+    /// whether they are malformed or meant for other software.
     public mutating func receive(
         _ bytes: [UInt8], from source: PeerAddress, on link: Int, at now: Instant
     ) {
@@ -92,7 +100,8 @@ public struct LocalDiscovery: Sendable {
         }
     }
 
-    /// Returns the newly found node addresses. Each is reported once per search.
+    /// Returns the node addresses that mDNS has found since the last call. Each is reported once
+    /// per search.
     public mutating func takeFound() -> [PeerAddress] {
         defer { found = [] }
         return found
@@ -105,7 +114,8 @@ public struct LocalDiscovery: Sendable {
         return min(min(answers, replies.map(\.moment).min() ?? .never), nextQuestion)
     }
 
-    /// Returns the messages that are due.
+    /// Runs the mDNS timers, and returns the announcements, responses and queries that are due to
+    /// be sent.
     public mutating func fire(at now: Instant) -> [Datagram] {
         var due = replies.filter { $0.moment <= now }.map(\.datagram)
         replies.removeAll { $0.moment <= now }
@@ -130,7 +140,7 @@ public struct LocalDiscovery: Sendable {
         return due
     }
 
-    /// The goodbye messages that withdraw this node's records.
+    /// The mDNS goodbye messages that withdraw this node's records, one per local network.
     public func farewell() -> [Datagram] {
         links.indices.map { index in
             var message = DNSMessage(isAnswer: true)
@@ -224,8 +234,8 @@ public struct LocalDiscovery: Sendable {
         replies.append(Reply(datagram: datagram, moment: moment))
     }
 
-    /// The node's records for one network, with its addresses there. The last is the service
-    /// enumeration record (RFC 6763 section 9).
+    /// This node's DNS-SD records for one local network, including its addresses there. The last is
+    /// the service enumeration record (RFC 6763 section 9).
     private func records(on link: Int) -> [DNSMessage.Record] {
         let service = LocalSwarm.service
         let (short, long) = (DiscoverySettings.hostSeconds, DiscoverySettings.serviceSeconds)

@@ -5,19 +5,19 @@ public import Primitives
 /// digest in the TXT record so that other swarms can be ignored.
 public struct LocalSwarm: Hashable, Sendable {
     public static let service = DNSName("_bored._udp.local")
-    /// The multicast DNS port and groups.
+    /// The UDP port of mDNS, and its IPv4 and IPv6 multicast groups.
     public static let port: UInt16 = 5_353
     public static let groups = [
         PeerAddress(224, 0, 0, 251, port: port),
         PeerAddress(high: 0xFF02 << 48, low: 0xFB, port: port),
     ]
 
-    /// The TXT entry, such as `swarm=0f1e2d3c`.
+    /// The entry in a node's DNS-SD TXT record that identifies its swarm, such as `swarm=0f1e2d3c`.
     let mark: String
 
     public init(_ key: SwarmKey) { mark = "swarm=" + key.digest.short }
 
-    /// The query for all nodes.
+    /// The mDNS query that asks all BoredMesh nodes on a local network to announce themselves.
     public static var question: DNSMessage {
         var message = DNSMessage(isAnswer: false)
         message.questions = [DNSMessage.Question(service, .pointer)]
@@ -30,7 +30,7 @@ public struct LocalSwarm: Hashable, Sendable {
         public var address: PeerAddress
     }
 
-    /// The nodes of this swarm that a message announces.
+    /// The nodes of this swarm that an mDNS response announces.
     ///
     /// - Parameters:
     ///   - source: The message's sender.
@@ -64,13 +64,15 @@ public struct LocalSwarm: Hashable, Sendable {
         }
     }
 
-    /// Responses from any port other than 5353 must be ignored (RFC 6762 section 6).
+    /// Whether a DNS message is a valid mDNS response. Responses from any port other than 5353 must
+    /// be ignored (RFC 6762 section 6).
     static func isResponse(_ message: DNSMessage, from source: PeerAddress) -> Bool {
         message.isAnswer && source.port == port
     }
 
-    /// The address at which to dial a node: the message's source, or else an announced address on a
-    /// local network. IPv6 link-local addresses are skipped, since they need an interface.
+    /// The address at which to dial a node found by mDNS: the response's source, or else an
+    /// announced address on a local network. IPv6 link-local addresses are skipped, since they need
+    /// an interface.
     private static func near(
         _ named: [PeerAddress], source: PeerAddress, own: [PeerAddress]
     ) -> PeerAddress? {

@@ -16,7 +16,8 @@ struct ServiceResolver: Sendable {
         self.ownInstance = ownInstance
     }
 
-    /// Caches the relevant records of a response; false if it has none.
+    /// Caches the records in an mDNS response that describe other nodes. Returns false if it has
+    /// none.
     mutating func add(_ message: DNSMessage, at now: Instant) -> Bool {
         cache.removeAll { $0.expiry <= now }
         let records = message.answers + message.additions
@@ -32,7 +33,8 @@ struct ServiceResolver: Sendable {
         return isRelevant
     }
 
-    /// The nodes of the swarm whose records are complete.
+    /// The nodes of this swarm whose DNS-SD records are all in the mDNS cache, so that they can be
+    /// dialed.
     func nodes(from source: PeerAddress, own: [PeerAddress]) -> [LocalSwarm.Node] {
         var merged = DNSMessage(isAnswer: true)
         // Without an address record, a node would be dialed at the sender, which may be a
@@ -44,7 +46,8 @@ struct ServiceResolver: Sendable {
         return swarm.nodes(in: merged, from: source, own: own)
     }
 
-    /// Queries for the missing records, except those that were just asked for.
+    /// Returns mDNS questions for the records that discovered nodes still lack, except those that
+    /// were just asked for.
     mutating func takeQuestions(at now: Instant) -> [DNSMessage.Question] {
         asked.removeAll { $0.expiry <= now }
         var questions: [DNSMessage.Question] = []

@@ -2,9 +2,11 @@ internal import Identity
 internal import Primitives
 internal import Wire
 
-/// The provider records (`Ad`) that this node stores, at most one per topic and holder.
+/// The provider records (`Ad`) that this node stores for the DHT, at most one per topic (DHT key)
+/// and publishing node.
 struct AdStore: Sendable {
-    /// A topic and a holder, ordered so that a topic's records are adjacent.
+    /// The key of a stored provider record: its DHT topic and the node that published it, ordered
+    /// so that a topic's records are adjacent.
     private struct Key: Hashable, Comparable, Sendable {
         var topic: NodeID
         var holder: NodeID
@@ -14,7 +16,8 @@ struct AdStore: Sendable {
         }
     }
 
-    /// A provider record with its expiry and origin.
+    /// A provider record that this node stores for the DHT, with its expiry time and the network
+    /// that it came from.
     private struct Stored: Sendable {
         var ad: Ad
         var expiry: Instant
@@ -24,7 +27,7 @@ struct AdStore: Sendable {
 
     private var stored = OrderedTable<Key, Stored>()
     private var counts = OrderedTable<NodeID, Int>()
-    /// A lower bound on the next expiry.
+    /// A lower bound on the time at which the next stored provider record expires.
     private(set) var nextExpiry = Instant.never
 
     var count: Int { stored.count }
@@ -71,8 +74,9 @@ struct AdStore: Sendable {
         nextExpiry = min(nextExpiry, entry.expiry)
     }
 
-    /// Makes room in a full topic by evicting a record for well-replicated layers in favor of one
-    /// for rarer layers. Otherwise early records would hide the rarest layers.
+    /// Makes room under a DHT topic that has reached its limit of provider records, by evicting a
+    /// record for well-replicated layers in favor of one for rarer layers. Otherwise early records
+    /// would hide the rarest layers.
     private mutating func makeRoom(for ad: Ad, under topic: NodeID) {
         let range = range(of: topic)
         guard range.count >= Limits.storedAdsPerTopic,
@@ -105,7 +109,7 @@ struct AdStore: Sendable {
         return first..<last
     }
 
-    /// A random sample of up to `count` unexpired provider records of a topic.
+    /// A random sample of up to `count` unexpired provider records stored under a DHT topic.
     func ads(
         of topic: NodeID, count: Int, at now: Instant, random: inout SeededRandom
     ) -> [AgedAd] {
@@ -128,7 +132,7 @@ struct AdStore: Sendable {
     }
 }
 
-/// Serving and storing provider records.
+/// Handling of peers' DHT requests to find and store provider records.
 extension KademliaCore {
     mutating func serve(
         _ message: FindAds, to id: NodeID, at now: Instant, into outgoing: inout MessageQueue

@@ -12,7 +12,8 @@ public struct KademliaCore: ~Copyable, MessageCore {
     let suite: CryptoSuite
     let puzzleBitCount: Int
     private let givenSettings: KademliaSettings
-    /// The settings in effect, which are adapted while the record has the metered flag.
+    /// The DHT settings in effect. Their maintenance intervals are longer while this node is on a
+    /// metered connection.
     private(set) var settings: KademliaSettings
     var own: NodeRecord
     var random: SeededRandom
@@ -43,7 +44,8 @@ public struct KademliaCore: ~Copyable, MessageCore {
     var selfLookupGap: Interval
     var isSelfLookupRunning = false
     var nextRefreshAt = Instant.never
-    /// The bucket to refresh next; the first round runs without pauses and ends at the nearest.
+    /// The log-distance of the routing table bucket to refresh next. The first round of refreshes
+    /// runs without pauses and ends at the nearest bucket.
     var refreshDistance = 256
     var isFirstRefreshRound = true
 
@@ -63,15 +65,15 @@ public struct KademliaCore: ~Copyable, MessageCore {
         nextRequest = UInt32(truncatingIfNeeded: random.next())
     }
 
-    /// Updates this node's record. The ID never changes.
+    /// Gives the DHT a new version of this node's own signed record. The node ID never changes.
     public mutating func update(record: NodeRecord) {
         precondition(record.id == own.id)
         own = record
         settings = record.isMetered ? givenSettings.onMeteredLine : givenSettings
     }
 
-    /// Starts a lookup of the nodes closest to `target`, which ends with `foundNodes`. An urgent
-    /// lookup ends once the target or half of the closest `closestCount` nodes have answered; any
+    /// Starts a DHT lookup of the nodes closest to `target`, which ends with a `foundNodes` event.
+    /// An urgent lookup ends once the target or half of the k closest nodes have answered; any
     /// other waits for all of them.
     public mutating func findNodes(
         near target: NodeID, urgent: Bool, at now: Instant, into outgoing: inout MessageQueue
@@ -79,8 +81,8 @@ public struct KademliaCore: ~Copyable, MessageCore {
         startLookup(target, .nodes, urgent: urgent, at: now, into: &outgoing)
     }
 
-    /// Starts a lookup of a topic's provider records, which ends with `foundAds`. It ends early
-    /// once `wanted` holders are known.
+    /// Starts a DHT lookup of a topic's provider records, which ends with a `foundAds` event. It
+    /// ends early once it has records from `wanted` nodes.
     public mutating func findAds(
         topic: NodeID, wanted: Int, urgent: Bool, at now: Instant, into outgoing: inout MessageQueue
     ) -> LookupID {
@@ -108,10 +110,11 @@ public struct KademliaCore: ~Copyable, MessageCore {
 
     public var tableCount: Int { table.count }
 
-    /// The number of stored provider records, including this node's own.
+    /// The number of provider records that this node stores for the DHT, including its own.
     public var adCount: Int { store.count }
 
-    /// The entries most worth saving to disk: the most reliable, then the most recently heard from.
+    /// The routing table's nodes most worth saving to disk for the next start: the most reliable,
+    /// then the most recently heard from.
     public func seeds(count: Int) -> [NodeRecord] {
         table.entries.sorted { left, right in
             if left.score != right.score { return left.score > right.score }
@@ -120,7 +123,7 @@ public struct KademliaCore: ~Copyable, MessageCore {
         }.prefix(count).map(\.freshest)
     }
 
-    /// The oldest pending event, or nil.
+    /// Removes and returns the oldest pending result of a DHT lookup or publication, or nil.
     public mutating func nextEvent() -> KademliaEvent? { events.popFirst() }
 
     mutating func emit(_ event: KademliaEvent) {
@@ -130,8 +133,8 @@ public struct KademliaCore: ~Copyable, MessageCore {
 
     // MARK: peers with a session
 
-    /// Handles a new session, or a change of the peer's record or address. The caller must have
-    /// verified the record.
+    /// Tells the DHT about a new session with a peer, or a change of the peer's node record or
+    /// address. The caller must have verified the record.
     public mutating func peerEstablished(
         _ record: NodeRecord, address: PeerAddress, roundTrip: Interval?, at now: Instant,
         into outgoing: inout MessageQueue
@@ -156,7 +159,8 @@ public struct KademliaCore: ~Copyable, MessageCore {
         if nextCheckAt == .never { nextCheckAt = now + random.jittered(settings.livenessInterval) }
     }
 
-    /// Handles a closed session. The peer may still be alive.
+    /// Tells the DHT that the session with a peer has closed. The peer may still be alive, so it
+    /// stays in the routing table.
     public mutating func peerClosed(
         _ id: NodeID, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -164,7 +168,8 @@ public struct KademliaCore: ~Copyable, MessageCore {
         askAgain(id, at: now, into: &outgoing)
     }
 
-    /// Handles a failure to connect to a message's recipient.
+    /// Tells the DHT that a peer could not be connected to, which fails all pending requests to
+    /// that peer.
     public mutating func peerUnreachable(
         _ id: NodeID, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -179,8 +184,8 @@ public struct KademliaCore: ~Copyable, MessageCore {
         for number in lost { failRequest(number, at: now, into: &outgoing) }
     }
 
-    /// Adds a record that the caller got elsewhere (gossip, disk) and has verified. It becomes a
-    /// lookup candidate, or updates a node in the table.
+    /// Gives the DHT a verified node record from another source, such as gossip or disk. It becomes
+    /// a lookup candidate, or updates that node in the routing table.
     public mutating func learn(
         _ record: NodeRecord, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -200,8 +205,8 @@ public struct KademliaCore: ~Copyable, MessageCore {
         return next
     }
 
-    /// Runs the timers, which produce all unsolicited traffic. On an idle node that means liveness
-    /// checks, self-lookups and bucket refreshes. The intervals are in `KademliaSettings`.
+    /// Runs the DHT's timers, which produce all its unsolicited traffic. On an idle node that means
+    /// liveness checks, self-lookups and bucket refreshes. The intervals are in `KademliaSettings`.
     public mutating func fire(at now: Instant, into outgoing: inout MessageQueue) {
         expireRequests(at: now, into: &outgoing)
         for id in lookups.keys {
@@ -268,7 +273,7 @@ public struct KademliaCore: ~Copyable, MessageCore {
         return message
     }
 
-    /// Charges a request to the peer's rate limit. Returns whether it may be served.
+    /// Charges an incoming DHT request to the peer's rate limit. Returns whether it may be served.
     mutating func isAllowed(_ id: NodeID, at now: Instant) -> Bool {
         var isAllowed = false
         peers.update(id) { isAllowed = $0.requestBucket.take(at: now) }
@@ -277,14 +282,14 @@ public struct KademliaCore: ~Copyable, MessageCore {
     }
 }
 
-/// A peer with which this node currently has a session.
+/// The DHT's state for a peer with which this node currently has a session.
 struct KademliaPeer: Sendable {
     var record: NodeRecord
     var address: PeerAddress
     var roundTrip = RoundTripEstimator()
-    /// The rate limiter for the peer's requests.
+    /// The rate limiter for a peer's incoming DHT requests.
     var requestBucket: TokenBucket
 
-    /// Nil before the first measurement.
+    /// The smoothed round-trip time to a DHT peer, or nil before the first measurement.
     var smoothedRoundTrip: Interval? { roundTrip.isMeasured ? roundTrip.smoothed : nil }
 }

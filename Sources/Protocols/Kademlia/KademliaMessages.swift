@@ -2,11 +2,12 @@ internal import Identity
 internal import Primitives
 internal import Wire
 
-/// A request for the nodes at certain log-distances from the recipient. The lookup target stays
+/// A DHT request for the nodes at certain log-distances from the recipient. The lookup target stays
 /// hidden, so that the recipient cannot fabricate nodes right next to it.
 struct FindNodes: Hashable, Sendable {
     var request: UInt32
-    /// One to three distinct values in 1...256, in order of preference.
+    /// The log-distances (Kademlia buckets) whose nodes a DHT request asks for: one to three
+    /// distinct values in 1...256, in order of preference.
     var distances: [Int]
 
     init(request: UInt32, distances: [Int]) {
@@ -38,7 +39,7 @@ struct FindNodes: Hashable, Sendable {
     }
 }
 
-/// The reply to `FindNodes`.
+/// The DHT reply to `FindNodes`: the records of the nodes at the requested log-distances.
 struct Nodes: Hashable, Sendable {
     var request: UInt32
     var records: [NodeRecord]
@@ -62,7 +63,7 @@ struct Nodes: Hashable, Sendable {
     }
 }
 
-/// A request to store the sender's provider record under a topic.
+/// A DHT request to store the sender's provider record under a topic (key).
 struct PutAd: Hashable, Sendable {
     var request: UInt32
     var topic: NodeID
@@ -90,16 +91,18 @@ struct PutAd: Hashable, Sendable {
     }
 }
 
-/// The outcome of a `PutAd`.
+/// The outcome of a request to store a provider record at a DHT node.
 enum AdVerdict: UInt8, Sendable {
     case stored = 0
-    /// The store's overall limit, or its limit per topic, holder or network, has been reached.
+    /// The DHT node did not store the provider record, because it has reached its overall limit or
+    /// its limit per topic, publisher or network.
     case full = 1
-    /// The record is forged, expired, not the sender's, or older than the stored one.
+    /// The DHT node rejected the provider record as forged, expired, not the sender's, or older
+    /// than the stored one.
     case refused = 2
 }
 
-/// The reply to `PutAd`.
+/// The DHT reply to `PutAd`, which says whether the provider record was stored.
 struct AdStored: Hashable, Sendable {
     var request: UInt32
     var verdict: AdVerdict
@@ -124,7 +127,8 @@ struct AdStored: Hashable, Sendable {
     }
 }
 
-/// A request for a topic's provider records and for nodes closer to the topic.
+/// A DHT request for the provider records stored under a topic (key), and for nodes closer to that
+/// topic.
 struct FindAds: Hashable, Sendable {
     var request: UInt32
     var topic: NodeID
@@ -154,7 +158,8 @@ struct AgedAd: Hashable, Sendable {
     var ad: Ad
 }
 
-/// The reply to `FindAds`.
+/// The DHT reply to `FindAds`: a topic's provider records, and the closest known nodes to the
+/// topic.
 struct Ads: Hashable, Sendable {
     var request: UInt32
     var ads: [AgedAd]

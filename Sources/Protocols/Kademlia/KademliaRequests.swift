@@ -2,9 +2,10 @@ internal import Identity
 internal import Primitives
 internal import Wire
 
-/// A request that is awaiting its reply.
+/// An outgoing DHT request that is awaiting its reply.
 struct KademliaRequest: Sendable {
-    /// The operation that a request belongs to, which determines the expected reply.
+    /// The operation that a DHT request belongs to (a lookup, a store or a liveness check), which
+    /// determines the expected reply.
     enum Purpose: Sendable {
         case lookup(LookupID, distances: [Int])
         case lookupAds(LookupID)
@@ -15,14 +16,14 @@ struct KademliaRequest: Sendable {
     var peer: NodeID
     var purpose: Purpose
     var sentAt: Instant
-    /// Whether a session existed when the request was sent, which makes its round trip a valid
-    /// sample.
+    /// Whether a session with the peer existed when a DHT request was sent. Only then is the reply
+    /// time a valid round-trip sample.
     var hadSession: Bool
     var softDeadline: Instant
     var hardDeadline: Instant
     var isSlow = false
 
-    /// The lookup that this request belongs to, if any.
+    /// The DHT lookup that this request belongs to; nil for a store request or a liveness check.
     var lookup: LookupID? {
         switch purpose {
         case .lookup(let id, _), .lookupAds(let id): id
@@ -31,10 +32,10 @@ struct KademliaRequest: Sendable {
     }
 }
 
-/// Outgoing requests. Each ends with a reply or a timeout.
+/// Tracking of outgoing DHT requests, each of which ends with a reply or a timeout.
 extension KademliaCore {
-    /// Registers a request. By default its soft timeout is `max(150 ms, srtt + 4 var)` and its hard
-    /// timeout 2 s.
+    /// Registers an outgoing DHT request and returns its number. By default it counts as slow after
+    /// `max(150 ms, srtt + 4 var)` and fails after 2 s.
     mutating func beginRequest(
         _ peer: NodeID, _ purpose: KademliaRequest.Purpose, at now: Instant
     ) -> UInt32 {
@@ -57,7 +58,8 @@ extension KademliaCore {
         return number
     }
 
-    /// Removes and returns the request that a reply belongs to; nil if the reply was not expected.
+    /// Removes and returns the pending DHT request that a reply belongs to; nil if the reply was
+    /// not expected.
     mutating func finishRequest(
         _ number: UInt32, from id: NodeID, at now: Instant,
         where fits: (KademliaRequest.Purpose) -> Bool
@@ -96,8 +98,9 @@ extension KademliaCore {
         }
     }
 
-    /// Retries a closed session's lookup requests in a new session. Behind NAT, one side can lose a
-    /// session silently, and the other notices only when it sends a request.
+    /// Retries the DHT lookup requests that were pending in a closed session, using a new one.
+    /// Behind NAT, one side can lose a session silently, and the other notices only when it sends a
+    /// request.
     mutating func askAgain(_ peer: NodeID, at now: Instant, into outgoing: inout MessageQueue) {
         guard record(of: peer)?.isHidden == true else { return }
         for number in requests.keys {
@@ -110,7 +113,8 @@ extension KademliaCore {
         }
     }
 
-    /// Handles an unanswered request: lowers the peer's score and continues the lookup without it.
+    /// Handles an unanswered DHT request: lowers the peer's score in the routing table, and
+    /// continues the lookup without that peer.
     mutating func failRequest(_ number: UInt32, at now: Instant, into outgoing: inout MessageQueue)
     {
         guard let request = requests.remove(number) else { return }

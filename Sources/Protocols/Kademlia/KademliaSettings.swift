@@ -6,51 +6,59 @@ public import Wire
 public struct KademliaSettings: Sendable {
     /// The number of concurrent requests per lookup (Kademlia's alpha).
     public var concurrency = 3
-    /// The concurrency of a lookup that a user is waiting for.
+    /// The number of concurrent requests in a DHT lookup that a user is waiting for.
     public var urgentConcurrency = 5
     /// The number of nodes that a lookup finds, and that store a provider record (Kademlia's k).
     public var closestCount = 16
-    /// The maximum number of nodes behind NAT that are sent a provider record.
+    /// The maximum number of nodes behind NAT that are asked to store a provider record, since each
+    /// costs a relay circuit.
     public var hiddenKeeperCount = 4
-    /// Whether provider records are also stored at, and requested from, all nodes in their topic's
-    /// region.
+    /// Whether provider records are stored at, and requested from, all nodes within a radius of
+    /// their DHT key and not just the k closest, as a defense against Sybil IDs.
     public var keepsRegions = true
-    /// The interval between liveness checks, regardless of table size. A failure resets it to
-    /// `livenessInterval`, and each answered check lengthens it by half, up to the maximum.
+    /// The initial and maximum interval between liveness checks of routing table nodes, regardless
+    /// of table size. Each answered check lengthens it by half, and a failure resets it.
     public var livenessInterval = Interval.seconds(5)
     public var livenessIntervalMaximum = Interval.minutes(10)
-    /// Nodes heard from within this time are not checked.
+    /// Routing table nodes that were heard from within this time get no liveness check.
     public var quietInterval = Interval.seconds(30)
-    /// The interval between self-lookups once the node has joined.
+    /// The interval between a node's DHT lookups of its own ID, once it has joined.
     public var selfLookupInterval = Interval.hours(2)
-    /// The delay before the second self-lookup. It quadruples each time until it exceeds
-    /// `joinTime`, after which `selfLookupInterval` applies.
+    /// The delay before a joining node's second DHT lookup of its own ID. It quadruples each time
+    /// until it exceeds `joinTime`, after which the regular interval applies.
     public var joinLookupInterval = Interval.milliseconds(500)
     public var joinTime = Interval.minutes(1)
-    /// The longest interval between self-lookups while the table is empty.
+    /// The longest interval between a node's DHT lookups of its own ID while its routing table is
+    /// empty.
     public var emptyLookupInterval = Interval.seconds(10)
-    /// The interval between bucket refreshes. Each refresh covers one bucket.
+    /// The interval between refreshes of the Kademlia routing table. Each refresh covers one
+    /// bucket.
     public var refreshInterval = Interval.hours(1)
-    /// How long the nodes found for a topic are reused when a provider record is republished.
+    /// How long the DHT nodes found for a topic are reused, without a new lookup, when a provider
+    /// record is republished.
     public var replicaMemory = Interval.hours(2)
-    /// A slower request frees its concurrency slot in the lookup, but its reply still counts.
+    /// The minimum soft timeout of a DHT request. After its soft timeout, a request frees its
+    /// concurrency slot in the lookup, but its reply still counts.
     public var softTimeoutMinimum = Interval.milliseconds(150)
-    /// The soft timeout if the round-trip time is unknown.
+    /// The time after which a DHT lookup stops waiting for a peer with an unknown round-trip time,
+    /// and queries another. A late reply still counts.
     public var softTimeoutUnknown = Interval.milliseconds(500)
-    /// A request that is unanswered for this long counts as a miss.
+    /// A DHT request that is unanswered for this long counts as failed.
     public var hardTimeout = Interval.seconds(2)
-    /// The hard timeout for a node behind NAT, whose home relay has to be contacted first.
+    /// The timeout of a DHT request to a node behind NAT, whose home relay has to be contacted
+    /// first.
     public var channelTimeout = Interval.seconds(5)
-    /// A node that just failed is not asked again for this long.
+    /// How long DHT lookups avoid a node after it has failed to answer.
     public var failureMemory = Interval.seconds(30)
-    /// The maximum duration of a lookup.
+    /// The maximum duration of a DHT lookup, after which it ends with its partial results.
     public var lookupTimeout = Interval.seconds(30)
     /// The maximum time for which a received provider record is stored.
     public var adLifetimeMaximum = Interval.minutes(60)
 
     public init() {}
 
-    /// These settings, with longer intervals for a metered connection.
+    /// A copy of the DHT settings with longer maintenance intervals, which saves traffic on a
+    /// metered connection.
     var onMeteredLine: KademliaSettings {
         var settings = self
         settings.livenessInterval = .seconds(30)
@@ -62,7 +70,7 @@ public struct KademliaSettings: Sendable {
     }
 }
 
-/// Identifies a lookup from its start until its result event.
+/// Identifies a DHT lookup from its start until the event that reports its result.
 public struct LookupID: Hashable, Comparable, Sendable {
     public let number: UInt64
 
@@ -73,13 +81,15 @@ public struct LookupID: Hashable, Comparable, Sendable {
 
 /// The result of a lookup or publication, reported by `KademliaCore` to its node.
 public enum KademliaEvent: Sendable {
-    /// The nodes that answered, closest to the target first. May be empty.
+    /// The result of a DHT node lookup: the nodes that answered, closest to the target first. May
+    /// be empty.
     case foundNodes(LookupID, [NodeRecord])
-    /// One verified provider record per holder, ordered by holder. The caller must check that a
-    /// record is relevant, because only layer topics can be recomputed from a record.
+    /// The result of a DHT topic lookup: one verified provider record per publishing node, ordered
+    /// by node ID. The caller must check that each record is relevant, because a record shows which
+    /// layer topics it belongs to, but not which model name topics.
     case foundAds(LookupID, [Ad])
-    /// The number of nodes that confirmed storing the provider record. The caller must republish it
-    /// before it expires.
+    /// The result of publishing a provider record under a DHT topic: the number of nodes that
+    /// confirmed storing it. The caller must republish the record before it expires.
     case published(topic: NodeID, holderCount: Int)
 }
 
@@ -88,36 +98,43 @@ public struct KademliaCounters: NamedCounters, Hashable {
     public var requestsSent: UInt64 = 0
     public var requestsAnswered: UInt64 = 0
     public var requestsMissed: UInt64 = 0
-    /// Incoming requests that were answered, and those dropped by the rate limit.
+    /// The number of incoming DHT requests that were answered, and of those dropped by the rate
+    /// limit.
     public var requestsServed: UInt64 = 0
     public var requestsRefused: UInt64 = 0
     public var lookupsFinished: UInt64 = 0
-    /// Lookups that ended early because too many were under way.
+    /// The number of DHT lookups that ended early, because they timed out or too many were under
+    /// way.
     public var lookupsCutShort: UInt64 = 0
-    /// Requests sent to nodes without a session, each of which cost a handshake.
+    /// The number of DHT requests sent to nodes without a session, each of which cost a handshake.
     public var strangersAsked: UInt64 = 0
-    /// The total, over all lookups, of the hops to the closest node that answered.
+    /// The total, over all DHT lookups, of the hops to the closest node that answered.
     public var hopCount: UInt64 = 0
     public var messagesMalformed: UInt64 = 0
-    /// Replies that matched no request or came from the wrong peer.
+    /// The number of DHT replies that matched no request or came from the wrong peer.
     public var repliesUnexpected: UInt64 = 0
-    /// Messages from peers for which `peerEstablished` was not called.
+    /// The number of DHT messages that were dropped because the DHT had not been told of a session
+    /// with their sender.
     public var messagesOfStrangers: UInt64 = 0
     public var recordsForged: UInt64 = 0
-    /// Records at a distance that was not requested.
+    /// The number of node records in DHT replies that were at a log-distance that was not
+    /// requested.
     public var recordsMisplaced: UInt64 = 0
     public var recordsOfOurselves: UInt64 = 0
     public var recordsTransient: UInt64 = 0
-    /// Records without an address that could be reached from here.
+    /// The number of node records that the DHT ignored because they had no address that this node
+    /// could reach.
     public var recordsUnreachable: UInt64 = 0
-    /// Records with a known sequence number but different contents. The first version is kept.
+    /// The number of node records in DHT replies that had a known sequence number but different
+    /// contents. The first version is kept.
     public var recordsConflicting: UInt64 = 0
     public var adsForged: UInt64 = 0
     public var adsStored: UInt64 = 0
     public var adsRefused: UInt64 = 0
     public var entriesAdmitted: UInt64 = 0
     public var entriesDropped: UInt64 = 0
-    /// Nodes that were not admitted because their /24 or /48 has reached its limit.
+    /// The number of nodes that were not admitted to the routing table because it has too many from
+    /// their /24 or /48.
     public var entriesRefused: UInt64 = 0
 
     public init() {}

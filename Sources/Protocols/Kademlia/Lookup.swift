@@ -9,12 +9,13 @@ struct Lookup: Sendable {
     let purpose: LookupPurpose
     let isUrgent: Bool
     let deadline: Instant
-    /// The radius of the target's region, in units of 2^-64 of the ID space; nil if it is unknown
-    /// or irrelevant to this lookup.
+    /// The XOR distance from a DHT lookup's target within which every node is queried, as a defense
+    /// against Sybil IDs. It is in units of 2^-64 of the ID space, and nil if unknown or irrelevant
+    /// to this lookup.
     let regionRadius: UInt64?
-    /// Ordered by distance to the target.
+    /// The nodes that a DHT lookup has discovered, ordered by XOR distance to its target.
     private(set) var candidates = OrderedTable<Bytes32, Candidate>()
-    /// The newest provider record of each holder.
+    /// The provider records that a DHT lookup has collected: the newest from each publishing node.
     var ads = OrderedTable<NodeID, Ad>()
     private(set) var requestCount = 0
 
@@ -33,7 +34,8 @@ struct Lookup: Sendable {
         regionRadius.map { distance.first <= $0 } ?? false
     }
 
-    /// Whether a caller is waiting for this lookup's event.
+    /// Whether a caller is waiting for this DHT lookup's result, which is not so for routing table
+    /// maintenance.
     var isAwaited: Bool {
         switch purpose {
         case .nodes, .ads, .publish: true
@@ -41,7 +43,7 @@ struct Lookup: Sendable {
         }
     }
 
-    /// Whether the lookup ends only when all nodes near the target have answered or failed.
+    /// Whether a DHT lookup ends only when all nodes near its target have answered or failed.
     var isThorough: Bool {
         switch purpose {
         case .ads, .refresh(isQuick: true): false
@@ -49,8 +51,8 @@ struct Lookup: Sendable {
         }
     }
 
-    /// Whether metered nodes are skipped. They store no provider records and other nodes can route
-    /// just as well, but a search for nodes has to find them too.
+    /// Whether a DHT lookup skips nodes on metered connections. They store no provider records and
+    /// other nodes can route just as well, but a search for nodes has to find them too.
     var sparesMetered: Bool {
         switch purpose {
         case .nodes: false
@@ -58,7 +60,8 @@ struct Lookup: Sendable {
         }
     }
 
-    /// Whether the lookup sends `FindAds`, the only query that reveals the whole target.
+    /// Whether a DHT lookup asks for provider records (`FindAds`), the only query that reveals the
+    /// whole target key to peers.
     var asksForAds: Bool { if case .ads = purpose { true } else { false } }
 
     mutating func add(_ record: NodeRecord, hopCount: Int) {
@@ -78,7 +81,8 @@ struct Lookup: Sendable {
         }
     }
 
-    /// Falls back to querying metered nodes if there are no others.
+    /// Lets a DHT lookup query nodes on metered connections, which it normally skips, if it knows
+    /// no others.
     mutating func spareNobodyIfAlone() {
         guard candidates.values.allSatisfy({ $0.progress == .spared }) else { return }
         for index in candidates.keys.indices {
@@ -92,8 +96,8 @@ struct Lookup: Sendable {
 
     func candidate(_ id: NodeID) -> Candidate? { candidates[id.distance(to: target)] }
 
-    /// The closest candidate to query next, now marked as asked; nil if there is none or a limit
-    /// has been reached.
+    /// Returns the closest node that a DHT lookup has not queried yet, and marks it as asked; nil
+    /// if there is none, or the concurrency or request limit has been reached.
     mutating func nextToAsk(concurrency: Int, closestCount: Int) -> NodeRecord? {
         let awaited = candidates.values.count { $0.progress == .asked }
         guard awaited < concurrency, requestCount < Limits.lookupRequestCount else { return nil }
@@ -112,26 +116,28 @@ struct Lookup: Sendable {
         return nil
     }
 
-    /// The nodes that answered, closest first.
+    /// The nodes that answered a DHT lookup, closest to its target first.
     var answered: [NodeRecord] {
         candidates.values.filter { $0.progress == .answered }.map(\.record)
     }
 
-    /// The nodes that answered or were skipped as metered, closest first.
+    /// The nodes that a DHT lookup considers alive, closest first: those that answered, and those
+    /// skipped for being on a metered connection.
     var living: [NodeRecord] {
         candidates.values.filter { $0.progress == .answered || $0.progress == .spared }
             .map(\.record)
     }
 
-    /// The closest `closestCount` nodes that answered, plus any others in the region.
+    /// A DHT lookup's result: the k closest nodes that answered, plus any others that answered
+    /// within the Sybil defense radius around the target.
     func nearest(closestCount: Int) -> [NodeRecord] {
         let answered = answered
         let inRegion = answered.prefix { isInRegion($0.id.distance(to: target)) }
         return Array(answered.prefix(max(closestCount, inRegion.count)))
     }
 
-    /// Whether the lookup is finished. Normally that is when the closest `closestCount` nodes and
-    /// all nodes in the region have answered or failed.
+    /// Whether a DHT lookup is finished. Normally that is when the k closest nodes, and all nodes
+    /// within the Sybil defense radius around the target, have answered or failed.
     func isSettled(closestCount: Int) -> Bool {
         if case .ads(let wanted) = purpose, ads.count >= wanted { return true }
         switch purpose {
@@ -153,8 +159,8 @@ struct Lookup: Sendable {
         return true
     }
 
-    /// Whether the result is good enough to return early: the target itself or the closest `count`
-    /// nodes have answered (go-libp2p's beta).
+    /// Whether a DHT lookup can end early because the target itself or the closest `count` nodes
+    /// have answered (go-libp2p's beta parameter).
     private func isAnswerKnown(by count: Int) -> Bool {
         var seen = 0
         for candidate in candidates.values where candidate.progress != .failed {
@@ -167,29 +173,32 @@ struct Lookup: Sendable {
     }
 }
 
-/// The goal of a lookup, which determines its request type and its final event.
+/// The goal of a DHT lookup, which determines its request type and the event that reports its
+/// result.
 enum LookupPurpose: Sendable {
     case nodes
     case ads(wanted: Int)
     case publish(Ad)
     case ownNeighbours
-    /// A quick refresh needs only a few nodes in a bucket, not the closest ones to its target.
+    /// A DHT lookup that refreshes a routing table bucket. A quick one needs only a few nodes in
+    /// the bucket, not the closest ones to its target.
     case refresh(isQuick: Bool)
 }
 
-/// A node that a lookup has discovered.
+/// A node that a DHT lookup has discovered, and the state of the query to it.
 struct Candidate: Sendable {
-    /// A candidate's query state. A `spared` node is metered: it counts as alive but is not
-    /// queried.
+    /// The state of a DHT lookup's query to one node. A `spared` node is on a metered connection:
+    /// it counts as alive but is not queried.
     enum Progress: Sendable { case fresh, spared, asked, slow, answered, failed }
 
     var record: NodeRecord
     var progress = Progress.fresh
-    /// The number of hops from this node's table; 1 for a node in the table.
+    /// The number of hops in which a DHT lookup discovered a node; 1 for a node from this node's
+    /// own routing table.
     var hopCount: Int
 }
 
-/// Starting, advancing and finishing lookups.
+/// Starting, advancing and finishing iterative DHT lookups.
 extension KademliaCore {
     mutating func startLookup(
         _ target: NodeID, _ purpose: LookupPurpose, urgent: Bool, at now: Instant,
@@ -223,9 +232,9 @@ extension KademliaCore {
         return id
     }
 
-    /// The radius within which provider records are stored and looked up. It is expected to hold
-    /// `closestCount` honest nodes, so Sybil IDs placed next to a topic cannot displace them
-    /// (SR-DHT-Store; decision 13).
+    /// The XOR distance from a DHT topic within which its provider records are stored and looked
+    /// up. That region is expected to hold k honest nodes, so Sybil IDs placed next to the topic
+    /// cannot displace them (SR-DHT-Store; design decision 13).
     private func regionRadius(for purpose: LookupPurpose) -> UInt64? {
         switch purpose {
         case .nodes, .ownNeighbours, .refresh: return nil
@@ -237,10 +246,11 @@ extension KademliaCore {
         return isWhole ? .max : radius
     }
 
-    /// Nodes that failed after this time are left out of lookups.
+    /// The cutoff for recent failures: nodes that failed to answer after this time are left out of
+    /// DHT lookups.
     func recentFailure(at now: Instant) -> Instant { now - settings.failureMemory }
 
-    /// Seeds a lookup with the provider records stored on this node.
+    /// Seeds a DHT lookup with the matching provider records that this node itself stores.
     private mutating func collectOwnAds(_ lookup: inout Lookup, at now: Instant) {
         let kept = store.ads(
             of: lookup.target, count: Limits.storedAdsPerTopic, at: now, random: &random)
@@ -254,7 +264,7 @@ extension KademliaCore {
         endEarly(lookups.keys[index], lookups.values[index], at: now, into: &outgoing)
     }
 
-    /// Ends a lookup with its partial results.
+    /// Ends a DHT lookup before it has converged, and reports its partial results.
     mutating func endEarly(
         _ id: LookupID, _ lookup: Lookup, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -263,8 +273,9 @@ extension KademliaCore {
         finish(id, lookup, isWhole: false, at: now, into: &outgoing)
     }
 
-    /// Sends a lookup's next requests, or finishes it if it has converged. Callers remove the
-    /// lookup from the table first, because a second reference would make it copy its candidates.
+    /// Sends a DHT lookup's next requests, or finishes it if it has converged. Callers first remove
+    /// it from the table of running lookups, because a second reference would trigger a
+    /// copy-on-write of its candidates.
     mutating func advance(
         _ id: LookupID, _ lookup: consuming Lookup, at now: Instant,
         into outgoing: inout MessageQueue
@@ -351,7 +362,8 @@ extension KademliaCore {
         adopt(ad.record)
     }
 
-    /// Adds a reply's records to the lookup that requested them, and advances it.
+    /// Adds the nodes in a DHT reply to the candidates of the lookup that requested them, and sends
+    /// its next requests.
     mutating func continueLookup(
         _ request: KademliaRequest, with records: [NodeRecord], at now: Instant,
         into outgoing: inout MessageQueue
@@ -420,14 +432,15 @@ extension [Int] {
     }
 }
 
-/// Estimates the swarm's size from the density of nodes around the targets of finished lookups.
+/// Estimates the swarm's size from the density of node IDs around the targets of finished DHT
+/// lookups.
 struct SizeEstimator: Sendable {
     private var samples = OrderedTable<NodeID, Int>()
     private var order: [NodeID] = []
 
-    /// Adds the result of a complete lookup: the sorted distances of all live nodes near `target`,
-    /// including this one. Only one sample per target is kept, because repeating a lookup gives the
-    /// same result.
+    /// Adds a swarm size sample from a complete DHT lookup, given the sorted XOR distances of all
+    /// live nodes near `target`, including this one. Only one sample per target is kept, because
+    /// repeating a lookup gives the same result.
     mutating func add(target: NodeID, distances: [Bytes32], closestCount: Int) {
         let estimate: Int
         if distances.count < closestCount {
@@ -445,8 +458,9 @@ struct SizeEstimator: Sendable {
         if order.count > Limits.densitySampleCount { samples.remove(order.removeFirst()) }
     }
 
-    /// The median of all samples; nil before the first. The median of a Gamma(16) variable is 4.2%
-    /// off its mean, which is corrected once there are enough samples.
+    /// The swarm size estimate: the median of the estimates from individual DHT lookups, or nil
+    /// before the first. They depend on a Gamma(16) variable whose median is 4.2% off its mean,
+    /// which is corrected once there are enough samples.
     var median: Int? {
         guard !samples.isEmpty else { return nil }
         let sorted = samples.values.sorted()

@@ -1,13 +1,13 @@
 internal import Identity
 public import Primitives
 
-/// The nodes that one lookup found around its target, used to take a census of the swarm.
+/// The nodes that one DHT lookup found around its target ID, used to take a census of the swarm.
 public struct LookupSample: Sendable {
     public let target: NodeID
-    /// The closest `closestCount` nodes that answered, closest first.
+    /// The k nodes closest to a DHT lookup's target that answered, closest first.
     public let answered: [NodeID]
-    /// The nodes that others reported but that did not answer, up to the distance of the last one
-    /// that did.
+    /// The nodes that a DHT lookup learned of but that did not answer, up to the distance of the
+    /// farthest sampled node that did.
     public let silent: [NodeID]
 
     public init(target: NodeID, answered: [NodeID], silent: [NodeID]) {
@@ -18,21 +18,23 @@ public struct LookupSample: Sendable {
 }
 
 extension KademliaCore {
-    /// Whether a lookup of this target is under way.
+    /// Whether a DHT lookup of this target ID is under way.
     public func isLookingUp(_ target: NodeID) -> Bool {
         lookups.values.contains { $0.target == target }
     }
 
-    /// Whether a user is waiting for a lookup.
+    /// Whether any DHT lookup that a user is waiting for is under way.
     public var hasUrgentLookup: Bool { lookups.values.contains(where: \.isUrgent) }
 
-    /// Returns and clears the samples of the node lookups that have finished since the last call.
+    /// Returns and clears the nodes found by each DHT lookup that has finished since the last call,
+    /// as samples for a census of the swarm.
     public mutating func takeSights() -> [LookupSample] {
         defer { sights = [] }
         return sights
     }
 
-    /// Stores a lookup's sample. Only ephemeral clients take a census.
+    /// Saves the nodes that a finished DHT lookup found, as a sample for a census of the swarm.
+    /// Only ephemeral clients take a census.
     mutating func keepSight(of lookup: Lookup) {
         guard own.isTransient, case .nodes = lookup.purpose, !lookup.isUrgent,
             sights.count < Limits.lookupCount

@@ -2,7 +2,7 @@ internal import Identity
 public import Primitives
 public import Wire
 
-/// The progress of storing a provider record at the nodes closest to its topic.
+/// The progress of storing a provider record at the DHT nodes closest to its topic (key).
 struct Publication: Sendable {
     var topic: NodeID
     var awaitedCount: Int
@@ -11,7 +11,8 @@ struct Publication: Sendable {
 
 /// The nodes that store this node's provider records, cached so that republishing needs no lookup.
 struct ReplicaCache: Sendable {
-    /// The nodes found for one topic, and the time of that lookup.
+    /// The DHT nodes chosen to store this node's provider record for one topic, and when the lookup
+    /// found them.
     private struct Replicas: Sendable {
         var nodes: [NodeRecord]
         var foundAt: Instant
@@ -19,7 +20,8 @@ struct ReplicaCache: Sendable {
 
     private var topics = OrderedTable<NodeID, Replicas>()
 
-    /// The cached nodes, if they were found after `moment`; nil if a new lookup is needed.
+    /// The cached DHT nodes that store this node's provider record for a topic, if they were found
+    /// after `moment`; nil if a new lookup is needed.
     func nodes(of topic: NodeID, foundAfter moment: Instant) -> [NodeRecord]? {
         guard let known = topics[topic], known.foundAt > moment, !known.nodes.isEmpty else {
             return nil
@@ -27,7 +29,8 @@ struct ReplicaCache: Sendable {
         return known.nodes
     }
 
-    /// Caches a lookup's result, evicting the oldest entry if the cache is full.
+    /// Caches the nodes that a DHT lookup found for storing a topic's provider record, evicting the
+    /// oldest topic if the cache is full.
     mutating func remember(_ nodes: [NodeRecord], of topic: NodeID, at now: Instant) {
         if topics.count >= Limits.replicaTopicCount, !topics.contains(topic) {
             var oldest = 0
@@ -38,11 +41,12 @@ struct ReplicaCache: Sendable {
         topics[topic] = Replicas(nodes: nodes, foundAt: now)
     }
 
-    /// Invalidates a topic after one of its nodes failed to answer, since others may be closer now.
+    /// Forgets which DHT nodes store a topic's provider record after one of them failed to answer,
+    /// since others may be closer to the topic now.
     mutating func forget(_ topic: NodeID) { topics[topic] = nil }
 }
 
-/// Publishing this node's provider records.
+/// Publishing of this node's provider records in the DHT, which tell others what layers it holds.
 extension KademliaCore {
     /// Stores this node's provider record at the 16 closest responsive nodes of each topic, and
     /// emits one `published` event per topic. A newer record replaces one that is still queued for
@@ -64,7 +68,7 @@ extension KademliaCore {
         publishWaiting(at: now, into: &outgoing)
     }
 
-    /// Starts queued publications, up to the concurrency limit.
+    /// Starts publishing queued provider records in the DHT, up to the concurrency limit.
     mutating func publishWaiting(at now: Instant, into outgoing: inout MessageQueue) {
         while publications.count < Limits.publicationCount, let topic = waitingAds.keys.first,
             let ad = waitingAds.remove(topic)
@@ -84,7 +88,8 @@ extension KademliaCore {
         }
     }
 
-    /// Sends a provider record to the nodes that a lookup found, and caches them.
+    /// Sends a provider record to the nodes that a DHT lookup found for its topic, and remembers
+    /// those nodes for republishing.
     mutating func put(
         _ ad: Ad, topic: NodeID, to nodes: [NodeRecord], publication: LookupID, at now: Instant,
         into outgoing: inout MessageQueue
@@ -94,9 +99,9 @@ extension KademliaCore {
         sendAd(ad, topic: topic, to: nodes, publication: publication, at: now, into: &outgoing)
     }
 
-    /// Chooses the nodes that store a provider record. Each node behind NAT costs a relay circuit,
-    /// so only a few of them are used. They are picked at random, since an attacker could be
-    /// closest.
+    /// Chooses which of a DHT lookup's nodes store a provider record. Each node behind NAT costs a
+    /// relay circuit, so only a few of them are used. They are picked at random, since an attacker
+    /// could be closest to the topic.
     private mutating func keepers(among nodes: [NodeRecord]) -> [NodeRecord] {
         var (keepers, hidden) = (nodes.filter { !$0.isHidden }, nodes.filter(\.isHidden))
         for _ in 0..<min(hidden.count, settings.hiddenKeeperCount) {
@@ -128,7 +133,8 @@ extension KademliaCore {
             publication, stored: message.verdict == .stored, at: now, into: &outgoing)
     }
 
-    /// Records that one of a publication's requests has ended, or that there were none to send.
+    /// Counts a finished request to store a provider record at a DHT node, or that there were none
+    /// to send. After the last one, reports how many nodes stored the record.
     mutating func countPut(
         _ id: LookupID, stored: Bool, at now: Instant, into outgoing: inout MessageQueue
     ) {

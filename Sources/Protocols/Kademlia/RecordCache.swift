@@ -4,7 +4,7 @@ internal import Primitives
 /// A cache of verified node records, which supplies addresses for nodes outside the routing table.
 /// It has two generations, and discards the older one when the younger is full.
 struct RecordCache: Sendable {
-    /// A node record and the time of its latest failure.
+    /// A cached node record, and when a DHT request or connection to that node last failed.
     private struct Cached: Sendable {
         var record: NodeRecord
         var failedAt: Instant?
@@ -15,8 +15,8 @@ struct RecordCache: Sendable {
 
     func record(of id: NodeID) -> NodeRecord? { (young[id] ?? old[id])?.record }
 
-    /// Stores a record unless a newer one is known. Transient nodes are skipped, because they are
-    /// never looked up.
+    /// Caches a node record for DHT lookups unless a newer one is known. Ephemeral clients are
+    /// skipped, because they are never looked up.
     mutating func insert(_ record: NodeRecord) {
         guard !record.isTransient else { return }
         var cached = young[record.id] ?? old[record.id] ?? Cached(record: record)
@@ -33,7 +33,8 @@ struct RecordCache: Sendable {
         young[cached.record.id] = cached
     }
 
-    /// Records that this record's addresses did not work. A newer record starts with a clean slate.
+    /// Notes that a node could not be reached at the addresses in its record. A newer record of
+    /// that node clears the failure.
     mutating func fail(_ record: NodeRecord, at now: Instant) {
         insert(record)
         young.update(record.id) { $0.failedAt = now }
@@ -44,7 +45,8 @@ struct RecordCache: Sendable {
         old.update(id) { $0.failedAt = nil }
     }
 
-    /// Whether this record, or a newer one of the same node, failed after `moment`.
+    /// Whether a node could not be reached, at some time after `moment`, using this record of it or
+    /// a newer one.
     func hasFailed(_ record: NodeRecord, after moment: Instant) -> Bool {
         guard let cached = young[record.id] ?? old[record.id], let failedAt = cached.failedAt
         else { return false }
@@ -53,7 +55,8 @@ struct RecordCache: Sendable {
 
     var isEmpty: Bool { young.isEmpty && old.isEmpty }
 
-    /// Up to `count` records closest to `target` that have not failed since `moment`.
+    /// Up to `count` cached node records closest to `target` in XOR distance, leaving out nodes
+    /// that have failed to answer since `moment`.
     func closest(to target: NodeID, count: Int, unfailedSince moment: Instant) -> [NodeRecord] {
         var places: [(distance: Bytes32, isYoung: Bool, index: Int)] = []
         for index in young.keys.indices
@@ -70,9 +73,10 @@ struct RecordCache: Sendable {
     }
 }
 
-/// Validating the node records in replies.
+/// Validation of the node records in DHT replies.
 extension KademliaCore {
-    /// The usable records of a reply, each replaced by the newest known version.
+    /// The authentic and reachable node records in a DHT reply, each replaced by the newest known
+    /// version.
     mutating func verified(
         _ records: [NodeRecord], toldBy peer: KademliaPeer
     ) -> [NodeRecord] {
@@ -103,7 +107,8 @@ extension KademliaCore {
         return usable
     }
 
-    /// Stores a verified second-hand record, unless a newer one is known.
+    /// Stores a verified node record that came from a third party, not from the node itself, unless
+    /// a newer one is known.
     mutating func adopt(_ record: NodeRecord) {
         guard record.id != own.id, !record.isTransient else { return }
         cache.insert(record)
@@ -122,9 +127,9 @@ extension KademliaCore {
 }
 
 extension NodeRecord {
-    /// Whether the node is reachable from here, through a home relay or at one of its addresses. A
-    /// private address counts only if the reporting peer has one too, and loopback only if that
-    /// peer is on this machine (following discv5).
+    /// Whether a node that a DHT peer reported is reachable from here, through a home relay or at
+    /// one of its addresses. A private address counts only if the reporting peer has one too, and
+    /// loopback only if that peer is on this machine (following discv5).
     fileprivate func isReachable(toldFrom teller: PeerAddress) -> Bool {
         if let reach, !reach.anchors.isEmpty { return true }
         return addresses.contains { address in

@@ -10,11 +10,13 @@ struct RoutingTable: Sendable {
 
     init(own: NodeID) { self.own = own }
 
-    /// The outcome of `admit`. A `waiting` node found its bucket full.
+    /// The outcome of adding a node to the Kademlia routing table. A `waiting` node found its
+    /// bucket full.
     enum Admission: Sendable { case added, known, waiting, refused }
 
-    /// Adds a node with which this node has a session. A full bucket keeps its entries, except that
-    /// the first node in an empty subrange replaces one in the most crowded subrange.
+    /// Adds a connected peer to the Kademlia routing table. A full bucket keeps its entries, except
+    /// to spread them evenly over its ID range: the first node in an empty subrange replaces one in
+    /// the most crowded subrange.
     mutating func admit(_ entry: TableEntry) -> Admission {
         precondition(entry.id != own && !entry.record.isTransient)
         let logDistance = own.logDistance(to: entry.id)
@@ -46,8 +48,8 @@ struct RoutingTable: Sendable {
         bucket.replacements.append(entry)
     }
 
-    /// Whether a /24 or /48 may have another entry. Loopback and private addresses are exempt,
-    /// because home networks and tests run many nodes there.
+    /// Whether the routing table may take another node from an address's /24 or /48. Loopback and
+    /// private addresses are exempt, because home networks and tests run many nodes there.
     private func hasRoom(
         for address: PeerAddress, in bucket: Bucket, at logDistance: Int
     ) -> Bool {
@@ -62,8 +64,8 @@ struct RoutingTable: Sendable {
         return total < Limits.tablePrefixEntryCount
     }
 
-    /// The entry to evict for a node whose subrange is empty: the one with the longest round trip
-    /// in the most crowded subrange.
+    /// The entry to evict from a full Kademlia bucket for a new node in an unoccupied subrange of
+    /// the bucket's IDs: the one with the longest round trip in the most crowded subrange.
     private func crowded(in bucket: Bucket, at logDistance: Int, for id: NodeID) -> Int? {
         let capacity = Bucket.capacity(at: logDistance)
         var counts = Array(repeating: 0, count: capacity)
@@ -75,7 +77,8 @@ struct RoutingTable: Sendable {
             .max { bucket.entries[$0].cost < bucket.entries[$1].cost }
     }
 
-    /// An ID's subrange within its bucket, given by the distance bits after the leading one.
+    /// The subrange of its Kademlia bucket that a node ID falls in, given by the bits of its XOR
+    /// distance after the leading one.
     private func slot(of id: NodeID, at logDistance: Int, capacity: Int) -> Int {
         let distance = own.distance(to: id)
         let bitCount = capacity.trailingZeroBitCount
@@ -99,8 +102,9 @@ struct RoutingTable: Sendable {
         }
     }
 
-    /// Records an unanswered request, and returns true if the node was dropped as a result. Its
-    /// replacement is chosen at random, so that a flood of new nodes cannot control the choice.
+    /// Records that a node in the routing table did not answer a request, and returns true if it
+    /// was dropped as a result. Its replacement is chosen at random, so that a flood of new nodes
+    /// cannot control the choice.
     mutating func miss(_ id: NodeID, random: inout SeededRandom) -> Bool {
         let logDistance = own.logDistance(to: id)
         guard var bucket = buckets[logDistance] else { return false }
@@ -130,10 +134,10 @@ struct RoutingTable: Sendable {
         return true
     }
 
-    /// All entries, closest bucket first.
+    /// All nodes in the Kademlia routing table, closest bucket first.
     var entries: [TableEntry] { buckets.values.flatMap(\.entries) }
 
-    /// Up to `count` entries closest to `target`, closest first.
+    /// Up to `count` routing table entries closest to `target` in XOR distance, closest first.
     func closest(to target: NodeID, count: Int) -> [TableEntry] {
         var places: [(distance: Bytes32, bucket: Int, entry: Int)] = []
         places.reserveCapacity(self.count)
@@ -147,8 +151,8 @@ struct RoutingTable: Sendable {
         return places.prefix(count).map { buckets.values[$0.bucket].entries[$0.entry] }
     }
 
-    /// The records at the requested log-distances, in that order. A bucket that does not fit is
-    /// sampled at random.
+    /// Up to `count` node records from the routing table's buckets at the requested log-distances,
+    /// in that order, for a DHT reply. A bucket that does not fit is sampled at random.
     func records(
         at distances: [Int], except asker: NodeID, count: Int, random: inout SeededRandom
     ) -> [NodeRecord] {
@@ -163,7 +167,8 @@ struct RoutingTable: Sendable {
         return records
     }
 
-    /// The node that has been silent the longest, if it was last heard from before `moment`.
+    /// The routing table's node that has been silent the longest, if it was last heard from before
+    /// `moment`.
     func leastRecentlyHeard(before moment: Instant) -> NodeID? {
         var oldest: TableEntry?
         for bucket in buckets.values {
@@ -177,15 +182,19 @@ struct RoutingTable: Sendable {
 
 /// A node in the routing table. This node has had an authenticated session with it.
 struct TableEntry: Sendable {
-    /// The record received from the node itself. Only this one is shared with others.
+    /// The signed record that a routing table node itself sent. Only this version is shared in DHT
+    /// replies.
     var record: NodeRecord
-    /// A newer second-hand record, used for connecting but not shared yet.
+    /// A newer record of a routing table node that came from a third party. It is used for
+    /// connecting, but not yet shared in DHT replies.
     var newerRecord: NodeRecord?
-    /// The session's address, which counts toward the prefix limits.
+    /// The address of the session with a routing table node, which counts toward the table's limits
+    /// per /24 or /48.
     var address: PeerAddress
     var lastHeard: Instant
-    /// A capped count of replies. A miss divides it by three, and at zero the node is dropped
-    /// (go-ethereum's rule). A new entry survives one miss.
+    /// A routing table node's reliability: a capped count of its replies. An unanswered request
+    /// divides it by three, and at zero the node is dropped (go-ethereum's rule). A new entry
+    /// survives one such request.
     var score = 3
     var roundTrip: Interval?
 
@@ -194,8 +203,9 @@ struct TableEntry: Sendable {
     var id: NodeID { record.id }
     var freshest: NodeRecord { newerRecord ?? record }
 
-    /// Whether the record is shared with others. Signed records cannot be corrected, so that of a
-    /// node met on the internet must list either the network where it was met or home relays.
+    /// Whether a routing table node's record is shared in DHT replies. Signed records cannot be
+    /// corrected, so a node met on the internet must list either home relays or an address in the
+    /// network where it was met.
     var isToldToOthers: Bool {
         address.isPrivate || record.addresses.contains { $0.prefix == address.prefix }
             || record.reach?.anchors.isEmpty == false
@@ -203,10 +213,12 @@ struct TableEntry: Sendable {
 }
 
 extension TableEntry {
-    /// The round-trip time in nanoseconds. An unmeasured node has the highest cost.
+    /// The round-trip time to a routing table node in nanoseconds, used to choose which node to
+    /// evict. An unmeasured node counts as the slowest.
     fileprivate var cost: UInt64 { roundTrip?.nanoseconds ?? .max }
 
-    /// Updates the entry from a new session. The node's own record takes precedence.
+    /// Updates a routing table entry from a new session with its node. The record that the node
+    /// itself sent takes precedence over second-hand ones.
     fileprivate mutating func meet(_ entry: TableEntry) {
         record = entry.record
         if let newer = newerRecord, newer.sequence <= record.sequence { newerRecord = nil }
@@ -217,7 +229,7 @@ extension TableEntry {
     }
 }
 
-/// The nodes at one log-distance, and their replacement cache.
+/// A Kademlia bucket: the routing table's nodes at one log-distance, and their replacement cache.
 struct Bucket: Sendable {
     var entries: [TableEntry] = []
     var replacements: [TableEntry] = []
@@ -231,8 +243,8 @@ struct Bucket: Sendable {
 
 /// Routing table maintenance: liveness checks, self-lookups and bucket refreshes.
 extension KademliaCore {
-    /// Adds a connected peer to the table, either for the first time or after it was dropped as
-    /// unresponsive.
+    /// Adds a connected peer to the Kademlia routing table, either for the first time or after it
+    /// was dropped as unresponsive.
     mutating func admit(_ peer: KademliaPeer, at now: Instant) {
         guard !peer.record.addresses.isEmpty else {
             counters.recordsUnreachable += 1
@@ -254,9 +266,9 @@ extension KademliaCore {
         if table.miss(id, random: &random) { counters.entriesDropped += 1 }
     }
 
-    /// Checks the liveness of the node that has been silent the longest. Checks run on their own
-    /// timer, because new nodes could empty the table if they triggered them. The interval grows
-    /// while nodes keep answering.
+    /// Checks the liveness of the routing table's node that has been silent the longest. Checks run
+    /// on their own timer, because new nodes could empty the table if they triggered them. The
+    /// interval grows while nodes keep answering.
     mutating func checkOldest(at now: Instant, into outgoing: inout MessageQueue) {
         nextCheckAt = now + random.jittered(checkGap)
         let quiet = now - settings.quietInterval
@@ -267,7 +279,8 @@ extension KademliaCore {
         outgoing.send(FindNodes(request: number, distances: distances).encoded, to: id)
     }
 
-    /// Schedules an immediate self-lookup if the table is practically empty.
+    /// Schedules an immediate DHT lookup of this node's own ID if the routing table has at most one
+    /// node.
     mutating func joinNow(at now: Instant) {
         guard table.count <= 1, !isSelfLookupRunning else { return }
         nextSelfLookupAt = now
@@ -286,9 +299,9 @@ extension KademliaCore {
         }
     }
 
-    /// Looks up a random ID in one bucket, rotating through the buckets from the farthest. The
-    /// first round is part of joining: it only fills sparse buckets, and contacts as few new peers
-    /// as possible.
+    /// Refreshes one Kademlia bucket by looking up a random ID in it, rotating through the buckets
+    /// from the farthest. The first round is part of joining: it only fills sparse buckets, and
+    /// contacts as few new peers as possible.
     mutating func refresh(at now: Instant, into outgoing: inout MessageQueue) {
         let nearest = table.buckets.keys.first ?? 256
         let isJoining = isFirstRefreshRound
@@ -335,7 +348,8 @@ extension KademliaCore {
 }
 
 extension Bytes32 {
-    /// The bit at `index`, where 0 is the least significant and 255 the most significant.
+    /// One bit of a 256-bit value, where `index` 0 is the least significant and 255 the most
+    /// significant.
     func bit(_ index: Int) -> Bool {
         let word =
             switch index >> 6 {
@@ -347,7 +361,8 @@ extension Bytes32 {
         return word >> UInt64(index & 63) & 1 == 1
     }
 
-    /// Sets the bit at `index`, where 0 is the least significant and 255 the most significant.
+    /// Sets one bit of a 256-bit value, where `index` 0 is the least significant and 255 the most
+    /// significant.
     mutating func set(_ index: Int, to isSet: Bool) {
         let mask: UInt64 = 1 << UInt64(index & 63)
         func changed(_ word: UInt64) -> UInt64 { isSet ? word | mask : word & ~mask }

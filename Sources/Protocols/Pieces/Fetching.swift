@@ -31,9 +31,9 @@ extension PieceCore {
         search(number, at: now, into: &outgoing)
     }
 
-    /// Downloads a piece from any of `sources`. `presentChunks` are already verified and on disk,
-    /// and `knownChunkDigests` is the chunk list from an earlier attempt. If the piece is already
-    /// being fetched, the sources are added to it.
+    /// Downloads a model piece from any of the peers in `sources`. `presentChunks` are already
+    /// verified and on disk, and `knownChunkDigests` is the list of chunk digests from an earlier
+    /// attempt. If the piece is already being fetched, the peers are added to that download.
     public mutating func fetch(
         _ piece: PieceEntry, from sources: [NodeID], knownChunkDigests: [Digest]?,
         presentChunks: [Int], at now: Instant, into outgoing: inout MessageQueue
@@ -73,7 +73,8 @@ extension PieceCore {
     /// The number of chunks still missing from a piece; nil if it is not being fetched.
     public func missingChunkCount(of root: Digest) -> Int? { fetches[root]?.missingCount }
 
-    /// Adds peers that may have a piece. Does nothing unless the piece is being fetched.
+    /// Adds peers from which a model piece may be downloaded. Does nothing unless the piece is
+    /// being fetched.
     public mutating func addSources(
         _ peers: [NodeID], for root: Digest, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -93,7 +94,8 @@ extension PieceCore {
 
     // MARK: requests
 
-    /// Sends as many requests as the limits allow, oldest piece first.
+    /// Sends as many download requests for chunks of model pieces as the limits allow, starting
+    /// with the piece that was requested first.
     mutating func pump(at now: Instant, into outgoing: inout MessageQueue) {
         nextPumpAt = .never
         for root in order {
@@ -123,15 +125,16 @@ extension PieceCore {
         }
     }
 
-    /// Whether there is room for one more request.
+    /// Whether the concurrency limit and the data allowance permit one more download request for a
+    /// model chunk.
     private var mayAsk: Bool {
         let limit = isYielding ? PieceSettings.yieldingRequestCount : Limits.pieceRequestCount
         return requests.count < limit && budget.hasRoom(beside: requests.count + reads.count)
     }
 
-    /// The nearest available source that is below its request limit, which spreads a large download
-    /// over several sources. Sources that have timed out come last. If there is none, schedules the
-    /// next attempt and returns nil.
+    /// Chooses the peer to ask next for part of a model piece: the nearest available one that is
+    /// below its request limit, which spreads a large download over several peers. Those that have
+    /// timed out come last. If there is none, schedules the next attempt and returns nil.
     private mutating func chooseSource(_ root: Digest, at now: Instant) -> NodeID? {
         guard let fetch = fetches[root] else { return nil }
         var (best, bestOrder, usableCount) = (NodeID?.none, (Int.max, Int.max), 0)
@@ -155,7 +158,8 @@ extension PieceCore {
         return best
     }
 
-    /// Waits a while for new sources to be announced, then fails the fetch.
+    /// Handles a piece download that has no peer left to fetch from: waits a while for new ones,
+    /// then fails it.
     private mutating func waitForSources(_ root: Digest, _ fetch: Fetch, at now: Instant) {
         let since = fetch.sourcelessSince ?? now
         fetches.update(root) { $0.sourcelessSince = since }
@@ -179,14 +183,16 @@ extension PieceCore {
         return number
     }
 
-    /// Removes a request that no longer needs a reply.
+    /// Forgets a piece transfer request that no longer needs a reply, which frees its slot at that
+    /// peer.
     mutating func endRequest(_ number: UInt32) {
         guard let request = requests.remove(number) else { return }
         let load = (loads[request.peer] ?? 1) - 1
         loads[request.peer] = load > 0 ? load : nil
     }
 
-    /// Removes a failed request, and requeues what it asked for.
+    /// Removes a failed download request, and queues the chunk, digest list or manifest that it
+    /// asked for to be requested again.
     mutating func abandon(_ number: UInt32, at now: Instant, into outgoing: inout MessageQueue) {
         guard let request = requests[number] else { return }
         endRequest(number)
@@ -217,7 +223,8 @@ extension PieceCore {
         }
     }
 
-    /// Bans a source for ten minutes because its data did not match the digest.
+    /// Bans a peer as a download source for ten minutes, because the model data that it sent failed
+    /// verification.
     mutating func ban(_ peer: NodeID, at now: Instant, into outgoing: inout MessageQueue) {
         counters.wrongAnswers += 1
         bans.removeAll { $1 <= now }
@@ -233,7 +240,8 @@ extension PieceCore {
 
     // MARK: replies
 
-    /// The request that a reply belongs to; nil if the reply was not expected from this peer.
+    /// The pending piece transfer request that a reply belongs to; nil if the reply was not
+    /// expected from this peer.
     private mutating func request(_ number: UInt32, from peer: NodeID) -> PieceRequest? {
         guard let request = requests[number], request.peer == peer else {
             counters.repliesUnexpected += 1
@@ -333,31 +341,38 @@ extension PieceCore {
     }
 }
 
-/// The download state of one peer that may have a piece.
+/// A piece download's record of one peer that may have the piece: its proximity, failures and
+/// backoff.
 struct Source: Sendable {
-    /// The source's rank by proximity; 0 is the nearest.
+    /// A peer's rank by proximity among those from which a piece can be downloaded; 0 is the
+    /// nearest.
     var rank = 0
-    /// Consecutive timeouts and refusals. A reply resets both.
+    /// The number of consecutive download requests to a peer that timed out, and that it refused. A
+    /// successful reply resets both.
     var silenceCount = 0
     var refusalCount = 0
     var restUntil = Instant.origin
 }
 
-/// The state of one piece's download.
+/// The state of one model piece's download from peers.
 struct Fetch: Sendable {
     let piece: PieceEntry
-    /// Nil until a chunk list that matches the root has arrived.
+    /// The digests of the chunks of a piece being downloaded; nil until a list that matches the
+    /// piece's root hash has arrived.
     var digests: [Digest]?
     var isListAsked = false
-    /// The chunks still to request, with the next one last.
+    /// The indices of a model piece's chunks that are still to be requested, with the next one
+    /// last.
     var pending: [Int]
-    /// The number of chunks not yet handed to the shell.
+    /// The number of a model piece's chunks that have not yet been downloaded and handed to the
+    /// driver to store.
     var missingCount: Int
     var sources = OrderedTable<NodeID, Source>()
-    /// Since when there has been no usable source.
+    /// Since when a piece download has had no usable peer to fetch from; nil while it has one.
     var sourcelessSince: Instant?
 
-    /// Adds sources, listed nearest first. The latest list determines their ranks.
+    /// Adds peers from which a piece can be downloaded, listed nearest first. The latest list
+    /// determines their order of preference.
     mutating func add(_ peers: [NodeID]) {
         for (rank, peer) in peers.enumerated() {
             if sources[peer] == nil {
@@ -368,7 +383,7 @@ struct Fetch: Sendable {
         }
     }
 
-    /// Resets a source's backoff after a reply.
+    /// Resets a piece download's backoff and failure counts for a peer that has replied.
     mutating func noteAnswer(_ peer: NodeID) {
         sources.update(peer) { source in
             let rank = source.rank
@@ -377,12 +392,13 @@ struct Fetch: Sendable {
         }
     }
 
-    /// Backs off from a source that has reached its owner's data limit.
+    /// Makes a piece download back off from a peer that has reached its owner's data limit.
     mutating func restOverBudget(_ peer: NodeID, at now: Instant) {
         sources.update(peer) { $0.restUntil = now + PieceSettings.budgetRest }
     }
 
-    /// Backs off from a source that timed out or was busy, and drops it if that happens too often.
+    /// Makes a piece download back off from a peer that timed out or was busy, and drops the peer
+    /// if that happens too often.
     mutating func rest(_ peer: NodeID, isSilence: Bool, at now: Instant) {
         guard var source = sources[peer] else { return }
         source.silenceCount += isSilence ? 1 : 0
@@ -395,17 +411,18 @@ struct Fetch: Sendable {
     }
 }
 
-/// The state of one search for a manifest.
+/// The state of one search among peers for a model's manifest.
 struct ManifestFetch: Sendable {
     let query: ManifestQuery
-    /// The peers still to ask, in order.
+    /// The peers that have yet to be asked for a model's manifest, in order.
     var peers: [NodeID]
     var askedCount = 0
 }
 
-/// A request that is awaiting its reply.
+/// An outgoing request for a model manifest or part of a piece that is awaiting its reply.
 struct PieceRequest: Sendable {
-    /// The item that a request asks for.
+    /// What a piece transfer request asks for: a manifest, a piece's list of chunk digests, or one
+    /// chunk.
     enum Purpose: Sendable {
         case manifest(search: UInt64)
         case list(root: Digest)
@@ -419,7 +436,8 @@ struct PieceRequest: Sendable {
 }
 
 extension PieceRequest {
-    /// The piece that the request is for; nil for a manifest.
+    /// The root hash of the model piece that a download request is for; nil if it asks for a
+    /// manifest.
     var root: Digest? {
         switch purpose {
         case .manifest: nil

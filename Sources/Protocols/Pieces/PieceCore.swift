@@ -8,29 +8,33 @@ public struct PieceCore: ~Copyable, MessageCore {
     let suite: CryptoSuite
     var random: SeededRandom
     var manifests = OrderedTable<Digest, SignedManifest>()
-    /// The manifests that were overheard rather than requested by this node, oldest first.
+    /// The digests of the model manifests that this node overheard from peers without requesting
+    /// them, oldest first.
     var heardManifests: [Digest] = []
     var offers = OrderedTable<Digest, Int>()
     var reads = OrderedTable<ReadToken, PieceRead>()
-    /// Pieces whose chunk lists are being read back, to confirm that they were stored.
+    /// The model pieces whose lists of chunk digests are being read back from disk, to confirm that
+    /// they were stored.
     var listChecks = OrderedTable<ReadToken, Digest>()
     var fetches = OrderedTable<Digest, Fetch>()
-    /// The roots of pending fetches, in the order in which they were requested and are served.
+    /// The root hashes of the model pieces being downloaded, in the order in which they were
+    /// requested and are fetched.
     var order: [Digest] = []
     var searches = OrderedTable<UInt64, ManifestFetch>()
     var requests = OrderedTable<UInt32, PieceRequest>()
-    /// Requests outstanding at each source, over all pieces.
+    /// The number of outstanding download requests to each peer, over all model pieces.
     var loads = OrderedTable<NodeID, Int>()
     var bans = OrderedTable<NodeID, Instant>()
     var budget = PieceBudget()
-    /// Set while this node runs inference requests. Transfers are then throttled to keep the link
-    /// free for steps.
+    /// Set while this node runs inference requests. Model piece transfers are then throttled to
+    /// keep the link free for activations.
     public var isYielding = false
     var events = Ring<PieceEvent>(capacity: Limits.pieceEventCount)
     var nextRequest: UInt32
     var nextToken: UInt64 = 1
     var nextSearch: UInt64 = 1
-    /// When a source's backoff ends, or a fetch without sources times out.
+    /// When piece downloads next need attention: a peer's backoff ends, or a download with no peer
+    /// to fetch from times out.
     var nextPumpAt = Instant.never
     public internal(set) var counters = PieceCounters()
 
@@ -72,8 +76,8 @@ public struct PieceCore: ~Copyable, MessageCore {
 
     // MARK: data budget
 
-    /// Sets the remaining bytes for downloads and uploads; nil for no limit. Downloads that do not
-    /// fit wait until the budget is set again.
+    /// Sets how many more bytes of model pieces the node may download and upload; nil for no limit.
+    /// Downloads that do not fit wait until this budget is set again.
     public mutating func setBudget(
         byteCount: Int?, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -83,8 +87,8 @@ public struct PieceCore: ~Copyable, MessageCore {
 
     // MARK: time and peers
 
-    /// Handles an unreachable peer: reassigns the requests sent to it and drops the reads made for
-    /// it.
+    /// Handles a peer that has become unreachable: reassigns the piece requests sent to it, and
+    /// drops the disk reads made for it.
     public mutating func peerGone(_ id: NodeID, at now: Instant, into outgoing: inout MessageQueue)
     {
         reads.removeAll { $1.asker == id }
@@ -103,8 +107,10 @@ public struct PieceCore: ~Copyable, MessageCore {
         fire(at: now, paths: { _ in nil }, into: &outgoing)
     }
 
-    /// - Parameter paths: Used to tell a slow source, whose data is still arriving, from a silent
-    ///   one.
+    /// Times out overdue requests for model pieces and manifests, and sends new ones.
+    ///
+    /// - Parameter paths: The sessions' measurements, used to tell a slow peer, whose data is still
+    ///   arriving, from a silent one.
     public mutating func fire(at now: Instant, paths: PathLookup, into outgoing: inout MessageQueue)
     {
         for number in requests.keys {
@@ -126,7 +132,8 @@ public struct PieceCore: ~Copyable, MessageCore {
         pump(at: now, into: &outgoing)
     }
 
-    /// The oldest pending event, or nil.
+    /// Removes and returns the oldest piece transfer event that the driver has yet to handle, or
+    /// nil.
     public mutating func nextEvent() -> PieceEvent? { events.popFirst() }
 
     mutating func emit(_ event: PieceEvent) {
@@ -137,14 +144,16 @@ public struct PieceCore: ~Copyable, MessageCore {
 
 /// The remaining data allowance for pieces, counting both downloads and uploads.
 struct PieceBudget: Sendable {
-    /// Nil if there is no limit.
+    /// The number of bytes of model pieces that the node may still transfer, or nil if there is no
+    /// limit.
     var remaining: Int?
 
     mutating func spend(_ byteCount: Int) {
         if let left = remaining { remaining = max(0, left - byteCount) }
     }
 
-    /// Whether another chunk fits in the budget, with `count` chunks already in transit.
+    /// Whether another model chunk fits in the remaining data allowance, with `count` chunks
+    /// already in transit.
     func hasRoom(beside count: Int) -> Bool {
         remaining.map { $0 / Limits.chunkByteCount > count } ?? true
     }

@@ -1,7 +1,7 @@
 public import Primitives
 public import Wire
 
-/// Identifies a disk read that the core has requested from its shell.
+/// Identifies a disk read that the piece transfer core has requested from its driver.
 public struct ReadToken: Hashable, Comparable, Sendable {
     public let number: UInt64
 
@@ -14,31 +14,38 @@ public enum ManifestQuery: Hashable, Sendable {
     case name(String)
 }
 
-/// The reason why a piece's download failed.
+/// The reason why the download of a model piece from peers failed.
 public enum FetchFailure: Hashable, Sendable {
-    /// No sources were left, and no new one appeared for 30 seconds.
+    /// A piece's download failed because no peer was left to fetch it from, and no new one appeared
+    /// for 30 seconds.
     case noSources
-    /// The piece has too many chunks, or too many pieces are being fetched.
+    /// A piece's download was rejected because the piece has too many chunks, or too many pieces
+    /// are being fetched.
     case overLimit
-    /// The disk has no room for it.
+    /// A piece's download failed because the disk has no room for it.
     case notStored
 }
 
-/// A notification or disk operation that `PieceCore` hands to its shell.
+/// A notification or disk operation that the piece transfer core hands to its driver.
 public enum PieceEvent: Sendable {
-    /// An authentic manifest that matches the query. A name proves nothing about the publisher.
+    /// A search for a model's manifest found a validly signed one. A match by name proves nothing
+    /// about its publisher.
     case manifestArrived(SignedManifest)
-    /// None of the queried peers had the manifest.
+    /// A search for a model's manifest failed, because none of the queried peers had it.
     case manifestMissing(ManifestQuery)
-    /// The shell reads the chunk and answers with `chunkRead`.
+    /// Asks the driver to read one chunk of a model piece from disk for a peer, and to pass it to
+    /// `chunkRead`.
     case readChunk(ReadToken, root: Digest, index: Int)
-    /// The shell reads the chunk list and answers with `chunkListRead`.
+    /// Asks the driver to read the list of a model piece's chunk digests from disk, and to pass it
+    /// to `chunkListRead`.
     case readChunkList(ReadToken, root: Digest)
-    /// The chunk list that matches the piece's root. The shell should store it with the chunks.
+    /// The list of a model piece's chunk digests has arrived and matches the piece's root hash. The
+    /// driver should store it with the chunks.
     case chunkListArrived(root: Digest, [Digest])
-    /// A verified chunk for the shell to write.
+    /// A downloaded and verified chunk of a model piece, for the driver to write to disk.
     case storeChunk(root: Digest, index: Int, bytes: [UInt8])
-    /// All chunks of the piece have been handed to the shell, now or in an earlier attempt.
+    /// A model piece's download is complete: all its chunks have been handed to the driver to
+    /// store, now or in an earlier attempt.
     case pieceComplete(root: Digest)
     case fetchFailed(root: Digest, FetchFailure)
 }
@@ -49,17 +56,21 @@ public struct PieceCounters: NamedCounters, Hashable {
     public var chunksFetched: UInt64 = 0
     public var bytesServed: UInt64 = 0
     public var bytesFetched: UInt64 = 0
-    /// Incoming requests that were refused, for any reason.
+    /// The number of peers' requests for model pieces or manifests that this node refused, for any
+    /// reason.
     public var requestsRefused: UInt64 = 0
-    /// Outgoing requests that were refused, and those that timed out.
+    /// The number of this node's requests for model pieces or manifests that were refused, and of
+    /// those that timed out.
     public var refusalsMet: UInt64 = 0
     public var requestsMissed: UInt64 = 0
     public var messagesMalformed: UInt64 = 0
-    /// Replies that matched no request or came from the wrong peer.
+    /// The number of piece transfer replies that matched no request or came from the wrong peer.
     public var repliesUnexpected: UInt64 = 0
-    /// Chunks, chunk lists and manifests that failed verification. Their source is banned.
+    /// The number of downloaded model chunks, chunk digest lists and manifests that failed
+    /// verification. The peer that sent one is banned.
     public var wrongAnswers: UInt64 = 0
-    /// Offers that were dropped because a limit was reached.
+    /// The number of model pieces and manifests that this node did not offer to peers because a
+    /// limit was reached.
     public var offersDropped: UInt64 = 0
 
     public init() {}

@@ -2,13 +2,13 @@ internal import Identity
 internal import Primitives
 internal import Wire
 
-/// The reason why a peer refuses a request.
+/// The reason why a peer refuses a request for a model piece or manifest.
 enum PieceRefusal: UInt8, Sendable {
-    /// The peer does not have the data.
+    /// The peer does not have the requested model piece or manifest.
     case absent = 0
-    /// The peer is overloaded.
+    /// The peer is already serving too many requests for model pieces.
     case busy = 1
-    /// The peer has reached its owner's daily data limit.
+    /// The peer refuses to upload model pieces because it has reached its owner's daily data limit.
     case overBudget = 2
 }
 
@@ -115,7 +115,7 @@ extension ManifestQuery {
         }
     }
 
-    /// Whether a manifest matches the query.
+    /// Whether a model's manifest has the digest or the name that is being searched for.
     func isAnswered(by manifest: ModelManifest) -> Bool {
         switch self {
         case .digest(let digest): manifest.digest == digest

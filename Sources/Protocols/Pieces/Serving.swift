@@ -6,7 +6,7 @@ public import Wire
 extension PieceCore {
     // MARK: offers
 
-    /// Offers a manifest to peers. The caller must have verified it.
+    /// Makes a model's manifest available for peers to download. The caller must have verified it.
     public mutating func offer(_ manifest: SignedManifest) {
         let digest = manifest.manifest.digest
         heardManifests.removeAll { $0 == digest }
@@ -18,9 +18,9 @@ extension PieceCore {
         manifests[digest] = manifest
     }
 
-    /// Offers an authentic manifest that this node overheard but did not request, until newer ones
-    /// evict it. These have their own limit, so that a peer that announces many models cannot
-    /// displace this node's own.
+    /// Offers peers an authentic model manifest that this node overheard but did not request, until
+    /// newer ones evict it. Overheard manifests have their own limit, so that a peer that announces
+    /// many models cannot displace this node's own.
     public mutating func keepHeard(_ manifest: SignedManifest) {
         let digest = manifest.manifest.digest
         guard !manifests.contains(digest) else { return }
@@ -31,7 +31,7 @@ extension PieceCore {
         if manifests.contains(digest) { heardManifests.append(digest) }
     }
 
-    /// Offers a piece that is complete on this node's disk.
+    /// Makes a model piece that is complete on this node's disk available for peers to download.
     public mutating func offer(root: Digest, chunkCount: Int) {
         precondition(chunkCount > 0)
         let isRoom = offers.count < Limits.offeredPieceCount
@@ -42,8 +42,8 @@ extension PieceCore {
         offers[root] = chunkCount
     }
 
-    /// Stops offering a piece that is no longer on disk. Pending reads complete with whatever the
-    /// shell returns.
+    /// Stops offering peers a model piece that is no longer on disk. Pending disk reads complete
+    /// with whatever the driver returns.
     public mutating func withdraw(root: Digest) { offers.remove(root) }
 
     public mutating func withdraw(manifest digest: Digest) {
@@ -53,7 +53,7 @@ extension PieceCore {
 
     public func manifest(_ digest: Digest) -> SignedManifest? { manifests[digest] }
 
-    /// All offered manifests with this model name, ordered by digest.
+    /// All manifests with this model name that the node offers to peers, ordered by digest.
     public func manifests(named name: String) -> [SignedManifest] {
         manifests.values.filter { $0.manifest.name == name }
     }
@@ -112,8 +112,8 @@ extension PieceCore {
         outgoing.send(PieceMessage.refused(request, reason).encoded, to: peer)
     }
 
-    /// Handles the shell's answer to `readChunk`; `bytes` is nil if the read failed. Reads for
-    /// peers that are gone are dropped.
+    /// Sends a peer the model chunk that the driver has read from disk for it, or a refusal if the
+    /// read failed and `bytes` is nil. Reads for peers that are gone are dropped.
     public mutating func chunkRead(
         _ token: ReadToken, bytes: [UInt8]?, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -130,8 +130,9 @@ extension PieceCore {
         outgoing.send(message.encoded, to: read.asker, priority: .bulk)
     }
 
-    /// Returns a token under which the shell reads back a chunk list that it was told to store. If
-    /// the list is missing, the disk is full, and the fetch fails before any bandwidth is wasted.
+    /// Returns a token with which the driver reads back a piece's list of chunk digests after
+    /// storing it. If the list is missing, the disk is full, and the download fails before any
+    /// bandwidth is wasted.
     public mutating func checkList(of root: Digest) -> ReadToken {
         let token = ReadToken(number: nextToken)
         nextToken += 1
@@ -139,7 +140,8 @@ extension PieceCore {
         return token
     }
 
-    /// Handles the shell's answer to `readChunkList`; `digests` is nil if the read failed.
+    /// Handles a piece's list of chunk digests that the driver has read from disk, either for a
+    /// peer or to confirm that it was stored. `digests` is nil if the read failed.
     public mutating func chunkListRead(
         _ token: ReadToken, digests: [Digest]?, at now: Instant, into outgoing: inout MessageQueue
     ) {
@@ -159,11 +161,12 @@ extension PieceCore {
     }
 }
 
-/// A pending disk read on behalf of a peer.
+/// A pending disk read of model data that a peer has requested.
 struct PieceRead: Sendable {
     var asker: NodeID
     var request: UInt32
     var root: Digest
-    /// The chunk index; nil for the chunk list.
+    /// The index of the chunk to read from a model piece, or nil to read the list of its chunk
+    /// digests.
     var index: Int?
 }

@@ -5,10 +5,12 @@ public import Wire
 public struct ChainCandidate: Sendable {
     public var id: NodeID
     public var holding: Holding
-    /// The time of one layer for one token; 0 if it has not been measured.
+    /// A node's time to run one layer for one token, in microseconds; 0 if it has not been
+    /// measured.
     public var layerMicroseconds: Int
     public var activeRequestCount: Int
-    /// An additional cost of choosing this node, beyond its hops and layers, amortized per step.
+    /// An additional cost of choosing this node as a stage, beyond its network and compute time, in
+    /// microseconds amortized per step.
     public var extraMicroseconds = 0
 
     public init(
@@ -32,34 +34,38 @@ public struct ChainStage: Hashable, Sendable {
     }
 }
 
-/// Stages that together run every layer once, in order.
+/// A request's pipeline: the stages that together run every layer of a model once, in order.
 public struct Chain: Hashable, Sendable {
     public var stages: [ChainStage]
 
     public init(stages: [ChainStage]) { self.stages = stages }
 }
 
-/// The result of `chooseChain`.
+/// The result of searching for a request's fastest chain: a chain, or the layers that no chain
+/// covers.
 public enum ChainChoice: Hashable, Sendable {
-    /// A chain, with its estimated time per step.
+    /// The fastest chain found for a request, with its estimated time per step (forward pass).
     case chain(Chain, estimatedMicroseconds: Int)
-    /// The layers without a usable holder or, if every layer has one, those that no chain of at
-    /// most `stageLimit` stages reaches.
+    /// No chain was found. Lists the layers that no usable node holds or, if every layer has a
+    /// holder, those that no chain within the stage limit reaches.
     case missing([LayerRange])
 }
 
-/// The stage limit and cost assumptions of `chooseChain`.
+/// The stage limit and cost assumptions of the search for a request's fastest chain.
 public struct ChainSettings: Sendable {
     public var stageLimit = Limits.chainStageCount
-    /// The fixed overhead of a stage: packing, encryption and a wake-up.
+    /// The fixed time that each stage adds to a step, in microseconds: serialization, encryption
+    /// and a wake-up.
     public var stageMicroseconds = 200
-    /// The layer time assumed for a node that has not been measured.
+    /// The time per layer and token, in microseconds, assumed for a node whose speed has not been
+    /// measured.
     public var unknownLayerMicroseconds = 1_000
 
     public init() {}
 }
 
-/// The stages before and after a partial chain; nil means the entry.
+/// The nodes before and after the part of a chain that is being chosen; nil means the request's
+/// entry.
 public struct ChainEnds: Hashable, Sendable {
     public var from: NodeID?
     public var to: NodeID?
@@ -120,13 +126,14 @@ public func chooseChain(
 }
 
 extension LayerRange {
-    /// Converts a range relative to `part` into absolute layer numbers.
+    /// Converts a layer range that counts from the start of `part` into the model's absolute layer
+    /// numbers.
     fileprivate func moved(by part: LayerRange) -> LayerRange {
         LayerRange(lower + part.lower, upper + part.lower)
     }
 }
 
-/// The layers without any candidate, merged into contiguous ranges.
+/// The layers that no candidate node for a chain holds, merged into contiguous ranges.
 private func missingLayers(_ layerCount: Int, _ candidates: [ChainCandidate]) -> [LayerRange] {
     var isHeld = Array(repeating: false, count: layerCount)
     for candidate in candidates {
@@ -143,26 +150,31 @@ private func missingLayers(_ layerCount: Int, _ candidates: [ChainCandidate]) ->
     return missing
 }
 
-/// A layer-by-layer shortest-path search over (stage count, node). Every edge advances one layer.
+/// Finds a request's fastest chain by a layer-by-layer shortest-path search over (stage count,
+/// node). Every edge advances one layer.
 struct ChainSearch {
     let layerCount: Int
     let candidates: [ChainCandidate]
     let settings: ChainSettings
-    /// One-way times in microseconds between candidates. The last two rows and columns are the
-    /// nodes before and after the chain.
+    /// The matrix of one-way network times, in microseconds, between the candidate nodes for a
+    /// chain. The last two rows and columns are the nodes before and after the chain.
     private let hops: [[Int]]
-    /// Each candidate's cost for one layer of one step.
+    /// Each candidate node's estimated time to run one layer for one step, in microseconds, given
+    /// its load.
     private let layerCosts: [Int]
 
     private static let infinite = Int.max / 4
-    /// A cap on the times that nodes claim, so that the sum over all layers cannot overflow.
+    /// A cap on the layer and network times that the chain search accepts from nodes, so that their
+    /// sum over all layers cannot overflow.
     private static let layerCostMaximum = infinite / (2 * Limits.layerCount)
 
-    /// The cheapest known path to one state of the search.
+    /// The cheapest known partial chain that reaches a given layer on a given node, in the
+    /// shortest-path search for a chain.
     private struct Reach {
         var cost = ChainSearch.infinite
         var stageCount = 0
-        /// The index of the predecessor in the previous layer's row; -1 for none.
+        /// The back pointer of the shortest-path search for a chain: the index of the preceding
+        /// state among those of the previous layer, or -1 for none.
         var before = -1
 
         func isBetter(than other: Reach) -> Bool {
@@ -218,8 +230,9 @@ struct ChainSearch {
         return .chain(chain(of: best), estimatedMicroseconds: cost(of: best))
     }
 
-    /// The candidate for each layer on the cheapest path. Stages are counted only if there is a
-    /// limit. With `onlyOnward`, the path may only switch to a node that holds later layers.
+    /// Finds the cheapest chain, as the index of the candidate node that runs each layer. Stages
+    /// are counted only if there is a limit. With `onlyOnward`, each stage's node must hold later
+    /// layers than the previous one's.
     private func cheapest(stageLimit: Int?, onlyOnward: Bool) -> [Int]? {
         let depth = stageLimit ?? 1
         let width = candidates.count
@@ -292,7 +305,8 @@ struct ChainSearch {
         return path
     }
 
-    /// Merges repeated visits to a node by giving it the layers in between, if it holds them.
+    /// Rewrites a chain that visits a node twice by giving that node the layers in between, if it
+    /// holds them.
     private func withoutReturns(_ path: [Int]) -> [Int] {
         var path = path
         for layer in path.indices {
@@ -342,7 +356,8 @@ struct ChainSearch {
         return Chain(stages: stages)
     }
 
-    /// The number of layers that a chain of `stageLimit` stages can reach.
+    /// How far into a model, in layers, a chain of at most `stageLimit` stages can get with the
+    /// candidate nodes.
     private func farthest(_ stageLimit: Int) -> Int {
         var place = 0
         for _ in 0..<stageLimit {

@@ -1,22 +1,26 @@
 internal import Primitives
 internal import Wire
 
-/// How well other nodes cover each layer of a model, and each layer's score with and without this
-/// node.
+/// How well other nodes cover each layer of a model, and each layer's redundancy score with and
+/// without this node as a holder.
 struct Coverage {
-    /// The other nodes that hold each layer, or will once their plans are carried out.
+    /// For each layer of a model, the other nodes that will hold it once their announced moves are
+    /// carried out.
     private(set) var intended: [Holders]
-    /// The number of other nodes that hold each layer and plan to keep it.
+    /// For each layer of a model, the number of other nodes that hold it and plan to keep it.
     private(set) var staying: [Int]
-    /// The combined speed of each layer's intended holders, in thousandths of a layer per second.
+    /// For each layer of a model, the combined speed of the other nodes that will hold it, in
+    /// thousandths of a token per second.
     private(set) var strength: [Int]
-    /// The number of holders that each layer's demand calls for, and at least the minimum.
+    /// For each layer of a model, the number of nodes that should hold it given its request load,
+    /// and at least the configured minimum.
     private(set) var target: [Int]
-    /// Each layer's score (`Holders.worth`), without and with this node as a holder.
+    /// Each layer's redundancy score (`Holders.worth`), without and with this node as a holder.
     private(set) var without: [Int]
     private(set) var with: [Int]
 
-    /// Counts only idle neighbors, each at most once per layer.
+    /// Computes how well a node's neighbors cover each layer of a model. Only idle neighbors count,
+    /// each at most once per layer.
     init(
         of model: WantedModel, by neighbors: [Neighbor], domain: FailureDomain,
         ready: LayerRange?, demand: Int, farLayers: [Bool], settings: PlacementSettings
@@ -64,13 +68,14 @@ struct Coverage {
         return histogram
     }
 
-    /// Whether some layer would have no staying holder if one more node held `layers`.
+    /// Whether some layer of the model is outside `layers` and has no other node that holds it and
+    /// plans to keep it.
     func lacksHolder(beside layers: LayerRange?) -> Bool {
         staying.indices.contains { staying[$0] == 0 && !(layers?.contains($0) ?? false) }
     }
 
-    /// The layers' mean shortfall from their target scores, in sixteenths of a point. Failure
-    /// domains are ignored.
+    /// How much a model needs more holders: its layers' mean shortfall from their target redundancy
+    /// scores, in sixteenths of a point. Failure domains are ignored.
     func need(with window: LayerRange?) -> Int {
         let missing = intended.indices.reduce(0) { sum, layer in
             let count = intended[layer].count + (window?.contains(layer) ?? false ? 1 : 0)
@@ -80,7 +85,8 @@ struct Coverage {
         return missing * 16 / intended.count
     }
 
-    /// The speed of the slowest layer, including this node's contribution.
+    /// The throughput of a model's slowest layer, summed over its holders, if this node holds the
+    /// layers in `window`.
     func bottleneck(with window: LayerRange?, strength own: Int) -> Int {
         strength.indices.reduce(Int.max) { least, layer in
             min(least, strength[layer] + (window?.contains(layer) ?? false ? own : 0))
@@ -91,7 +97,8 @@ struct Coverage {
 /// The layers of a model that one neighbor holds and plans to hold.
 struct NeighborPlan {
     var ready: LayerRange?
-    /// The layers that the neighbor will hold once its plan is carried out.
+    /// The layers that a neighbor will hold once its announced move is carried out, or its current
+    /// layers if it plans none.
     var intended: LayerRange?
     /// The layers that the neighbor holds now and will keep.
     var staying: LayerRange?
@@ -112,7 +119,8 @@ extension Neighbor {
             ready: ready, intended: next.isEmpty ? nil : next, staying: staying, demand: demand)
     }
 
-    /// The layers that the neighbor has loaded, and the demand for them.
+    /// The layers of a model that a neighbor has loaded, and their load in tenths of a concurrent
+    /// request.
     private func holding(of model: WantedModel) -> (LayerRange?, Int) {
         for (index, holding) in holdings.enumerated() where holding.model == model.model {
             guard fits(holding, model), !holding.layers.isEmpty else { return (nil, 0) }
@@ -121,8 +129,8 @@ extension Neighbor {
         return (nil, 0)
     }
 
-    /// A model's layers in a list of holdings; nil if there are none, or they do not match the
-    /// model.
+    /// The range of a model's layers in a neighbor's announced list of ranges; nil if there is
+    /// none, or it does not match the model's layer count.
     private func window(of model: WantedModel, in list: [Holding]) -> LayerRange? {
         guard let holding = list.first(where: { $0.model == model.model }), fits(holding, model)
         else { return nil }
@@ -134,17 +142,20 @@ extension Neighbor {
     }
 }
 
-/// The number of layers with each score. Histograms are in leximin order: the better one has fewer
-/// layers with score 0, then fewer with the next score, and so on.
+/// The number of a model's layers with each redundancy score, used to compare layer placements.
+/// Histograms are in leximin order: the better one has fewer layers with score 0, then fewer with
+/// the next score, and so on.
 struct CoverageHistogram: Comparable {
     private var counts = Array(repeating: 0, count: 32)
 
-    /// The number of layers with this score. Index 31 includes all higher scores.
+    /// The number of a model's layers with this redundancy score. Index 31 includes all higher
+    /// scores.
     subscript(worth: Int) -> Int { counts[worth] }
 
     mutating func add(_ worth: Int) { counts[min(31, worth)] += 1 }
 
-    /// Whether the left histogram has worse coverage.
+    /// Whether the left layer placement covers a model worse: it has more layers at the lowest
+    /// redundancy score where the two histograms differ.
     static func < (left: CoverageHistogram, right: CoverageHistogram) -> Bool {
         for index in left.counts.indices where left.counts[index] != right.counts[index] {
             return left.counts[index] > right.counts[index]

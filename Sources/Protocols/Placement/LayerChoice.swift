@@ -4,7 +4,8 @@ internal import Wire
 /// Choosing the layers to hold: when to reconsider, which windows (contiguous layer ranges) fit,
 /// which is best, and whether moving to it is worth the cost.
 extension PlacementCore {
-    /// Makes the first choice for a model, or checks whether a move is worthwhile.
+    /// Chooses the first range of a model's layers for this node to hold or, if it has one, checks
+    /// whether moving to another range is worthwhile.
     mutating func review(_ index: Int, at now: Instant) {
         let placement = placements.values[index]
         let coverage = coverage(of: placement)
@@ -35,7 +36,8 @@ extension PlacementCore {
         placements.update(at: index) { $0.dueAt = now + wait }
     }
 
-    /// The window to move to; nil to keep the current choice.
+    /// The range of a model's layers that this node should hold next, or nil to keep its current
+    /// choice.
     private func decide(
         _ placement: ModelPlacement, _ coverage: Coverage, _ windows: [LayerRange], at now: Instant
     ) -> LayerRange? {
@@ -58,8 +60,9 @@ extension PlacementCore {
         return pays && isSafe(best, placement, coverage) ? best : nil
     }
 
-    /// Whether a move is worthwhile when all layers are covered. The added redundancy must outweigh
-    /// the move's cost over a node's lifetime, during which each holder is lost about once.
+    /// Whether this node should move to another layer range when every layer already has a holder.
+    /// The added redundancy must outweigh the move's cost over a node's lifetime, during which each
+    /// holder is lost about once.
     private func isWorthMoving(
         _ next: LayerRange, _ placement: ModelPlacement, _ coverage: Coverage, at now: Instant
     ) -> Bool {
@@ -70,8 +73,8 @@ extension PlacementCore {
         return gain > 0 && gain >= price(of: next, placement)
     }
 
-    /// The benefit of switching windows: each layer's score change, times the cost in milliseconds
-    /// of losing that layer.
+    /// The benefit of this node switching from one layer range to another: the sum of each layer's
+    /// change in redundancy score, times the cost in milliseconds of losing that layer.
     func gain(
         of next: LayerRange?, over last: LayerRange?, _ placement: ModelPlacement,
         _ coverage: Coverage
@@ -89,14 +92,16 @@ extension PlacementCore {
         }
     }
 
-    /// The cost of a move, in quarter milliseconds. Fetching and loading count at a quarter weight,
-    /// since the old window keeps serving; time lost by requests counts in full.
+    /// The cost of moving this node to another layer range, in quarter milliseconds. Fetching and
+    /// loading count at a quarter weight, since the old layers keep serving; time lost by requests
+    /// counts in full.
     func price(of next: LayerRange, _ placement: ModelPlacement) -> Int {
         loadMilliseconds(next, placement) + 4
             * (placement.dropped(by: next).isEmpty ? 0 : price(ofDropping: placement))
     }
 
-    /// The time that running requests lose if their layers are dropped, in milliseconds.
+    /// The time that running requests lose if this node unloads the layers that they use, in
+    /// milliseconds.
     func price(ofDropping placement: ModelPlacement) -> Int {
         placement.activeRequestCount * Int(settings.requestPrice.milliseconds)
     }
@@ -112,9 +117,9 @@ extension PlacementCore {
             + fetched / (settings.fetchBytesPerSecond / 1_000)
     }
 
-    /// Whether a move is worthwhile for speed alone, by making the slowest layer a third faster.
-    /// Such moves are rare: the node must have no requests, and must have held its layers for ten
-    /// times as long as the new ones take to load.
+    /// Whether this node should move to another layer range for speed alone, because that makes the
+    /// model's slowest layer a third faster. Such moves are rare: the node must have no requests,
+    /// and must have held its layers for ten times as long as the new ones take to load.
     private func isFasterBy(
         _ next: LayerRange, _ placement: ModelPlacement, _ coverage: Coverage, at now: Instant
     ) -> Bool {
@@ -137,7 +142,8 @@ extension PlacementCore {
                 ? placement.layerMicroseconds : settings.unknownLayerMicroseconds)
     }
 
-    /// The number of nodes with higher IDs that could make the same move, and so go first.
+    /// This node's place in line for moving to uncovered layers: the number of idle neighbors with
+    /// overlapping layers and higher IDs, which go first.
     func rank(of placement: ModelPlacement) -> Int {
         guard let chosen = placement.chosen else { return 0 }
         let count = neighbors.reduce(0) { count, neighbor in
@@ -156,8 +162,8 @@ extension PlacementCore {
 
     // MARK: windows
 
-    /// The maximal windows that fit the budget, none contained in another. Memory that other wanted
-    /// models hold or may claim is excluded.
+    /// The longest contiguous ranges of a model's layers that fit this node's memory budget, none
+    /// contained in another. Memory that its other models hold or may claim is excluded.
     func fittingWindows(for placement: ModelPlacement, without released: Digest? = nil)
         -> [LayerRange]
     {
@@ -173,9 +179,10 @@ extension PlacementCore {
         return LayerRoom(byteCount: bytes, layerLimit: layerLimit ?? Int.max)
     }
 
-    /// The bytes of the budget reserved for another model. That is what it holds or is loading.
-    /// Before its first choice, it gets an equal share while it lacks holders; if a share is less
-    /// than a layer, it gets one layer provided that its need is greater.
+    /// The bytes of this node's memory budget that are reserved for another model, which is what
+    /// that model holds or is loading. A model with no layers chosen yet gets an equal share while
+    /// it lacks holders; if a share is less than a layer, it gets one layer provided that it needs
+    /// holders more.
     private func claim(of other: ModelPlacement, beside placement: ModelPlacement) -> UInt64 {
         let counts = other.model.layerByteCounts
         if let chosen = other.chosen {
@@ -217,9 +224,10 @@ extension PlacementCore {
         return windows
     }
 
-    /// A window's rank, compared lexicographically: the resulting coverage, the load time and the
-    /// speed of its slowest layer without this node (both in powers of two), whether its edges
-    /// avoid small gaps, and a hash of node, model and position that spreads equal nodes out.
+    /// The ranking of a layer range that this node could hold, compared lexicographically: the
+    /// model's resulting coverage, the load time and the speed of the range's slowest layer without
+    /// this node (both in powers of two), whether its edges avoid small gaps, and a hash of node,
+    /// model and position that spreads equal nodes out.
     private struct Merit {
         var histogram: CoverageHistogram
         var cheapness: Int
@@ -257,8 +265,9 @@ extension PlacementCore {
 
     private func doublings(_ number: Int) -> Int { Int.bitWidth - number.leadingZeroBitCount }
 
-    /// The number of a window's edges that are aligned: with a change in coverage, an end of the
-    /// model, or a boundary of a tiling by windows of this node's size.
+    /// How many of a layer range's two edges are aligned, and so leave no small gaps. An edge is
+    /// aligned with a change in the number of holders, an end of the model, or a boundary of a
+    /// tiling by ranges of this node's size.
     private func evenEdgeCount(
         _ window: LayerRange, _ coverage: Coverage, meetingAt edges: [Int]
     ) -> Int {
@@ -275,8 +284,9 @@ extension PlacementCore {
         return mixer.next()
     }
 
-    /// This node's window when all nodes' windows are packed end to end, in an order that every
-    /// node computes alike. Used when all layers would fit but no single move closes the gap.
+    /// This node's layer range when all neighbors' ranges are packed end to end, in an order that
+    /// every node computes alike. Used when the whole model would fit, but no single node's move
+    /// gives every layer a holder.
     func packed(
         _ placement: ModelPlacement, _ coverage: Coverage, _ windows: [LayerRange], at now: Instant
     ) -> LayerRange? {
@@ -307,8 +317,9 @@ extension PlacementCore {
 
     // MARK: trading between models
 
-    /// Releases another model in favor of this one if the gain outweighs the other model's loss,
-    /// the load time, and the cost to the requests that lose their stage.
+    /// Unloads another model to free memory for this one's layers, if the gain in redundancy
+    /// outweighs the other model's loss, the load time, and the cost to the requests that lose
+    /// their stage.
     mutating func trade(for placement: ModelPlacement, _ coverage: Coverage, at now: Instant) {
         guard placements.count > 1, coverage.need(with: placement.chosen) > 0 else { return }
         for index in placements.keys.indices where placements.keys[index] != placement.model.model {
@@ -333,8 +344,9 @@ extension PlacementCore {
         }
     }
 
-    /// Whether it is this node's turn to release `other`. Among holders of the same layers the
-    /// highest IDs go first, and no more of them than the needy model lacks holders.
+    /// Whether it is this node's turn to unload the model `other` for one that lacks holders. Among
+    /// nodes with the same layers the highest IDs go first, and no more of them than there are
+    /// holders lacking.
     private func isMyTurn(toGive other: ModelPlacement, for coverage: Coverage) -> Bool {
         let lacking = coverage.intended.indices.map {
             coverage.target[$0] - coverage.intended[$0].count

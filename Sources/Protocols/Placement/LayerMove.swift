@@ -1,12 +1,13 @@
 internal import Primitives
 internal import Wire
 
-/// Carrying out a choice. Layers are dropped in two phases, so that two holders never abandon a
-/// layer at the same time: the plan is announced, and takes effect after a notice period in which
-/// all neighbors learn of it. Among nodes that plan to drop a layer, the highest IDs proceed, as
-/// long as enough others keep it.
+/// Moving a node to the layer range that it has chosen. Layers are dropped in two phases, so that
+/// two holders never abandon a layer at the same time: the plan is announced, and takes effect
+/// after a notice period in which all neighbors learn of it. Among nodes that plan to drop a layer,
+/// the highest IDs proceed, as long as enough others keep it.
 extension PlacementCore {
-    /// Adopts a choice: immediately if it drops no layers, otherwise after the notice period.
+    /// Adopts a new range of layers for this node to hold: immediately if that drops no loaded
+    /// layers, and otherwise after a notice period in which neighbors learn of the plan.
     mutating func choose(
         _ layers: LayerRange, of model: Digest, _ coverage: Coverage, at now: Instant
     ) {
@@ -38,8 +39,8 @@ extension PlacementCore {
         }
     }
 
-    /// Tells the shell to load the chosen layers, unless other nodes should get the bandwidth
-    /// first.
+    /// Tells the driver to load the layers that this node has chosen, unless their download should
+    /// wait so that other nodes get the bandwidth first.
     private mutating func carryOut(_ model: Digest, at now: Instant) {
         guard let placement = placements[model], let layers = placement.chosen else { return }
         // Nodes that start together should learn each other's choices before a long download.
@@ -56,14 +57,16 @@ extension PlacementCore {
         }
     }
 
-    /// The longest that a node yields: the time to download the whole model. By then the nodes
-    /// fetching first copies have either failed or have slow links.
+    /// The longest that a node defers its layer download to others: the time to download the whole
+    /// model. By then the nodes fetching the first copies of layers have either failed or have slow
+    /// links.
     private func yieldTime(for model: WantedModel) -> Interval {
         let bytes = model.layerByteCounts.reduce(0, +)
         return .milliseconds(Int(bytes) / (settings.fetchBytesPerSecond / 1_000))
     }
 
-    /// Starts the download if a node that was yielding to others now has its turn.
+    /// Starts a layer download that this node deferred to leave bandwidth to other nodes, if its
+    /// turn has come.
     mutating func endYielding(_ index: Int, at now: Instant) {
         let placement = placements.values[index]
         guard let until = placement.yieldsUntil, let layers = placement.chosen else { return }
@@ -74,19 +77,19 @@ extension PlacementCore {
         emit(.hold(model: placement.model.model, layers: layers))
     }
 
-    /// Whether any chosen layer has to be downloaded from peers.
+    /// Whether any layer that this node has chosen to hold must first be downloaded from peers.
     private func hasToFetch(_ placement: ModelPlacement) -> Bool {
         placement.chosen?.range.contains {
             !placement.isOnDisk[$0] && !(placement.ready?.contains($0) ?? false)
         } ?? false
     }
 
-    /// Whether other nodes are fetching all layers that are not loaded anywhere. This node's
-    /// download then waits, because the first response comes sooner if second copies do not compete
-    /// for bandwidth.
+    /// Whether other nodes are already fetching all of a model's layers that are not loaded
+    /// anywhere. This node's download then waits, because the model can serve its first response
+    /// sooner if second copies do not compete for bandwidth.
     ///
     /// Every node finds the same minimal cover greedily: from the first missing layer, it picks the
-    /// plan that reaches farthest, and repeats.
+    /// planned layer range that reaches farthest, and repeats.
     private func isSpare(_ placement: ModelPlacement) -> Bool {
         guard let chosen = placement.chosen else { return false }
         var isReady = placement.model.layerByteCounts.indices.map {
@@ -110,7 +113,8 @@ extension PlacementCore {
         return hasMissing
     }
 
-    /// Cancels a planned move and keeps the loaded layers.
+    /// Cancels this node's planned move to another layer range, and keeps the layers that it has
+    /// loaded.
     mutating func stay(_ model: Digest, at now: Instant) {
         guard let placement = placements[model], let ready = placement.ready,
             placement.chosen != ready
@@ -130,8 +134,8 @@ extension PlacementCore {
         }
     }
 
-    /// Carries out a plan after its notice period, if enough other nodes still keep the dropped
-    /// layers.
+    /// Carries out an announced move to another layer range after its notice period, if enough
+    /// other nodes still keep the layers that this node would drop.
     mutating func commit(_ index: Int, at now: Instant) {
         let placement = placements.values[index]
         guard let chosen = placement.chosen else { return }
@@ -163,7 +167,8 @@ extension PlacementCore {
         emit(.release(model: placement.model.model))
     }
 
-    /// Whether the layers that a request was waiting for have holders again.
+    /// Whether a move that this node planned for a waiting request is no longer needed, because the
+    /// missing layers have holders again.
     private func isNeedless(_ placement: ModelPlacement, _ coverage: Coverage) -> Bool {
         guard placement.isUrged, let chosen = placement.chosen, let ready = placement.ready else {
             return false
@@ -171,8 +176,9 @@ extension PlacementCore {
         return chosen.range.allSatisfy { ready.contains($0) || coverage.staying[$0] > 0 }
     }
 
-    /// Whether an announced plan no longer helps, because other nodes plan the same. The highest
-    /// IDs win such a race, so nodes with lower IDs are counted at their current layers.
+    /// Whether this node's announced move to other layers no longer helps, because other nodes plan
+    /// the same. The highest IDs win such a race, so nodes with lower IDs are counted at their
+    /// current layers.
     func isPointless(_ placement: ModelPlacement) -> Bool {
         guard placement.isOptional, placement.noticeUntil != nil, let chosen = placement.chosen,
             let ready = placement.ready, chosen != ready
@@ -195,8 +201,9 @@ extension PlacementCore {
         placement.dropped(by: next).allSatisfy { coverage.staying[$0] > 0 }
     }
 
-    /// Whether an announced plan would leave some layer with too few holders. Competing nodes with
-    /// lower IDs are assumed to stay, and those with higher IDs to move.
+    /// Whether this node's announced move to other layers would leave some layer with too few
+    /// holders. Of the other nodes that plan to drop it, those with lower IDs are assumed to stay,
+    /// and those with higher IDs to move.
     func isLeavingTooMuch(_ placement: ModelPlacement, _ coverage: Coverage) -> Bool {
         guard let chosen = placement.chosen, placement.ready != nil, chosen != placement.ready
         else {

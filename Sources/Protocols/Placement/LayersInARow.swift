@@ -8,7 +8,8 @@ struct LayerRoom: Sendable {
 }
 
 extension WantedModel {
-    /// The end of the longest window that starts at `lower` and fits in `room`.
+    /// The exclusive end of the longest range of layers that starts at `lower` and fits a node's
+    /// memory and layer limit.
     func end(ofWindowFrom lower: Int, in room: LayerRoom) -> Int {
         var (upper, used) = (lower, UInt64(0))
         while upper < layerCount, upper - lower < room.layerLimit,
@@ -20,8 +21,9 @@ extension WantedModel {
         return upper
     }
 
-    /// The start of each node's window when all are packed end to end, followed by the end of the
-    /// last one. Nodes that are not needed start at the end of the model.
+    /// Packs a model's layers onto nodes end to end, and returns each node's first layer, followed
+    /// by the end of the last node's range. Nodes that are not needed start at the end of the
+    /// model.
     func places(of rooms: [LayerRoom]) -> [Int] {
         var places = [0]
         for room in rooms {
@@ -31,9 +33,9 @@ extension WantedModel {
         return places
     }
 
-    /// A packing order that covers the model, or else the one that reaches farthest. The first
-    /// layers are often small and may fit alongside one node's share of the rest, so each node is
-    /// tried in first place, with the others in the given order.
+    /// An order in which to pack a model's layers onto nodes so that all fit, or else the order
+    /// that fits the most. The first layers are often small and may fit alongside one node's share
+    /// of the rest, so each node is tried in first place, with the others in the given order.
     func order(of rooms: [LayerRoom]) -> (order: [Int], reach: Int) {
         var order = Array(rooms.indices)
         var reach = places(of: rooms).last ?? 0
@@ -69,8 +71,8 @@ extension WantedModel {
 }
 
 extension Neighbor {
-    /// The memory that this node lends to a model according to its state: its total, minus what
-    /// other models use.
+    /// The memory that a neighbor has available for one model, according to its gossiped state: the
+    /// total that it offers, minus what other models use.
     public func byteCountLent(to model: WantedModel) -> UInt64 {
         let held = plan(for: model).ready.map { model.layerByteCounts[$0.range].reduce(0, +) } ?? 0
         // States report whole mebibytes, rounded up.
@@ -79,8 +81,8 @@ extension Neighbor {
         return memoryByteCount - min(memoryByteCount, others)
     }
 
-    /// This node's capacity for a model. A window that is shorter than memory allows indicates that
-    /// the owner has limited the number of layers.
+    /// A neighbor's capacity for a model's layers, inferred from its gossiped state. If it holds
+    /// fewer layers than its memory allows, its owner is assumed to have limited their number.
     func room(for model: WantedModel) -> LayerRoom {
         guard let window = plan(for: model).intended else {
             return LayerRoom(byteCount: 0, layerLimit: 0)

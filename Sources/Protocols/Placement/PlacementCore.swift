@@ -10,7 +10,7 @@ public struct PlacementCore: ~Copyable {
     private let place = InMemory()
     public let id: NodeID
     public let settings: PlacementSettings
-    /// The number of times that a choice was made or changed.
+    /// The number of times that this node has chosen or changed the layers to hold.
     public internal(set) var moveCount = 0
     var random: SeededRandom
     var memoryByteCount: UInt64 = 0
@@ -78,15 +78,16 @@ public struct PlacementCore: ~Copyable {
 
     // MARK: calls from the node
 
-    /// Sets the memory limit for all models together and the layer limit for each. They take effect
-    /// at the next `fire`.
+    /// Sets this node's memory limit for the layers of all models together, and the most layers
+    /// that it holds of each. They take effect when the placement timers next run.
     public mutating func setBudget(memoryByteCount: UInt64, layerLimit: Int?) {
         self.memoryByteCount = memoryByteCount
         self.layerLimit = layerLimit
         hasNewBudget = true
     }
 
-    /// Sets this node's failure domain.
+    /// Sets this node's failure domain (owner, network and region), which is used to place each
+    /// layer on nodes that are unlikely to fail together.
     public mutating func setDomain(_ domain: FailureDomain) { self.domain = domain }
 
     /// Makes this node help to host a model. Ignored beyond `Limits.modelsPerNode` models.
@@ -119,12 +120,12 @@ public struct PlacementCore: ~Copyable {
         }
     }
 
-    /// Whether some model does not fit in the neighborhood, so that distant nodes need to know what
-    /// this node holds.
+    /// Whether some model is too large for this node and its gossip neighbors together, so that
+    /// distant nodes need to know which layers this node holds.
     public var isPartOfMore: Bool { placements.values.contains { isNarrow($0) } }
 
-    /// The models that do not fit in the neighborhood, each with the layers that no neighbor holds.
-    /// The node looks up distant holders for them.
+    /// The models that are too large for this node and its gossip neighbors together, each with the
+    /// layers that none of them holds. The node looks up distant holders of those layers.
     public var farQuestions: [(model: Digest, layers: [Int])] {
         placements.values.compactMap { placement in
             guard placement.ready != nil, isNarrow(placement) else { return nil }
@@ -138,14 +139,16 @@ public struct PlacementCore: ~Copyable {
         }
     }
 
-    /// Sets which of a model's layers distant nodes are known to hold.
+    /// Sets which of a model's layers are known to be held by nodes outside this node's gossip
+    /// neighborhood.
     public mutating func setFar(_ model: Digest, layers: [Bool]) {
         placements.update(model) { placement in
             if layers.count == placement.model.layerCount { placement.farLayers = layers }
         }
     }
 
-    /// Handles a change in the neighborhood. `neighbors` is the full list, not a delta.
+    /// Updates layer placement after a change in the neighbors or their announced states.
+    /// `neighbors` is the full list, not a delta.
     public mutating func neighborsChanged(_ neighbors: [Neighbor], at now: Instant) {
         self.neighbors = neighbors.filter { $0.id != id }
         for index in placements.keys.indices {
@@ -171,9 +174,9 @@ public struct PlacementCore: ~Copyable {
         }
     }
 
-    /// Reconsiders a model early, because a request is waiting for layers that no neighbor seems to
-    /// hold. The requester asks one node at a time, so this node need not wait for its turn; only
-    /// its own active requests delay the move.
+    /// Reconsiders early which of a model's layers this node holds, because a request is waiting
+    /// for layers that no neighbor seems to have. The requester asks one node at a time, so this
+    /// node need not wait for its turn; only its own active requests delay the move.
     public mutating func urge(_ model: Digest, at now: Instant) {
         guard let placement = placements[model], placement.noticeUntil == nil,
             placement.failures == 0
@@ -186,7 +189,7 @@ public struct PlacementCore: ~Copyable {
         }
     }
 
-    /// Records that the shell has loaded these layers.
+    /// Records that the driver has finished loading a range of a model's layers on this node.
     public mutating func held(
         model: Digest, layers: LayerRange, layerMicroseconds: Int = 0, at now: Instant
     ) {
@@ -199,7 +202,8 @@ public struct PlacementCore: ~Copyable {
         }
     }
 
-    /// Records that the shell could not load the chosen layers. The previous layers stay loaded.
+    /// Records that the driver could not load the layers that this node chose, and schedules a
+    /// retry. The previous layers stay loaded.
     public mutating func loadFailed(model: Digest, at now: Instant) {
         guard let placement = placements[model] else { return }
         var wait = settings.retryTime
@@ -228,8 +232,8 @@ public struct PlacementCore: ~Copyable {
             farLayers: isNarrow(placement) ? placement.farLayers : [], settings: settings)
     }
 
-    /// Whether the whole model does not fit in the neighborhood, including this node. A layer
-    /// without a nearby holder may then well have distant ones.
+    /// Whether a model is too large for this node and its gossip neighbors together. A layer that
+    /// none of them holds may then well have distant holders.
     func isNarrow(_ placement: ModelPlacement) -> Bool {
         guard !neighbors.isEmpty else { return false }
         let model = placement.model
@@ -247,37 +251,44 @@ public struct PlacementCore: ~Copyable {
     }
 }
 
-/// This node's placement state for one wanted model.
+/// This node's layer placement state for one model that it helps to host.
 struct ModelPlacement: Sendable {
     let model: WantedModel
     /// The layers that this node intends to hold. Equal to `ready` once they are loaded, and empty
     /// if the model is about to be released.
     var chosen: LayerRange?
-    /// The layers that the shell has loaded.
-    var ready: LayerRange?
-    /// The end of the notice period, during which the choice is announced but not carried out.
-    var noticeUntil: Instant?
-    /// Until when the download is deferred, while other nodes fetch layers that are not loaded
-    /// anywhere.
-    var yieldsUntil: Instant?
-    /// The earliest start of the download. Before then, too little is known about other nodes.
-    var fetchesFrom = Instant.origin
-    /// The number of other holders that each dropped layer must keep.
-    var stayingMinimum = 1
-    /// The move is optional: neither forced by a smaller budget nor made for an uncovered layer.
-    var isOptional = false
-    /// Whether the move drops the only copy of some layers, in order to cover others that have
+    /// The range of a model's layers that is currently loaded on this node, or nil if there is
     /// none.
+    var ready: LayerRange?
+    /// The end of the notice period, during which a move to other layers is announced to neighbors
+    /// but not yet carried out.
+    var noticeUntil: Instant?
+    /// Until when this node defers downloading its chosen layers, while other nodes fetch layers
+    /// that are not loaded anywhere.
+    var yieldsUntil: Instant?
+    /// The earliest time at which this node starts downloading its chosen layers. Before then, too
+    /// little is known about other nodes' choices.
+    var fetchesFrom = Instant.origin
+    /// The number of other nodes that must keep each layer that this node's planned move drops.
+    var stayingMinimum = 1
+    /// Whether this node's planned move to other layers is optional: neither forced by a smaller
+    /// memory budget nor made to cover a layer without a holder.
+    var isOptional = false
+    /// Whether this node's planned move drops the only copy of some layers, in order to cover
+    /// others that have none.
     var isForced = false
-    /// Whether a request is waiting for layers without a holder.
+    /// Whether a request is waiting for layers that no node holds, and this node was asked to load
+    /// them.
     var isUrged = false
     var chosenAt = Instant.origin
     var dueAt: Instant
     var hasWaited = false
-    /// Since when some layer has had no current or planned holder.
+    /// Since when some layer of the model has had no node that holds it or plans to; nil if every
+    /// layer has one.
     var gapSince: Instant?
     var failures = 0
-    /// A window that failed to load. The next choice avoids it if possible.
+    /// A range of layers that this node failed to load. Its next choice avoids that range if
+    /// possible.
     var failed: LayerRange?
     var isOnDisk: [Bool]
     var farLayers: [Bool] = []
@@ -291,7 +302,7 @@ struct ModelPlacement: Sendable {
         isOnDisk = Array(repeating: false, count: model.layerCount)
     }
 
-    /// The loaded layers that a move to `next` would drop.
+    /// The loaded layers that this node would unload if it moved to the layer range `next`.
     func dropped(by next: LayerRange) -> [Int] {
         (ready?.range ?? 0..<0).filter { !next.contains($0) }
     }

@@ -7,8 +7,8 @@ public struct WantedModel: Hashable, Sendable {
     public var layerCount: Int
     /// The size of each layer's weights; one entry per layer.
     public var layerByteCounts: [UInt64]
-    /// The size of the embedding, final norm and output head. Entries hold these, so they do not
-    /// count against the budget.
+    /// The size of a model's embedding, final norm and output head. A request's entry holds these,
+    /// so they do not count against a node's memory budget for layers.
     public var endsByteCount: UInt64
 
     public init(
@@ -22,23 +22,29 @@ public struct WantedModel: Hashable, Sendable {
     }
 }
 
-/// A neighbor's announced holdings, plans and capacity.
+/// What a neighboring node has announced for layer placement: the layers that it holds and plans to
+/// hold, its memory and its speed.
 public struct Neighbor: Hashable, Sendable {
     public var id: NodeID
     public var holdings: [Holding]
-    /// The planned holdings. An empty window means that the node is about to release the model.
+    /// The layer ranges that a neighbor plans to hold. An empty range means that it is about to
+    /// unload that model.
     public var pending: [Holding]
     public var presence: Presence
     public var domain: FailureDomain
-    /// The time of one layer for one token; 0 if it has not been measured.
+    /// A neighbor's time to run one layer for one token, in microseconds; 0 if it has not been
+    /// measured.
     public var layerMicroseconds: Int
-    /// The memory lent for weights, and how much of it is in use; 0 if unknown.
+    /// The memory that a neighbor offers for model weights, and how much of it is in use; 0 if
+    /// unknown.
     public var memoryByteCount: UInt64
     public var memoryUsedByteCount: UInt64
-    /// For each holding, the recent number of concurrent requests, in tenths.
+    /// For each layer range that a neighbor holds, the recent number of concurrent requests, in
+    /// tenths.
     public var demands: [Int]
 
-    /// If `domain` is nil, the node gets a failure domain of its own.
+    /// Describes a neighboring node for layer placement. If `domain` is nil, the node is assumed to
+    /// fail independently of all others.
     public init(
         id: NodeID, holdings: [Holding], pending: [Holding], presence: Presence,
         domain: FailureDomain? = nil, layerMicroseconds: Int = 0, memoryByteCount: UInt64 = 0,
@@ -56,17 +62,20 @@ public struct Neighbor: Hashable, Sendable {
     }
 }
 
-/// An instruction from `PlacementCore` to the shell.
+/// An instruction from layer placement to its driver: announce a plan, load layers or unload a
+/// model.
 public enum PlacementEvent: Hashable, Sendable {
-    /// This node's plan has changed, and should be announced to the neighborhood.
+    /// The layers that this node plans to hold have changed, and should be announced to its
+    /// neighbors.
     case announce(model: Digest)
-    /// Load these layers, then drop the model's other layers.
+    /// Tells the driver to load these layers of a model, and then to unload the model's other
+    /// layers.
     case hold(model: Digest, layers: LayerRange)
     case release(model: Digest)
 }
 
-/// One model's layers on this node. An empty window that is not ready means that the model is about
-/// to be released.
+/// A range of one model's layers that this node has loaded or plans to load. An empty planned range
+/// means that the model is about to be unloaded.
 public struct PlacedLayers: Hashable, Sendable {
     public var model: Digest
     public var layers: LayerRange
@@ -76,11 +85,12 @@ public struct PlacedLayers: Hashable, Sendable {
 /// The groups of nodes that are likely to fail together: by owner, network and region. Equal values
 /// mean the same group.
 public struct FailureDomain: Hashable, Sendable {
-    /// The owner or fleet. A node with an unknown owner gets a unique value.
+    /// Identifies a node's owner or fleet, whose nodes may fail together. A node with an unknown
+    /// owner gets a unique value.
     public var owner: UInt64
-    /// The address prefix: /24 or /48.
+    /// The /24 or /48 of a node's address, whose nodes may fail together.
     public var prefix: UInt64
-    /// The region; 0 if unknown.
+    /// Identifies a node's region, whose nodes may fail together; 0 if unknown.
     public var region: UInt64
 
     public init(owner: UInt64, prefix: UInt64, region: UInt64) {
@@ -89,7 +99,7 @@ public struct FailureDomain: Hashable, Sendable {
         self.region = region
     }
 
-    /// The domain of a node about which only the ID is known.
+    /// Creates a failure domain of its own for a node whose owner, network and region are unknown.
     public init(of id: NodeID) {
         self.init(owner: id.raw.first, prefix: id.raw.first, region: 0)
     }

@@ -10,7 +10,7 @@ public func durationText(seconds: Int) -> String {
     }
 }
 
-/// Formats two units, omitting the second if it is zero.
+/// Formats a duration in two units, such as `3 h 20 min`, omitting the second if it is zero.
 private func parts(_ first: (Int, String), _ second: (Int, String)) -> String {
     "\(first.0) \(first.1)" + (second.0 == 0 ? "" : " \(second.0) \(second.1)")
 }

@@ -4,31 +4,37 @@ public import Wire
 /// The evaluation of one reason to suspend work: its state, the policy's requirement, and the
 /// remedy.
 public struct Judgement: Hashable, Sendable {
-    /// The current state of a reason.
+    /// The state of one reason to suspend work, such as a low battery, as idle detection reports it
+    /// to the user.
     public enum Outcome: String, Hashable, Sendable {
-        /// The policy does not check this condition.
+        /// The idle detection policy does not check this reason to suspend work.
         case off
-        /// This machine has no sensor for the condition.
+        /// This machine has no sensor with which to evaluate this reason to suspend work.
         case unreadable
         case fine
-        /// The condition is met, but has not lasted long enough yet.
+        /// A condition for suspending work is met, but has not lasted long enough to take effect.
         case pending
-        /// The condition is suspending work.
+        /// An idle detection condition, such as high CPU load, is currently suspending the node's
+        /// work for others.
         case held
-        /// The condition has ended, and the cooldown is running.
+        /// A condition that suspended work has ended, and the cooldown before work resumes is
+        /// running.
         case resting
     }
 
     public var reason: Presence
     public var outcome: Outcome
-    /// The policy's requirement as a clause, such as `other programs' load is at most 25%`.
+    /// What the idle detection policy requires for the node to work, as a clause such as `other
+    /// programs' load is at most 25%`.
     public var demand: String
-    /// A sentence that says what would have to change; empty if nothing does.
+    /// A sentence that tells the user what would have to change for this reason to stop suspending
+    /// work; empty if nothing does.
     public var remedy: String
 }
 
 extension Presence {
-    /// Describes the state as a phrase that completes "the node is" or "it would be".
+    /// Describes a node's availability, such as `suspended because the battery is low`, as a phrase
+    /// that completes "the node is" or "it would be".
     public var clause: String {
         switch self {
         case .idle: "idle"
@@ -48,7 +54,7 @@ extension Presence {
 }
 
 extension PresenceCore {
-    /// Evaluates every reason, in order of precedence.
+    /// Evaluates every reason to suspend work for display to the user, in order of precedence.
     public func judgements(at now: Instant) -> [Judgement] {
         zip(PresencePolicy.reasons, standings).map { reason, standing in
             let condition = policy.condition(reason, signals, isHeld: standing.holds)
@@ -89,7 +95,8 @@ extension PresenceCore {
 }
 
 extension PresencePolicy {
-    /// The policy's requirement for a reason, whether or not it is currently met.
+    /// Describes what the idle detection policy requires so that a given reason does not suspend
+    /// work, such as `the vehicle is stationary`, whether or not that is currently true.
     func demand(_ reason: Presence) -> String {
         switch reason {
         case .paused: "the owner has not paused the node"
@@ -117,7 +124,8 @@ extension PresencePolicy {
         }
     }
 
-    /// Describes what has to change for a reason to end.
+    /// Tells the user what has to change for a reason to stop suspending work, such as `Plug in the
+    /// computer`.
     func remedy(_ reason: Presence, _ signals: Signals) -> String {
         switch reason {
         case .paused:

@@ -7,13 +7,14 @@ public import Wire
 /// A reason takes effect immediately (CPU load after a short delay), and ends only after a
 /// cooldown. Thresholds have hysteresis.
 public struct PresenceCore: Sendable {
-    /// The debounce state of one reason.
+    /// The debounce state of one reason to suspend work, such as high CPU load or a low battery.
     enum Standing: Hashable, Sendable {
         case clear
-        /// The condition is met, but has not lasted long enough yet.
+        /// A condition for suspending work is met, but has not lasted long enough to take effect.
         case pending(since: Instant)
         case held
-        /// The condition has ended, and the cooldown is running.
+        /// A condition that suspended work has ended, and the cooldown before work resumes is
+        /// running.
         case resting(until: Instant)
 
         var holds: Bool {
@@ -26,13 +27,14 @@ public struct PresenceCore: Sendable {
 
     public let policy: PresencePolicy
     public private(set) var signals = Signals()
-    /// Idle, or the first reason of `PresencePolicy.reasons` that holds.
+    /// The verdict of idle detection: idle, or the highest-priority reason for which work is
+    /// suspended.
     public private(set) var presence = Presence.idle
-    /// When the verdict last changed.
+    /// When the verdict of idle detection (idle, or a reason to suspend work) last changed.
     public private(set) var since: Instant
     private(set) var standings: [Standing]
-    /// The number of recent suspensions, minus one per idle hour. Each one after the first doubles
-    /// the cooldown.
+    /// The number of times that work was recently suspended, minus one per idle hour. Each
+    /// suspension after the first doubles the cooldown before work resumes.
     private var unrest = 0
 
     public init(policy: PresencePolicy, at now: Instant) {
@@ -41,13 +43,14 @@ public struct PresenceCore: Sendable {
         standings = Array(repeating: .clear, count: PresencePolicy.reasons.count)
     }
 
-    /// Whether to save traffic because the connection is metered, even if `presence` names another
-    /// reason.
+    /// Whether the node should save traffic because its internet connection is metered, even if a
+    /// different reason is reported for suspending work.
     public var isLineSpared: Bool {
         PresencePolicy.reasons.firstIndex(of: .meteredLine).map { standings[$0].holds } ?? false
     }
 
-    /// Applies new readings. Returns true if the verdict changed.
+    /// Feeds new sensor readings to idle detection. Returns true if its verdict (idle, or a reason
+    /// to suspend work) changed.
     public mutating func observe(_ signals: Signals, at now: Instant) -> Bool {
         self.signals = signals
         for (index, reason) in PresencePolicy.reasons.enumerated() {
@@ -62,7 +65,8 @@ public struct PresenceCore: Sendable {
         return true
     }
 
-    /// The next time at which the verdict may change without new readings.
+    /// The next time at which the idle detection verdict may change without new sensor readings,
+    /// because a debounce delay or cooldown ends.
     public var nextDeadline: Instant {
         var earliest = Instant.never
         for (index, standing) in standings.enumerated() {
@@ -105,7 +109,8 @@ public struct PresenceCore: Sendable {
         return min(rest, policy.restLimit)
     }
 
-    /// Counts a suspension. Only reasons that can flap lengthen the cooldown.
+    /// Counts a suspension of work toward a longer cooldown before work resumes. Only reasons that
+    /// can flap, such as CPU load, are counted.
     private mutating func noteReclaim(_ reason: Presence, at now: Instant) {
         guard policy.restTime(after: reason) > .zero else { return }
         let idleHours = now.since(since).nanoseconds / Interval.hours(1).nanoseconds
@@ -128,22 +133,24 @@ public struct Signals: Hashable, Sendable {
     /// charge limit.
     public var isBatteryFull: Bool?
     public var batteryCelsius: Int?
-    /// The hottest thermal zone.
+    /// The temperature of the machine's hottest thermal zone, in degrees Celsius.
     public var zoneCelsius: Int?
     /// Whether the internet connection is metered.
     public var isMetered: Bool?
-    /// The bytes sent and received today.
+    /// The bytes that the node has sent and received today, which count toward its daily data
+    /// limit.
     public var trafficByteCount: UInt64?
     /// The local time in minutes since midnight.
     public var minuteOfDay: Int?
     public var isMoving: Bool?
-    /// Set while the owner has paused the node.
+    /// How long the owner's pause of the node still lasts, or nil if the node is not paused.
     public var pause: Pause?
 
     public init() {}
 }
 
-/// The duration of a pause requested by the owner.
+/// How long a node's owner has paused its work for others: until it is resumed, or for a number of
+/// seconds.
 public enum Pause: Hashable, Sendable {
     case untilResumed
     case secondsLeft(Int)

@@ -5,45 +5,53 @@ public import Wire
 /// (`lib/prefs.cpp`, using its Android values where the desktop has none), except for the zone
 /// temperature, load delay and cooldowns.
 public struct PresencePolicy: Hashable, Sendable {
+    /// When a node works for others: always, only while its computer is idle, or never. These are
     /// BOINC's run modes.
     public enum Mode: String, Hashable, Sendable, CaseIterable {
-        /// Ignores all sensors. Only a manual pause stops the node.
+        /// A run mode in which the node works for others regardless of its sensors. Only a manual
+        /// pause stops it.
         case always
         case auto
         case never
     }
 
     public var mode = Mode.auto
-    /// Work stops above this CPU load from other processes (`suspend_cpu_usage`); nil ignores load.
+    /// A node suspends work for others when other processes' CPU load exceeds this percentage
+    /// (BOINC's `suspend_cpu_usage`); nil ignores load.
     public var foreignLoadPercentMaximum: Int? = 25
-    /// Work waits until the keyboard has been idle for this long. The default is nil, as in BOINC
-    /// for CPU work (`run_if_user_active`): only the load matters, not the user's presence.
+    /// A node works for others only once the keyboard has been idle for this long. The default is
+    /// nil, as in BOINC for CPU work (`run_if_user_active`): only the load matters, not the user's
+    /// presence.
     public var userIdleMinimum: Interval?
-    /// Work stops below this charge level (`battery_charge_min_pct`).
+    /// A node suspends work for others when its battery is below this percentage (BOINC's
+    /// `battery_charge_min_pct`).
     public var batteryPercentMinimum = 90
-    /// Whether to work on battery power (`run_on_batteries`).
+    /// Whether a node works for others while on battery power (BOINC's `run_on_batteries`).
     public var runsOnBattery = false
-    /// Work stops above this battery temperature (`battery_max_temperature`).
+    /// A node suspends work for others when its battery is warmer than this, in degrees Celsius
+    /// (BOINC's `battery_max_temperature`).
     public var batteryCelsiusMaximum = 40
     public var zoneCelsiusMaximum = 85
     public var runsOnMeteredLine = false
-    /// The limit on bytes sent and received per day (`daily_xfer_limit_mb`); nil for no limit.
+    /// The limit on bytes that a node sends and receives per day (BOINC's `daily_xfer_limit_mb`);
+    /// nil for no limit.
     public var dailyByteLimit: UInt64?
-    /// The times of day at which work is allowed; empty means always.
+    /// The times of day at which a node may work for others; empty means always.
     public var hours: [Hours] = []
     public var runsWhileMoving = false
 
     /// How long CPU load must last before it counts, so that loading a web page does not suspend
     /// work.
     public var loadPatience = Interval.seconds(2)
-    /// The cooldown before work resumes. It doubles with each suspension up to the limit, and
-    /// halves for each idle hour.
+    /// The cooldown before a suspended node resumes work for others, and its upper limit. It
+    /// doubles with each suspension, and halves for each idle hour.
     public var restTime = Interval.seconds(60)
     public var restLimit = Interval.minutes(15)
 
     public init() {}
 
-    /// The reasons in order of precedence. If several hold, the first is reported.
+    /// The reasons to suspend work for others, in order of precedence. If several apply, the first
+    /// is reported.
     public static let reasons: [Presence] = [
         .paused, .outsideHours, .vehicleMoving, .notCharging, .batteryLow, .tooWarm, .meteredLine,
         .dataBudgetSpent, .userActive, .foreignLoad,
@@ -53,8 +61,8 @@ public struct PresencePolicy: Hashable, Sendable {
         reason == .foreignLoad ? loadPatience : .zero
     }
 
-    /// The cooldown after a reason. Those that end manually or by the clock cannot flap, and need
-    /// none.
+    /// The cooldown before work resumes after a given reason for suspending it has ended. Reasons
+    /// that end manually or by the clock cannot flap, and need none.
     func restTime(after reason: Presence) -> Interval {
         switch reason {
         case .paused, .outsideHours, .dataBudgetSpent, .userActive: .zero
@@ -64,8 +72,10 @@ public struct PresencePolicy: Hashable, Sendable {
 }
 
 extension PresencePolicy {
-    /// - Parameter isHeld: Whether the reason already holds. A stricter threshold then applies, so
-    ///   that a value near the threshold does not flap.
+    /// Evaluates one reason to suspend work, such as a low battery, against the sensor readings.
+    ///
+    /// - Parameter isHeld: Whether the reason is already suspending work. A stricter threshold then
+    ///   applies, so that a value near the threshold does not flap.
     func condition(_ reason: Presence, _ signals: Signals, isHeld: Bool) -> Condition {
         if reason == .paused { return Condition(mode == .never || signals.pause != nil) }
         guard mode == .auto else { return .off }
@@ -127,14 +137,15 @@ extension PresencePolicy {
     func zoneCeiling(isHeld: Bool) -> Int { zoneCelsiusMaximum - (isHeld ? 5 : 0) }
 }
 
-/// The state of one reason in a single set of readings, before debouncing.
+/// Whether one reason to suspend work applies in a single set of sensor readings, before
+/// debouncing.
 enum Condition: Hashable, Sendable {
-    /// The policy does not check this condition.
+    /// The idle detection policy does not check this reason to suspend work.
     case off
-    /// The required reading is unavailable.
+    /// The sensor reading needed to evaluate this reason to suspend work is unavailable.
     case unreadable
     case fine
-    /// The reason holds.
+    /// The sensor readings meet the condition for suspending work.
     case met
 
     init(_ isMet: Bool) { self = isMet ? .met : .fine }
@@ -146,14 +157,16 @@ public struct Hours: Hashable, Sendable, CustomStringConvertible {
     public var start: Int
     public var end: Int
 
-    /// Both values must be in `0..<1_440`.
+    /// Creates a daily time window from a start and an end in minutes since midnight, both in
+    /// `0..<1_440`.
     public init(start: Int, end: Int) {
         precondition((0..<1_440).contains(start) && (0..<1_440).contains(end))
         self.start = start
         self.end = end
     }
 
-    /// Parses `22:00-07:00` or `22-7`. Returns nil for any other format.
+    /// Parses a daily time window such as `22:00-07:00` or `22-7`. Returns nil for any other
+    /// format.
     public init?(_ text: String) {
         let parts = text.split(separator: "-", omittingEmptySubsequences: false)
         guard parts.count == 2, let start = Self.minute(parts[0]), let end = Self.minute(parts[1])
@@ -174,7 +187,8 @@ public struct Hours: Hashable, Sendable, CustomStringConvertible {
         (1...2).contains(text.utf8.count) && text.utf8.allSatisfy { (0x30...0x39).contains($0) }
     }
 
-    /// Whether a minute is in the window. If start and end are equal, the window is the whole day.
+    /// Whether a minute of the day is in the daily time window. If start and end are equal, the
+    /// window is the whole day.
     public func contains(_ minute: Int) -> Bool {
         if start == end { return true }
         return start < end

@@ -1,4 +1,5 @@
-/// A signal value from a vehicle's data broker.
+/// The value of one vehicle signal, such as speed or charging state, as the vehicle's data broker
+/// reports it.
 public enum VehicleValue: Hashable, Sendable {
     case bool(Bool)
     case number(Double)
@@ -11,16 +12,16 @@ public enum VehicleValue: Hashable, Sendable {
 /// values are counted and dropped.
 public struct VehicleSignals: Hashable, Sendable {
     public private(set) var isMoving: Bool?
-    /// In kilometers per hour; negative in reverse.
+    /// The vehicle's speed in kilometers per hour; negative in reverse.
     public private(set) var speed: Double?
-    /// Whether the low-voltage system is `ON` or `START`, which suggests that a trip is about to
-    /// start.
+    /// Whether the vehicle's low-voltage system is `ON` or `START`, which suggests that a trip is
+    /// about to start.
     public private(set) var isSwitchedOn: Bool?
     public private(set) var batteryPercent: Double?
     public private(set) var isCharging: Bool?
     public private(set) var batteryCelsius: Double?
     public private(set) var isPluggedIn: Bool?
-    /// The level at which charging stops, in percent.
+    /// The battery level at which the vehicle stops charging, in percent.
     public private(set) var chargeLimit: Double?
 
     public private(set) var takenCount: UInt64 = 0
@@ -31,7 +32,8 @@ public struct VehicleSignals: Hashable, Sendable {
 
     private static let battery = "Vehicle.Powertrain.TractionBattery."
 
-    /// The supported signal names.
+    /// The names, from the Vehicle Signal Specification, of the vehicle signals that idle detection
+    /// understands.
     public static let names = [
         "Vehicle.IsMoving", "Vehicle.Speed", "Vehicle.LowVoltageSystemState",
         battery + "StateOfCharge.Current", battery + "Charging.IsCharging",
@@ -40,7 +42,8 @@ public struct VehicleSignals: Hashable, Sendable {
         battery + "Charging.ChargingPort.AnyPosition.IsChargingCableConnected",
     ]
 
-    /// Applies one signal. Returns true if it was understood.
+    /// Records the new value of one vehicle signal. Returns false if its name is unknown or its
+    /// value is malformed.
     @discardableResult
     public mutating func take(_ name: String, _ value: VehicleValue) -> Bool {
         guard let index = Self.names.firstIndex(of: name) else {
@@ -62,7 +65,7 @@ public struct VehicleSignals: Hashable, Sendable {
         return isGood
     }
 
-    /// Counts an input line that held no signal.
+    /// Counts a line of vehicle signal input that could not be parsed.
     public mutating func countMalformed() { malformedCount += 1 }
 
     /// Overrides the machine's own sensor readings with the vehicle's signals.
@@ -77,7 +80,8 @@ public struct VehicleSignals: Hashable, Sendable {
         if let batteryCelsius { signals.batteryCelsius = Int(batteryCelsius.rounded(.up)) }
     }
 
-    /// Whether charging has finished, as opposed to waiting for a cheaper time.
+    /// Whether the vehicle's battery has reached its charge limit, as opposed to waiting to charge
+    /// at a cheaper time.
     private var isAtLimit: Bool {
         guard let batteryPercent, let chargeLimit else { return true }
         return batteryPercent >= chargeLimit - 1
@@ -111,7 +115,8 @@ extension VehicleValue {
         }
     }
 
-    /// The value as a number, if it is within `range`. Accepts numeric strings, as VISS sends them.
+    /// A vehicle signal's value as a number, if it is within `range`. Accepts numeric strings, as
+    /// the Vehicle Information Service Specification (VISS) sends them.
     func number(in range: ClosedRange<Double>) -> Double? {
         let value: Double?
         switch self {

@@ -8,10 +8,10 @@ struct AddressVotes: Sendable {
     /// One peer's observation of this node's address.
     private struct Vote: Sendable {
         var address: PeerAddress
-        /// The voter's own address.
+        /// The address of the peer that reported this node's external address.
         var origin: PeerAddress
-        /// Whether the voter dialed this node at that address unsolicited, with no hole punched for
-        /// it.
+        /// Whether the peer that reported this node's external address reached it there
+        /// unsolicited, without hole punching.
         var isCaller: Bool
         var at: Instant
     }
@@ -19,7 +19,8 @@ struct AddressVotes: Sendable {
     private var votes = OrderedTable<NodeID, Vote>()
     private var restsUntil = Instant.origin
 
-    /// Records a peer's latest vote, evicting the oldest vote if the table is full.
+    /// Records a peer's latest observation of this node's external address as a vote, evicting the
+    /// oldest vote if the table is full.
     mutating func add(
         _ address: PeerAddress, by voter: NodeID, from origin: PeerAddress, isCaller: Bool,
         at now: Instant
@@ -34,11 +35,11 @@ struct AddressVotes: Sendable {
         votes[voter] = Vote(address: address, origin: origin, isCaller: isCaller, at: now)
     }
 
-    /// A new address with enough votes, and clearly more than any other of its IP version; nil if
-    /// the address changed recently. A vote for an announced address counts as long as the voter's
-    /// session lasts.
+    /// Returns a new external address for this node that enough peers have reported, and clearly
+    /// more than any other of its IP version; nil if the address changed recently. A report of an
+    /// address that is already announced counts as long as the reporting peer's session lasts.
     ///
-    /// - Parameter trustsCallers: Whether one unsolicited dial to an address is enough.
+    /// - Parameter trustsCallers: Whether one unsolicited handshake at an address is enough.
     mutating func takeAgreed(
         beside told: [PeerAddress], trustsCallers: Bool, peers: [NodeID], at now: Instant
     ) -> PeerAddress? {
@@ -60,8 +61,9 @@ struct AddressVotes: Sendable {
         }
     }
 
-    /// The votes for an address. Each public network counts once, since it may have a single owner
-    /// (libp2p does the same). On private networks each peer counts.
+    /// The number of peers that see this node at a given external address. Each public network
+    /// counts once, since it may have a single owner (libp2p does the same). On private networks
+    /// each peer counts.
     func count(for address: PeerAddress) -> Int {
         let origins = votes.values.filter { $0.address == address }.map(\.origin)
         let networks = Set(origins.filter { !$0.isPrivate }.map(\.prefix))

@@ -6,9 +6,10 @@ internal import Wire
 public enum ChannelMessage: Equatable, Sendable {
     /// Asks a peer that may have a session with `target` to open a relay circuit to it.
     case openChannel(target: NodeID)
-    /// Sent by the relay to both endpoints of a new circuit.
+    /// A relay's notice to both endpoints that it has opened a circuit to forward packets between
+    /// them.
     case channelOpened(ChannelEnd)
-    /// Keeps a NAT mapping alive.
+    /// A keepalive message, which stops the sender's NAT mapping from expiring.
     case keepAlive
     /// Asks a publicly reachable peer to send a NAT timeout probe after this delay.
     case askKnock(seconds: UInt8)
@@ -54,12 +55,13 @@ public enum ChannelMessage: Equatable, Sendable {
 
 /// A relay's description of a circuit, as sent to one of its endpoints.
 public struct ChannelEnd: Equatable, Sendable {
-    /// Whether the recipient requested the circuit.
+    /// Whether the recipient of a relay's notice of a new circuit is the endpoint that requested
+    /// the circuit.
     public var wasAsked: Bool
     public var number: UInt32
-    /// The other endpoint's address as seen by the relay.
+    /// The address of the peer at the other end of a relay circuit, as seen by the relay.
     public var address: PeerAddress
-    /// The other endpoint's record.
+    /// The signed node record of the peer at the other end of a relay circuit.
     public var record: NodeRecord
 
     public init(wasAsked: Bool, number: UInt32, address: PeerAddress, record: NodeRecord) {

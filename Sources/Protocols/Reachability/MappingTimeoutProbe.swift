@@ -3,33 +3,38 @@ public import Primitives
 /// Measures the NAT mapping timeout: asks a peer to send a probe after a delay, and checks whether
 /// it arrives (see Protocol.md).
 public struct MappingTimeoutProbe: Sendable {
-    /// A requested probe that has not arrived yet.
+    /// One trial of the NAT timeout measurement: a delayed probe that was requested from a peer and
+    /// has not arrived yet.
     private struct Trial: Sendable {
         let peer: NodeID
         let wait: Interval
         let begunAt: Instant
     }
 
-    /// The longest idle time that the mapping is known to survive.
+    /// The longest idle time that this node's NAT mapping is known to survive.
     private var proven: Interval?
     private var trial: Trial?
-    /// The number of consecutive successful trials in the current measurement.
+    /// The number of consecutive probes that have arrived in the current measurement of the NAT
+    /// mapping timeout.
     private var passedCount = 0
     private var nextTrialAt = Instant.origin
 
-    /// The idle time after which a home relay is sent a keepalive.
+    /// The idle time after which a home relay is sent a keepalive: 90% of the time that the NAT
+    /// mapping is known to survive, or else a default.
     public var keepAliveInterval: Interval {
         proven.map { $0 * 9 / 10 } ?? ReachabilitySettings.keepAliveInterval
     }
 
-    /// The peer that sends the probe in the running trial.
+    /// The peer that is to send the delayed probe in the running NAT timeout trial, or nil if no
+    /// trial is running.
     public var helper: NodeID? { trial?.peer }
 
     public func wantsTrial(at now: Instant) -> Bool { trial == nil && nextTrialAt <= now }
 
-    /// Starts a trial.
+    /// Starts a trial of whether this node's NAT mapping survives a period without traffic.
     ///
-    /// - Parameter peer: A peer with which this node has no other traffic.
+    /// - Parameter peer: The peer that will send a probe at the end of that period. This node must
+    ///   have no other traffic with it.
     /// - Returns: The delay after which the peer should send its probe.
     public mutating func begin(with peer: NodeID, at now: Instant) -> Interval {
         let wait = ReachabilitySettings.trialWaits[passedCount / ReachabilitySettings.trialCount]
@@ -37,10 +42,11 @@ public struct MappingTimeoutProbe: Sendable {
         return wait
     }
 
-    /// Evaluates the running trial from the state of the helper's session.
+    /// Evaluates the running NAT timeout trial from the state of the session with the peer that
+    /// sends the probe.
     ///
     /// - Parameters:
-    ///   - heardAt: When the helper's last packet arrived; nil if the session has ended.
+    ///   - heardAt: When that peer's last packet arrived; nil if the session has ended.
     ///   - silence: The longest idle period in both directions after which a packet arrived.
     public mutating func look(heardAt: Instant?, silence: Interval, at now: Instant) {
         guard let trial else { return }
@@ -61,7 +67,8 @@ public struct MappingTimeoutProbe: Sendable {
         self.trial = nil
     }
 
-    /// Ends the measurement. Its result applies until the next one, a day later.
+    /// Ends a measurement of the NAT mapping timeout. Its result applies until the next one, a day
+    /// later.
     private mutating func finish(at now: Instant) {
         proven =
             ReachabilitySettings.trialWaits.prefix(

@@ -6,13 +6,14 @@ internal import Primitives
 /// container networks or of a VPN without other nodes. Addresses configured by the owner come
 /// first, then external ones, then local ones at which a peer has seen this node.
 struct OwnAddresses: Sendable {
-    /// The addresses configured by the owner, such as a published or forwarded port.
+    /// The addresses that the node's owner configured it to advertise, such as a published or
+    /// forwarded port.
     private let advertised: [PeerAddress]
-    /// The addresses of the machine's interfaces, most likely first.
+    /// The addresses of the machine's network interfaces, the most likely to be reachable first.
     private var local: [PeerAddress]
     /// The local addresses at which peers see this node, in order of discovery.
     private var met: [PeerAddress] = []
-    /// The external NAT addresses on which peers agree, newest first.
+    /// This node's external NAT addresses on which peers' observations agree, newest first.
     private var outside: [PeerAddress] = []
     /// The external address of the port mapping that the router has granted.
     private(set) var mapped: PeerAddress?
@@ -22,7 +23,7 @@ struct OwnAddresses: Sendable {
         self.advertised = advertised
     }
 
-    /// The addresses for the record, in priority order.
+    /// The addresses that this node announces in its signed record, in priority order.
     var told: [PeerAddress] {
         var networks: Set<UInt64> = []
         // List one address per network first, since IPv6 gives an interface several.
@@ -37,7 +38,8 @@ struct OwnAddresses: Sendable {
 
     func isLocal(_ address: PeerAddress) -> Bool { local.contains(address) }
 
-    /// Whether peers' observations are used. Addresses configured by the owner take precedence.
+    /// Whether peers' observations of this node's external address are used. They are not if the
+    /// owner has configured addresses to advertise.
     var listensToPeers: Bool { advertised.isEmpty }
 
     /// Records that a peer sees this node at one of its local addresses.
@@ -45,17 +47,19 @@ struct OwnAddresses: Sendable {
         if isLocal(address), !met.contains(address) { met.append(address) }
     }
 
-    /// Adds an external address on which peers agree. Of the earlier ones, the best supported is
-    /// kept.
+    /// Adds an external address of this node on which peers agree. Of the earlier external
+    /// addresses, the one that the most peers report is kept.
     mutating func learn(_ address: PeerAddress, witnessCount: (PeerAddress) -> Int) {
         let earlier = outside.sorted { witnessCount($0) > witnessCount($1) }
         outside = [address] + earlier.prefix(Limits.outsideAddressCount - 1)
     }
 
-    /// Whether any external address is known.
+    /// Whether this node knows an external address of its own, from a port mapping or from peers'
+    /// observations.
     var hasOutside: Bool { mapped != nil || !outside.isEmpty }
 
-    /// Sets or clears the router's port mapping.
+    /// Records the external address of the port mapping that the router granted to this node, or
+    /// nil if there is none any more.
     mutating func map(to address: PeerAddress?) { mapped = address }
 
     /// Updates the local addresses. Returns true if the first one changed, which means that the

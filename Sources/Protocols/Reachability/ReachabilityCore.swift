@@ -10,10 +10,13 @@ public struct RelayCandidate: Sendable {
     public var isOpen: Bool
     /// Whether this node already has a gossip link with the peer.
     public var isLink: Bool
-    /// The peer's publicly reachable address in the IP version that `address` does not use.
+    /// A candidate relay's publicly reachable address in the other IP version than that of this
+    /// node's session with it, or nil if it has none.
     public var otherFamilyAddress: PeerAddress?
 
-    /// - Parameter address: The address of the session with the record's owner.
+    /// Describes a connected peer as a candidate home relay, from its node record.
+    ///
+    /// - Parameter address: The address of this node's session with the peer.
     public init(_ record: NodeRecord, at address: PeerAddress, isLink: Bool) {
         id = record.id
         self.address = address
@@ -33,7 +36,8 @@ public struct ReachabilityCore: Sendable {
     private struct Mapping: Sendable {
         var voter: NodeID
         var address: PeerAddress
-        /// Whether the address is local to this machine, which means that there is no NAT.
+        /// Whether the address that a peer observed for this node is one of the machine's own,
+        /// which means that there is no NAT.
         var isOwn: Bool
     }
 
@@ -43,27 +47,34 @@ public struct ReachabilityCore: Sendable {
     /// When the last unsolicited handshake arrived, over IPv4 and IPv6.
     private var calledAt: (ipv4: Instant?, ipv6: Instant?) = (nil, nil)
     private var strangers = ExpiringSet<NodeID>(limit: Limits.mappingCount)
-    /// Since when this node has had peers on the internet.
+    /// Since when this node has had peers on the internet, as opposed to on private networks; nil
+    /// if it has had none.
     private var outsideSince: Instant?
     private var anchors: [RelayCandidate] = []
-    /// The reachability announced in the record.
+    /// The NAT type and home relays that this node announces in its signed record.
     public private(set) var reach = Reach()
     private var reachChangedAt = Instant.origin
-    /// Peers to which a circuit is awaited, and peers for which none may be requested again yet.
+    /// The peers to which this node is awaiting a relay circuit, and those for which it may not
+    /// request one again yet.
     private var wanted = ExpiringSet<NodeID>(limit: Limits.channelMarkCount)
     private var asked = ExpiringSet<NodeID>(limit: Limits.channelMarkCount)
     private var askers = OrderedTable<NodeID, TokenBucket>()
     public var mappingLife = MappingTimeoutProbe()
     public var shortTimeout = ShortTimeoutProbe()
-    /// Peers that needed a relay since the last unsolicited handshake, although a port seemed open.
+    /// The peers that needed a relay to reach this node since its last unsolicited handshake,
+    /// although its port seemed publicly reachable.
     private var failedDiallers: [NodeID] = []
-    /// Rises whenever the router seems to have lost or moved the port mapping.
+    /// A counter that rises whenever the router seems to have lost or moved this node's port
+    /// mapping.
     public private(set) var portMappingDoubtCount = 0
-    /// Peers that are measuring their NAT timeout, with the time at which each probe is due.
+    /// The peers that have asked this node for a delayed probe to measure their NAT timeout, with
+    /// the time at which each probe is due.
     private var knocks = ExpiringSet<NodeID>(limit: Limits.channelMarkCount)
 
+    /// Creates a node's NAT traversal state, before any peer has reported its address.
+    ///
     /// - Parameters:
-    ///   - local: The machine's addresses, most likely first.
+    ///   - local: The machine's addresses, the most likely to work first.
     ///   - advertised: Addresses configured by the owner, which override peers' observations.
     public init(local: [PeerAddress], advertised: [PeerAddress]) {
         own = OwnAddresses(local: local, advertised: advertised)
@@ -71,11 +82,12 @@ public struct ReachabilityCore: Sendable {
 
     // MARK: addresses
 
-    /// The addresses to announce in the record.
+    /// The network addresses that this node announces to peers in its signed record.
     public var addresses: [PeerAddress] { own.told }
     public func isLocal(_ address: PeerAddress) -> Bool { own.isLocal(address) }
 
-    /// Updates the machine's addresses, and discards all observations if the network has changed.
+    /// Updates the machine's interface addresses. If it has moved to another network, discards
+    /// everything learned about its external address and NAT.
     public mutating func networkChanged(to addresses: [PeerAddress]) {
         guard own.change(to: addresses) else { return }
         (votes, mappingLife, shortTimeout) = (
@@ -84,7 +96,8 @@ public struct ReachabilityCore: Sendable {
         (mappings, anchors, calledAt, outsideSince) = ([], [], (nil, nil), nil)
     }
 
-    /// Sets or clears the router's port mapping.
+    /// Records the external address of the port mapping that the router granted to this node, or
+    /// nil if there is none any more.
     public mutating func map(to address: PeerAddress?) {
         if address == nil, own.mapped != nil { calledAt.ipv4 = nil }
         own.map(to: address)
@@ -105,7 +118,8 @@ public struct ReachabilityCore: Sendable {
             address, by: voter, from: origin, isCaller: strangers.contains(voter, at: now), at: now)
     }
 
-    /// Returns a new external address on which enough peers agree, and adds it to `addresses`.
+    /// Returns a new external address of this node on which enough peers agree, and adds it to the
+    /// addresses that the node announces.
     public mutating func takeAgreed(peers: [NodeID], at now: Instant) -> PeerAddress? {
         // One report is enough to let other peers try a published or forwarded port.
         let address = votes.takeAgreed(
@@ -125,9 +139,9 @@ public struct ReachabilityCore: Sendable {
         failedDiallers = []
     }
 
-    /// Records that a relay introduced a peer whose direct handshake did not arrive. If the port
-    /// that it dialed was open, it may have closed: routers reboot, and owners remove port
-    /// forwards.
+    /// Records that a peer reached this node only through a relay, because its direct handshake did
+    /// not arrive. If this node's port was publicly reachable, it may have closed: routers reboot,
+    /// and owners remove port forwards.
     public mutating func missedDial(
         by peer: NodeID, from origin: PeerAddress, through relay: NodeID, at now: Instant
     ) {
@@ -148,8 +162,8 @@ public struct ReachabilityCore: Sendable {
         mappings.contains { $0.address.hasSameHost(as: address) }
     }
 
-    /// Records the address and port that a peer on the internet sees, replacing its previous
-    /// report.
+    /// Records the address and port at which a peer on the internet sees this node, replacing that
+    /// peer's previous report.
     private mutating func note(
         _ address: PeerAddress, by voter: NodeID, from origin: PeerAddress, at now: Instant
     ) {
@@ -176,8 +190,8 @@ public struct ReachabilityCore: Sendable {
         return seen.count == 1 || 2 * most > seen.count ? .steady : .hard
     }
 
-    /// Recomputes `reach`. Every change is announced to peers, so changes that do not affect
-    /// whether they can connect are rate limited.
+    /// Recomputes the NAT type and home relays that this node announces. Every change is sent to
+    /// peers, so changes that do not affect whether they can connect are rate limited.
     ///
     /// - Parameter isVolunteer: Whether the node is willing to relay for others.
     public mutating func judge(isVolunteer: Bool, at now: Instant) {
@@ -199,8 +213,9 @@ public struct ReachabilityCore: Sendable {
 
     // MARK: home relays
 
-    /// Chooses this node's home relays. Current ones are kept as long as possible. Publicly
-    /// reachable candidates are preferred, then those that are already links.
+    /// Chooses the home relays through which peers can reach this node. Current ones are kept as
+    /// long as possible. Publicly reachable candidates are preferred, then those that already have
+    /// a gossip link with this node.
     public mutating func chooseAnchors(among candidates: [RelayCandidate], count: Int) {
         let kept = anchors.compactMap { old in candidates.first { $0.id == old.id } }
         let others = candidates.filter { one in !kept.contains { $0.id == one.id } }.sorted {
@@ -218,7 +233,8 @@ public struct ReachabilityCore: Sendable {
         anchors[anchors.count - 1] = dualStack
     }
 
-    /// The home relays as the record lists them, with an address of each IP version if possible.
+    /// This node's home relays as its signed record lists them, with an address of each IP version
+    /// if possible.
     private var announcedAnchors: [Reach.Anchor] {
         var listed = anchors.map { Reach.Anchor($0.id, at: $0.address) }
         guard let index = anchors.lastIndex(where: { $0.otherFamilyAddress != nil }),
@@ -229,7 +245,8 @@ public struct ReachabilityCore: Sendable {
         return listed + [Reach.Anchor(anchors[index].id, at: address)]
     }
 
-    /// The idle time after which a home relay is sent a keepalive.
+    /// The idle time after which a home relay is sent a keepalive, based on the measured NAT
+    /// timeout.
     public var keepAliveInterval: Interval {
         shortTimeout.isTimeoutShort
             ? ReachabilitySettings.shortKeepAliveInterval : mappingLife.keepAliveInterval
@@ -248,7 +265,8 @@ public struct ReachabilityCore: Sendable {
 
     // MARK: relay circuits
 
-    /// Whether to request a circuit to a peer now. If so, the request is recorded.
+    /// Whether to request a relay circuit to a peer now, which is false if one was requested too
+    /// recently. If true, the request is recorded.
     public mutating func wantsChannel(to peer: NodeID, isUrgent: Bool, at now: Instant) -> Bool {
         guard !asked.contains(peer, at: now) else { return false }
         let rest =
@@ -259,13 +277,14 @@ public struct ReachabilityCore: Sendable {
         return true
     }
 
-    /// The peers to which a circuit was recently requested.
+    /// The peers to which this node recently requested a relay circuit.
     public func wantedPeers(at now: Instant) -> [NodeID] { wanted.members(at: now) }
 
-    /// Whether this node recently requested a circuit to the peer.
+    /// Whether this node recently requested a relay circuit to the peer.
     public func isWanted(_ peer: NodeID, at now: Instant) -> Bool { wanted.contains(peer, at: now) }
 
-    /// Charges a peer's circuit request to its rate limit. Returns whether it may be served.
+    /// Charges a peer's request for a relay circuit to its rate limit. Returns whether the request
+    /// may be served.
     public mutating func allows(_ asker: NodeID, at now: Instant) -> Bool {
         if !askers.contains(asker) {
             if askers.count >= Limits.channelMarkCount {

@@ -6,11 +6,13 @@ public import Primitives
 /// A packet from a home relay that ends a long silence proves that the timeout is long enough. Once
 /// the session with a home relay becomes quiet, the relay is asked to send such a packet.
 public struct ShortTimeoutProbe: Sendable {
-    /// The progress of the measurement.
+    /// The progress of the test for a NAT that drops idle flows unusually soon.
     private enum State: Sendable {
-        /// The session with the home relay has been too busy for a trial.
+        /// The NAT timeout test cannot start, because the session with the home relay has not been
+        /// idle for long enough.
         case waitingForSilence
-        /// The session is quiet; a trial starts right after its next exchange.
+        /// The session with the home relay is quiet, so a NAT timeout trial starts right after its
+        /// next packet exchange.
         case armed
         case running(anchor: NodeID, since: Instant)
         case decided(until: Instant)
@@ -19,13 +21,15 @@ public struct ShortTimeoutProbe: Sendable {
     private var state = State.waitingForSilence
     private var trialCount = 0
     private var hasMissedBefore = false
-    /// Whether the NAT dropped the last probe.
+    /// Whether the NAT dropped the last probe sent after a short idle time, so that keepalives must
+    /// be more frequent.
     public private(set) var isTimeoutShort = false
 
-    /// The home relay of the running trial.
+    /// The home relay that is to send the delayed probe in the running NAT timeout trial, or nil if
+    /// no trial is running.
     public var anchor: NodeID? { if case .running(let anchor, _) = state { anchor } else { nil } }
 
-    /// Advances the probe from the state of the session with a home relay.
+    /// Advances the test for a short NAT timeout, given the state of the session with a home relay.
     ///
     /// - Parameters:
     ///   - heardAt: When the relay's last packet arrived; nil if the session has ended.
@@ -64,7 +68,8 @@ public struct ShortTimeoutProbe: Sendable {
         return wait
     }
 
-    /// A first miss may be ordinary packet loss, so it is checked again soon.
+    /// Records that a NAT timeout probe did not arrive. A first miss may be ordinary packet loss,
+    /// so the test is repeated soon.
     private mutating func noteMiss(at now: Instant) {
         let rest =
             hasMissedBefore

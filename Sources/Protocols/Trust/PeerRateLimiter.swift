@@ -4,7 +4,8 @@ public import Wire
 /// Limits the CPU time and reply bytes that peers' requests may consume, per peer, per network and
 /// overall. Requests over a limit are not answered.
 public struct PeerRateLimiter: Sendable {
-    /// The rate limiters for one resource. Usage is stored as the time needed to earn it back.
+    /// The per-peer, per-network and overall rate limiters for one resource, CPU time or reply
+    /// bytes. Usage is stored as the time needed to earn it back.
     private struct Resource: Sendable {
         let perSecond: (peer: Int, network: Int, all: Int)
         var peers = RateLimits<NodeID>(limit: Limits.accountCount)
@@ -32,7 +33,8 @@ public struct PeerRateLimiter: Sendable {
 
     public init() {}
 
-    /// Whether a message may be processed. If so, its CPU cost is charged to the sender.
+    /// Whether a peer's message is within the rate limits and may be processed. If so, its CPU cost
+    /// is charged to the sender.
     public mutating func admits(
         _ kind: MessageKind, byteCount: Int, from party: Party, at now: Instant
     ) -> Bool {
@@ -43,7 +45,8 @@ public struct PeerRateLimiter: Sendable {
         return true
     }
 
-    /// Charges a party for the size of the reply to its message.
+    /// Charges the size of a reply to the rate limits of the peer that requested it and of its
+    /// network.
     public mutating func answered(
         _ kind: MessageKind, byteCount: Int, to party: Party, at now: Instant
     ) {
@@ -52,8 +55,8 @@ public struct PeerRateLimiter: Sendable {
 }
 
 extension MessageKind {
-    /// The estimated CPU cost of processing the message. Nil for replies, and for steps, which
-    /// their request's slot already limits.
+    /// The estimated CPU time to process a peer's message, for rate limiting. Nil for replies, and
+    /// for inference steps, which are already limited per admitted request.
     fileprivate func workMicroseconds(byteCount: Int) -> Int? {
         switch self {
         case .findNodes, .findAds, .askStates, .askManifest, .askChunkList, .askChunk,

@@ -7,19 +7,19 @@ public import Primitives
 public struct Reputation: Sendable {
     /// An observation of a peer's behavior in one request.
     public enum Conduct: Sendable {
-        /// A second chain produced the same results.
+        /// The peer's results for a request were confirmed by a second chain.
         case right
         /// The peer stopped responding in the middle of a request.
         case late
         /// The peer was part of a chain that produced a wrong result.
         case doubted
-        /// The wrong result was attributed to this peer.
+        /// A wrong result was traced to this peer, which gets it banned.
         case lied
     }
 
-    /// One peer's track record and ban.
+    /// One peer's reputation: its streak of correct results, its fault count and any ban.
     private struct Standing: Sendable {
-        /// The number of consecutive checked requests that were correct.
+        /// The number of consecutive verified requests in which a peer's results were correct.
         var streak = 0
         var faultCount = 0
         var shunnedUntil: UInt64 = 0
@@ -32,7 +32,8 @@ public struct Reputation: Sendable {
 
     public init() {}
 
-    /// A peer's standing, with decay applied up to the given time.
+    /// A peer's reputation at the given Unix time, with its streak of correct results and its fault
+    /// count decayed by age.
     private func standing(of peer: NodeID, at seconds: UInt64) -> Standing {
         var standing = standings[peer] ?? Standing()
         let age = seconds - min(seconds, standing.notedAt)
@@ -78,7 +79,8 @@ public struct Reputation: Sendable {
         standing(of: peer, at: seconds).faultCount
     }
 
-    /// The probability, in parts per million, that a request involving this peer is checked.
+    /// The probability, in parts per million, that a request involving this peer is verified on a
+    /// second chain.
     public func checksPerMillion(of peer: NodeID, least: Int, at seconds: UInt64) -> Int {
         isNew(peer, at: seconds)
             ? 1_000_000 : max(least, 1_000_000 / standing(of: peer, at: seconds).streak)
@@ -86,8 +88,8 @@ public struct Reputation: Sendable {
 
     // MARK: persistence
 
-    /// Merges another process's records. The more recent record of a peer wins, but a ban is always
-    /// kept.
+    /// Merges the peer reputations that another process recorded. The more recent record of a peer
+    /// wins, but a ban is always kept.
     public mutating func merge(_ other: Reputation) {
         for (peer, theirs) in zip(other.standings.keys, other.standings.values) {
             let ours = standings[peer] ?? theirs
