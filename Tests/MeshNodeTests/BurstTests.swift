@@ -31,7 +31,7 @@ struct BurstTests {
         #expect(isCrowded)
         var count = 0
         while let effect = peer.node.nextEffect() {
-            if case .note(.lost(intruder.keys.id)) = effect { count += 1 }
+            if case .event(.note(.lost(intruder.keys.id))) = effect { count += 1 }
         }
         #expect(count > 1_000 && count <= Limits.nodeEffectCount / 2 + 1)
     }

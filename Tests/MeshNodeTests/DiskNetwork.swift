@@ -139,7 +139,7 @@ final class DiskNetwork: VirtualNetwork<PeerAddress, DiskNode> {
 
     private func perform(_ effect: NodeEffect, at host: DiskNode) {
         switch effect {
-        case .note(let note): host.notes.append(note)
+        case .event(.note(let note)): host.notes.append(note)
         case .load(let model, let layers):
             if host.canLoad { host.loaded[model] = layers }
             host.node.layersLoaded(
@@ -172,8 +172,8 @@ final class DiskNetwork: VirtualNetwork<PeerAddress, DiskNode> {
             host.node.finish(
                 .cacheOpened(offer.request, refusal: refusal, hasCachedRows: false), at: now,
                 into: &outbox)
-        case .requestOpened(let request, let seats): host.opened[request] = seats
-        case .requestFailed(let request, let end): host.ended[request] = end
+        case .event(.requestOpened(let request, let seats)): host.opened[request] = seats
+        case .event(.requestFailed(let request, let end)): host.ended[request] = end
         case .removePiece(let piece): host.disk.remove(piece.root)
         default: break
         }

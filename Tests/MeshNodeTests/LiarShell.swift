@@ -61,11 +61,11 @@ final class ShelledNode {
         case .storeChunk(let piece, _, let bytes):
             let isTrue = models.contains { $0.chunks[piece.root]?.last == bytes }
             if !isTrue { faults.insert("a wrong chunk is kept") }
-        case .requestOpened(let request, let seats):
+        case .event(.requestOpened(let request, let seats)):
             (positions[request], self.seats) = (0, seats)
-        case .requestRewound(let request): positions[request] = 0
-        case .requestFailed(let request, _): positions[request] = nil
-        case .stepDone(let step): results.append(step.rows)
+        case .event(.requestRewound(let request)): positions[request] = 0
+        case .event(.requestFailed(let request, _)): positions[request] = nil
+        case .event(.stepDone(let step)): results.append(step.rows)
         default: break
         }
     }

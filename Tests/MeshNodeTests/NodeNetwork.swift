@@ -187,17 +187,17 @@ final class NodeNetwork: VirtualNetwork<PeerAddress, Peer> {
                 manifest.manifest.digest,
                 pieces: Array(repeating: .absent, count: manifest.manifest.pieces.count), at: now,
                 into: &outbox)
-        case .manifestFound(let manifest): peer.found.append(manifest)
-        case .manifestMissing(let query): peer.denied.append(query)
-        case .requestOpened(let request, let seats): peer.opened[request] = seats
-        case .requestFailed(let request, let end): peer.failed[request] = end
-        case .requestWaiting(let request, _):
+        case .event(.manifestFound(let manifest)): peer.found.append(manifest)
+        case .event(.manifestMissing(let query)): peer.denied.append(query)
+        case .event(.requestOpened(let request, let seats)): peer.opened[request] = seats
+        case .event(.requestFailed(let request, let end)): peer.failed[request] = end
+        case .event(.requestWaiting(let request, _)):
             peer.waiting[request] = peer.node.obstacle(to: request, at: now)
-        case .stepDone(let step): peer.done.append(step)
-        case .receiptArrived(let account): peer.receipts.append(account)
+        case .event(.stepDone(let step)): peer.done.append(step)
+        case .event(.receiptArrived(let account)): peer.receipts.append(account)
         case .keepEvidence(let evidence): peer.evidence.append(evidence)
-        case .keepSeeds(let records): peer.seeds = records
-        case .note(let note): peer.notes.append(note)
+        case .event(.keepSeeds(let records)): peer.seeds = records
+        case .event(.note(let note)): peer.notes.append(note)
         default: break
         }
     }

@@ -52,8 +52,8 @@ public struct NodeLoopSettings: Sendable {
 /// Runs a `Node`, which performs no I/O itself, on a real socket. The thread that owns the loop
 /// serves the socket, a second thread runs layers, and a third does disk I/O.
 ///
-/// The caller invokes `turn` repeatedly and receives the effects that the loop does not perform
-/// itself: request results and log messages.
+/// The caller invokes `turn` repeatedly and receives the node's events, such as request results and
+/// log entries. The loop performs all I/O effects itself.
 public struct NodeLoop: ~Copyable {
     public internal(set) var node: Node
     public let address: PeerAddress
@@ -81,8 +81,8 @@ public struct NodeLoop: ~Copyable {
     /// pause stops the node.
     private let fallsSilent: Bool
     private var toldPieceBudget = Int.min
-    /// The effects of this turn that are returned to the caller.
-    private var remaining: [NodeEffect] = []
+    /// The node's events that the event loop has yet to return to its caller.
+    private var pendingEvents: [NodeEvent] = []
     /// Whether SIGTERM or SIGINT has arrived.
     public private(set) var isSignalled = false
 
@@ -189,11 +189,11 @@ public struct NodeLoop: ~Copyable {
         return result
     }
 
-    /// Sleeps until an event occurs or `limit` passes, lets the node handle it, and returns the
-    /// effects left for the caller.
-    public mutating func turn(until limit: Instant) throws(SystemError) -> [NodeEffect] {
+    /// Runs one iteration of a node's event loop: sleeps until there is input, a timer is due or
+    /// `limit` passes, lets the node handle it, and returns the node's events.
+    public mutating func turn(until limit: Instant) throws(SystemError) -> [NodeEvent] {
         perform()
-        if !remaining.isEmpty { return takeRemaining() }
+        if !pendingEvents.isEmpty { return takeEvents() }
         socket.send(&outbox)
         let deadline = min(node.nextDeadline, interfaces?.nextLook ?? .never)
         let happened = try events.wait(until: min(limit, deadline))
@@ -205,15 +205,15 @@ public struct NodeLoop: ~Copyable {
         lookAtInterfaces(hasNews: happened.contains(.interfaces), at: now)
         if node.nextDeadline <= now { node.fire(at: now, into: &outbox) }
         perform()
-        // Send acknowledgments last, so that newly arrived steps start first. If effects remain,
+        // Send acknowledgments last, so that newly arrived steps start first. If there are events,
         // the caller handles them before anything is sent.
-        if remaining.isEmpty { socket.send(&outbox) }
+        if pendingEvents.isEmpty { socket.send(&outbox) }
         watch?.note(
             isWorking: node.isWorkingForOthers, trafficByteCount: socket.trafficByteCount)
         if watch != nil { board.update(node, socket.counters, engine, at: now) }
         routerPort?.note(doubtCount: node.portMappingDoubtCount)
         tellPieceBudget(at: now)
-        return takeRemaining()
+        return takeEvents()
     }
 
     /// Passes the new addresses to the node if the machine's network has changed.
@@ -257,16 +257,14 @@ public struct NodeLoop: ~Copyable {
         }
     }
 
-    /// Performs the node's effects, and keeps the rest for the caller.
+    /// Performs the node's effects, and keeps its events for the loop's caller.
     private mutating func perform() {
-        while let effect = node.nextEffect() {
-            if !start(effect) { remaining.append(effect) }
-        }
+        while let effect = node.nextEffect() { start(effect) }
     }
 
-    private mutating func takeRemaining() -> [NodeEffect] {
-        defer { remaining = [] }
-        return remaining
+    private mutating func takeEvents() -> [NodeEvent] {
+        defer { pendingEvents = [] }
+        return pendingEvents
     }
 
     /// Drains the outbox and the node's effects if the next input could overflow them.
@@ -279,14 +277,14 @@ public struct NodeLoop: ~Copyable {
     func post(_ answer: LoopAnswer) { answers.post(answer) }
 
     /// Leaves the mesh: migrates stages to other nodes, notifies the peers, and waits briefly for
-    /// their acknowledgments. `tell` receives the remaining effects in the meantime.
-    public mutating func leave(_ tell: (NodeEffect) -> Void = { _ in }) throws(SystemError) {
+    /// their acknowledgments. `tell` receives the node's events in the meantime.
+    public mutating func leave(_ tell: (NodeEvent) -> Void = { _ in }) throws(SystemError) {
         let migrated = SystemClock.now() + RuntimeSettings.leaveMigrationTime
         if node.stageCount > 0 {
             with { node, now, outbox in node.beginLeaving(until: migrated, at: now, into: &outbox) }
         }
         while node.stageCount > 0, SystemClock.now() < migrated {
-            for effect in try turn(until: migrated) { tell(effect) }
+            for event in try turn(until: migrated) { tell(event) }
         }
         with { node, now, outbox in node.leave(at: now, into: &outbox) }
         let end = SystemClock.now() + NodeSettings.leaveTime
@@ -313,8 +311,8 @@ enum DiskAnswer: Sendable {
 
 /// Performing effects: starting jobs of the disk and compute threads.
 extension NodeLoop {
-    /// Starts an effect. Returns false if the caller of `turn` has to handle it.
-    mutating func start(_ effect: NodeEffect) -> Bool {
+    /// Starts the I/O that a node's effect asks for, or queues an event for the loop's caller.
+    mutating func start(_ effect: NodeEffect) {
         switch effect {
         case .load(let model, let layers): load(model, layers)
         case .unload(let model):
@@ -348,20 +346,19 @@ extension NodeLoop {
         case .keepReputation(let reputation): try? directory?.keep(reputation)
         case .keepRevocations(let list): try? directory?.keep(list)
         case .keepEvidence(let evidence): keep(evidence)
-        case .manifestFound(let signed):
-            let model = signed.manifest
-            guard exchange(&lastFound, with: model.digest) != model.digest else { return false }
-            warn(
-                "\(model.name) is from the mesh: digest \(model.digest), published by the key "
-                    + "\(signed.publisher.short); the name now refers to this model")
-            return false
-        case .keepSeeds, .manifestMissing, .pieceReady, .pieceFailed,
-            .requestOpened,
-            .requestWaiting, .requestRepaired, .requestRewound, .stepDone, .requestFailed,
-            .receiptArrived, .hopMeasured, .statesArrived, .note:
-            return false
+        case .event(let event):
+            if case .manifestFound(let signed) = event { warnOfOrigin(of: signed) }
+            pendingEvents.append(event)
         }
-        return true
+    }
+
+    /// Tells the user that a model's name now refers to a manifest that came from the mesh.
+    private mutating func warnOfOrigin(of signed: SignedManifest) {
+        let model = signed.manifest
+        guard exchange(&lastFound, with: model.digest) != model.digest else { return }
+        warn(
+            "\(model.name) is from the mesh: digest \(model.digest), published by the key "
+                + "\(signed.publisher.short); the name now refers to this model")
     }
 
     private func keep(_ evidence: Evidence) {

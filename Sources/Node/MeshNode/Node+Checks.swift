@@ -16,7 +16,7 @@ extension Node {
 
     /// Delivers an update to whoever opened the request: the verifier or the driver.
     mutating func report(_ update: RequestUpdate, of id: RequestID) {
-        if !verifier.intercept(update, of: id) { emit(update.effect(for: id)) }
+        if !verifier.intercept(update, of: id) { emit(event: update.event(for: id)) }
     }
 
     /// Lets the verifier process one queued update. Returns false if there was none.
@@ -59,7 +59,7 @@ extension Node {
     mutating func apply(_ events: [VerifierEvent], at now: Instant) {
         for event in events {
             switch event {
-            case .report(let id, let update): emit(update.effect(for: id))
+            case .report(let id, let update): emit(event: update.event(for: id))
             case .keepReputation(let reputation): emit(.keepReputation(reputation))
             case .keepEvidence(let evidence): emit(.keepEvidence(evidence))
             case .sendSteps(let id): sendUnsentSteps(of: id, at: now)

@@ -51,7 +51,7 @@ extension Node {
     ) {
         if let manifest = pieceCore.manifest(model) {
             apply(catalog.manifestStored(manifest, pieces: pieces), at: now)
-            emit(.manifestFound(manifest))
+            emit(event: .manifestFound(manifest))
         }
         settle(at: now, into: &outbox)
     }
@@ -189,8 +189,10 @@ extension Node {
         case .removePiece(let piece): emit(.removePiece(piece))
         case .load(let model, let layers): emit(.load(model: model, layers: layers))
         case .unload(let model): emit(.unload(model: model))
-        case .pieceReady(let model, let index): emit(.pieceReady(model: model, pieceIndex: index))
-        case .pieceFailed(let model, let index): emit(.pieceFailed(model: model, pieceIndex: index))
+        case .pieceReady(let model, let index):
+            emit(event: .pieceReady(model: model, pieceIndex: index))
+        case .pieceFailed(let model, let index):
+            emit(event: .pieceFailed(model: model, pieceIndex: index))
         }
     }
 
@@ -262,7 +264,7 @@ extension Node {
         guard gossip.known.values.contains(where: { !$0.signed.state.holdings.isEmpty }) else {
             return
         }
-        for query in catalog.searches.takeMissing() { emit(.manifestMissing(query)) }
+        for query in catalog.searches.takeMissing() { emit(event: .manifestMissing(query)) }
     }
 
     // MARK: pieces

@@ -140,7 +140,7 @@ extension Node {
         case .statesAnswered(let peer, let count):
             // A client may have started a search before it knew any holders.
             if isTransient { catalog.searches.retryAll(at: now) }
-            emit(.statesArrived(from: peer, count: count))
+            emit(event: .statesArrived(from: peer, count: count))
             if router.isOffline { advanceRequests(at: now) }
         }
     }

@@ -27,7 +27,7 @@ extension Node {
     ) -> RequestID {
         let id = pipelines.client.newRequest()
         if router.isFull {
-            emit(.requestFailed(id, .tooMany))
+            emit(event: .requestFailed(id, .tooMany))
         } else if let manifest = pieceCore.manifest(model)?.manifest {
             var request = RoutedRequest(
                 id, model: model, layerCount: manifest.layerCount, hiddenSize: manifest.hiddenSize,
@@ -37,7 +37,7 @@ extension Node {
             (request.avoided, request.load) = (avoided, load)
             open(request, at: now)
         } else {
-            emit(.requestFailed(id, .unknownModel))
+            emit(event: .requestFailed(id, .unknownModel))
         }
         if isTransient { directory.startRefreshing(at: now) }
         settle(at: now, into: &outbox)
@@ -155,8 +155,8 @@ extension Node {
             guard router.contains(step.request) else { return }
             router.stepDone(in: step.request)
             report(.stepDone(step), of: step.request)
-        case .receipt(let receipt): emit(.receiptArrived(receipt))
-        case .hopReport(let report): emit(.hopMeasured(report))
+        case .receipt(let receipt): emit(event: .receiptArrived(receipt))
+        case .hopReport(let report): emit(event: .hopMeasured(report))
         case .testimony(let attestation, let peer):
             apply(verifier.receive(attestation, from: peer, suite: settings.suite), at: now)
         case .stage(let work):

@@ -212,10 +212,12 @@ public struct Node: ~Copyable, Core {
         precondition(added, "the driver must drain effects before an input to a crowded node")
     }
 
+    mutating func emit(event: NodeEvent) { emit(.event(event)) }
+
     /// Queues a log entry, or drops it if the effect queue is crowded. Peers can trigger any number
     /// of entries, which must not displace essential effects.
     mutating func note(_ note: NodeLogEntry) {
-        if !isCrowded { emit(.note(note)) }
+        if !isCrowded { emit(event: .note(note)) }
     }
 
     /// Queues a log entry triggered by a peer. These are rate-limited so that peers can't fill the
@@ -302,7 +304,7 @@ extension Node {
         if deadlines.seeds <= now {
             deadlines.seeds = now + NodeSettings.seedInterval
             let seeds = kademlia.seeds(count: Limits.seedCount)
-            if !seeds.isEmpty { emit(.keepSeeds(seeds)) }
+            if !seeds.isEmpty { emit(event: .keepSeeds(seeds)) }
         }
         if searchDeadline <= now {
             searchManifests(at: now)

@@ -132,7 +132,9 @@ public struct Commute: ~Copyable {
         }
         let (world, statistics) = (world, statistics)
         world.watch = { [unowned world] effect, _ in
-            if case .requestFailed(_, let end) = effect { statistics.failed(end, at: world.now) }
+            if case .event(.requestFailed(_, let end)) = effect {
+                statistics.failed(end, at: world.now)
+            }
         }
     }
 

@@ -103,10 +103,10 @@ public final class Internet {
             let node = world.nodes[index]
             guard isSettled(node) else { return }
             switch effect {
-            case .requestOpened(let id, _):
+            case .event(.requestOpened(let id, _)):
                 guard let prompt = node.prompts[id] else { return }
                 report.chainTimes.append(world.now.since(prompt.startedAt))
-            case .requestFailed: report.promptsFailed += 1
+            case .event(.requestFailed): report.promptsFailed += 1
             default: break
             }
         }

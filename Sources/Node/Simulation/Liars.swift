@@ -46,7 +46,7 @@ extension World {
             case .keepEvidence(let evidence):
                 let isLiar = liars.contains { $0.keys.id == evidence.record.id }
                 if isLiar { report.convictionCount += 1 } else { report.falseConvictionCount += 1 }
-            case .stepDone(let step):
+            case .event(.stepDone(let step)):
                 guard let prompt = world.nodes[index].prompts[step.request] else { return }
                 rowCount += prompt.steps[prompt.returnedCount].rowCount
             default: break

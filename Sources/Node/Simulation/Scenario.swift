@@ -79,7 +79,7 @@ extension World {
     /// Calls `tell` with a description of each request that fails from now on.
     public func watchFailures(_ tell: @escaping (String) -> Void) {
         watch = { effect, index in
-            if case .requestFailed(_, let end) = effect { tell("node \(index): \(end)") }
+            if case .event(.requestFailed(_, let end)) = effect { tell("node \(index): \(end)") }
         }
     }
 

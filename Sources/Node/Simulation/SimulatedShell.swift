@@ -22,15 +22,6 @@ extension World {
                 .loaded(model: model, layers), for: index,
                 after: loadTime(layers, of: simulated))
         case .stage(let work): perform(work, for: index)
-        case .requestOpened(let ticket, _): sendSteps(ticket, index: index)
-        case .requestRewound(let ticket):
-            simulated.prompts.update(ticket) { prompt in
-                prompt.sentCount = 0
-                prompt.returnedCount = 0
-            }
-            sendSteps(ticket, index: index)
-        case .stepDone(let step): stepDone(step.request, step, index: index)
-        case .requestFailed(let ticket, let end): promptFailed(ticket, end, index: index)
         case .readChunk(let token, let piece, _):
             let bytes = pieceIndex(piece).map(SimulatedModel.lastChunk)
             simulated.machine?.node.chunkRead(token, bytes: bytes, at: now, into: &outbox)
@@ -42,12 +33,28 @@ extension World {
             simulated.machine?.node.manifestStored(
                 manifest.manifest.digest, pieces: pieceStatuses(of: simulated), at: now,
                 into: &outbox)
+        case .event(let event): handle(event, for: index)
+        case .storeManifest, .storeChunkList, .storeChunk, .removePiece, .unload, .keepReputation,
+            .keepEvidence, .keepRevocations:
+            break
+        }
+    }
+
+    private func handle(_ event: NodeEvent, for index: Int) {
+        let simulated = nodes[index]
+        switch event {
+        case .requestOpened(let ticket, _): sendSteps(ticket, index: index)
+        case .requestRewound(let ticket):
+            simulated.prompts.update(ticket) { prompt in
+                prompt.sentCount = 0
+                prompt.returnedCount = 0
+            }
+            sendSteps(ticket, index: index)
+        case .stepDone(let step): stepDone(step.request, step, index: index)
+        case .requestFailed(let ticket, let end): promptFailed(ticket, end, index: index)
         case .keepSeeds(let records): simulated.keptPeers = records
-        case .storeManifest, .storeChunkList, .storeChunk, .removePiece, .unload,
-            .requestWaiting, .requestRepaired, .manifestFound, .manifestMissing, .pieceReady,
-            .pieceFailed,
-            .receiptArrived, .hopMeasured, .keepReputation, .keepEvidence, .keepRevocations,
-            .statesArrived, .note:
+        case .requestWaiting, .requestRepaired, .manifestFound, .manifestMissing, .pieceReady,
+            .pieceFailed, .receiptArrived, .hopMeasured, .statesArrived, .note:
             break
         }
     }

@@ -330,7 +330,7 @@ final class FuzzRig {
                 machine.node.finish(
                     .computed(step, output: Array(output), microseconds: 1), at: now,
                     into: &outbox)
-            case .requestOpened(let ticket, _):
+            case .event(.requestOpened(let ticket, _)):
                 let rows = [UInt8](repeating: 1, count: 16)
                 _ = machine.node.step(
                     ticket, position: 0, rowCount: 1, resultCount: 1, rows: rows, at: now,

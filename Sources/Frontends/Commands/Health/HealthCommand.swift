@@ -88,8 +88,8 @@ enum HealthCommand: Command {
         ask(&loop)
         while answered.isEmpty {
             guard SystemClock.now() < deadline, !loop.isSignalled else { return nil }
-            for effect in try loop.turn(until: deadline) {
-                if case .statesArrived(let peer, _) = effect { answered.append(peer) }
+            for event in try loop.turn(until: deadline) {
+                if case .statesArrived(let peer, _) = event { answered.append(peer) }
             }
         }
         var survey = Survey(answered: answered)
@@ -148,8 +148,8 @@ struct Survey {
         take(loop.node.knownStates)
         while advance(&loop), SystemClock.now() < deadline, !loop.isSignalled {
             let pause = min(deadline, SystemClock.now() + .milliseconds(20))
-            for effect in try loop.turn(until: pause) {
-                guard case .statesArrived(let peer, _) = effect else { continue }
+            for event in try loop.turn(until: pause) {
+                guard case .statesArrived(let peer, _) = event else { continue }
                 progress[peer] = .done
             }
             take(loop.node.knownStates)

@@ -11,8 +11,8 @@ package enum RequestUpdate: Hashable, Sendable {
     case stepDone(Step)
     case failed(RequestEnd)
 
-    /// The effect that delivers this update to the driver.
-    func effect(for id: RequestID) -> NodeEffect {
+    /// The event that reports a request's progress to the program that opened the request.
+    func event(for id: RequestID) -> NodeEvent {
         switch self {
         case .opened(let chain): .requestOpened(id, chain)
         case .waiting(let missing): .requestWaiting(id, missing: missing)
