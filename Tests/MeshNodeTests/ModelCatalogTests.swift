@@ -40,6 +40,18 @@ import Wire
         #expect(!catalog.isBusy)
     }
 
+    @Test func `the gossiped state lists loaded and pending layers`() {
+        var catalog = catalog(present: [1, 2])
+        _ = catalog.hold(LayerRange(0, 2), of: model.digest) { _, _ in 0 }
+        _ = catalog.layersLoaded(LayerRange(0, 2), of: model.digest, layerMicroseconds: 9) { _, _ in
+            0
+        }
+        var state = NodeState(id: NodeID(.zero), sequence: 1)
+        catalog.describe(in: &state) { _ in LayerRange(2, 4) }
+        #expect(state.holdings.map(\.layers) == [LayerRange(0, 2)] && state.layerMicroseconds == 9)
+        #expect(state.pending.map(\.layers) == [LayerRange(2, 4)] && state.memoryUsedMebibytes == 1)
+    }
+
     @Test func `a new choice replaces a download in progress`() {
         var catalog = catalog(present: [])
         _ = catalog.hold(LayerRange(0, 2), of: model.digest) { _, _ in 0 }

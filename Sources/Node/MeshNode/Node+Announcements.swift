@@ -18,16 +18,11 @@ extension Node {
                 catalog.entries.map(\.holding), acceptsStages: !isLeaving, servesOthers: false)
         }
         var state = gossip.ownState
-        let entries = catalog.entries.filter { $0.isServed || $0.hasAllPieces }
-        state.holdings = entries.map(\.holding)
-        state.demands = entries.map(\.demand.told)
-        state.pending = pendingHoldings(of: entries)
+        let plans = placement.holdings.filter { !$0.isReady }
+        catalog.describe(in: &state) { model in plans.first { $0.model == model }?.layers }
         state.presence = isLeaving ? .leaving : presence
         state.activeRequestCount = stageCount
         state.memoryMebibytes = Int(settings.memoryByteCount >> 20)
-        let used = entries.reduce(UInt64(0)) { $0 + $1.loadedByteCount }
-        state.memoryUsedMebibytes = Int((used + 0xF_FFFF) >> 20)
-        state.layerMicroseconds = entries.map(\.layerMicroseconds).max() ?? 0
         let changed = state != gossip.ownState
         pipelines.server.setHoldings(
             state.holdings, acceptsStages: !isLeaving && presence == .idle)
@@ -44,7 +39,8 @@ extension Node {
         guard !isTransient, !isLeaving else { return }
         let lifetime = isFar ? NodeSettings.farAdLifetimeSeconds : NodeSettings.adLifetimeSeconds
         for holding in catalog.advertisableHoldings(isMetered: record.isMetered) {
-            let holderCount = expectedHolderCount(of: holding)
+            let holderCount = holders(of: holding.model, at: now).expectedHolderCount(
+                of: holding.layers, nodeCountEstimate: kademlia.nodeCountEstimate)
             guard
                 let (sequence, topics) = catalog.advertise(
                     holding.model, expectedHolderCount: holderCount, random: &random)
@@ -53,29 +49,6 @@ extension Node {
                 holding: holding, sequence: sequence, lifetimeSeconds: lifetime, record: record,
                 keys: keys)
             kademlia.publish(ad, topics: topics, at: now, into: &outgoing)
-        }
-    }
-
-    /// Estimates how many nodes in the swarm hold the rarest of these layers, by extrapolating from
-    /// the neighborhood.
-    private func expectedHolderCount(of holding: Holding) -> Int {
-        let others = gossip.known.values.compactMap { $0.signed.state.holding(of: holding.model) }
-        let counts = holding.layers.range.map { layer in
-            1 + others.count { $0.layers.contains(layer) }
-        }
-        let near = counts.min() ?? 1 + others.count
-        // IDs crafted to be close to a topic can inflate the estimate up to the largest integer.
-        return near.scaled(by: kademlia.nodeCountEstimate, over: gossip.known.count + 1)
-    }
-
-    /// The layers that placement has chosen or announced, or is about to release.
-    func pendingHoldings(of entries: [ModelEntry]) -> [Holding] {
-        let plans = placement.holdings.filter { !$0.isReady }
-        return entries.compactMap { entry in
-            var holding = entry.holding
-            guard let plan = plans.first(where: { $0.model == holding.model }) else { return nil }
-            holding.layers = plan.layers
-            return holding
         }
     }
 

@@ -10,48 +10,26 @@ internal import Sessions
 extension Node {
     // MARK: requesting circuits
 
-    /// Asks peers that may know the target to open a relay circuit to it. If none of them is one of
-    /// the target's home relays, those are contacted too.
-    ///
-    /// Each circuit costs all three nodes some packets, so several peers are asked at once only if
-    /// the connection is urgent or an earlier attempt failed.
+    /// Asks other nodes to open a relay circuit to a peer, if it can't be reached directly.
     mutating func askForChannel(to record: NodeRecord, at now: Instant, into outbox: inout Outbox) {
-        guard let reach = record.reach, record.id != id, !isLeaving, needsChannel(to: record) else {
-            return
-        }
+        let planner = CircuitPlanner(
+            to: record, dialTryCount: sessions.dialTryCount(to: record.id),
+            hasRelayedPath: sessions.hasRelayedPath(to: record.id))
+        guard record.id != id, !isLeaving, planner.needsCircuit else { return }
         let isRepeated = reachability.isWanted(record.id, at: now)
         let isUrgent =
             isTransient || stageCount > 0 || !router.isEmpty || kademlia.hasUrgentLookup
             || gossip.activePeers.contains(record.id)
-        let askedCount = isUrgent || isRepeated ? Int.max : 1
-        let helpers = helpers(to: record).prefix(askedCount)
-        let isAnchorHere = helpers.contains { helper in reach.anchors.contains { $0.isOf(helper) } }
-        guard !helpers.isEmpty || !reach.anchors.isEmpty,
-            reachability.wantsChannel(to: record.id, isUrgent: isUrgent, at: now)
-        else { return }
+        let plan = planner.plan(
+            own: id, peers: directPeers, isUrgent: isUrgent, isRepeated: isRepeated)
+        guard let plan, reachability.wantsChannel(to: record.id, isUrgent: isUrgent, at: now) else {
+            return
+        }
         directory.learn(record)
-        for helper in helpers { outgoing.send(.openChannel(target: record.id), to: helper) }
-        guard !isAnchorHere || isRepeated else { return }
-        let others = reach.anchors.filter { anchor in
-            !anchor.isOf(id) && !helpers.contains(where: anchor.isOf)
+        for helper in plan.helpers { outgoing.send(.openChannel(target: record.id), to: helper) }
+        for address in plan.homeRelays {
+            sessions.inquire(address, isHearsay: true, at: now, into: &outbox)
         }
-        for anchor in others.prefix(askedCount) {
-            sessions.inquire(anchor.address, isHearsay: true, at: now, into: &outbox)
-        }
-    }
-
-    /// Whether a relay may help with a peer that is being dialed or has gone silent.
-    ///
-    /// A public node or one on the LAN is usually just far away or busy, so it gets two direct
-    /// tries first. After those it may have lost its port mapping, have no IP version in common
-    /// with this node, or be behind a host firewall or a container's NAT.
-    private func needsChannel(to record: NodeRecord) -> Bool {
-        if record.isHidden { return true }
-        let hasPublicAddress = record.addresses.contains { !$0.isPrivate }
-        if hasPublicAddress, record.reach?.isOpen != true { return true }
-        guard record.addresses.contains(where: { !$0.isLoopback }) else { return false }
-        return sessions.dialTryCount(to: record.id) > NodeSettings.directTryCount
-            || sessions.hasRelayedPath(to: record.id)
     }
 
     /// Starts a handshake unless there is a session, through a relay at once if one is needed.
@@ -60,31 +38,6 @@ extension Node {
         if record.isHidden, !sessions.isEstablished(record.id) {
             askForChannel(to: record, at: now, into: &outbox)
         }
-    }
-
-    /// The peers that may have a session with a record's owner: its home relays, then gossip
-    /// neighbors, then peers that relay without a tight limit. While the target may still answer
-    /// directly, only peers on the internet can know more than this node.
-    private func helpers(to record: NodeRecord) -> [NodeID] {
-        let anchors = record.reach?.anchors ?? []
-        let asksLAN =
-            record.isHidden || sessions.dialTryCount(to: record.id) > NodeSettings.directTryCount
-            || sessions.hasRelayedPath(to: record.id)
-        let known = sessions.establishedPeers.filter { peer in
-            guard peer != record.id, let address = sessions.directAddress(of: peer),
-                let other = sessions.record(of: peer), other.reach != nil, !other.isTransient
-            else { return false }
-            return asksLAN || !address.isPrivate || address.isLoopback
-        }
-        let links = gossip.activePeers
-        func rank(_ peer: NodeID) -> Int {
-            if anchors.contains(where: { $0.isOf(peer) }) { return 0 }
-            if links.contains(peer) { return 1 }
-            let isOnLAN = sessions.directAddress(of: peer)?.isPrivate == true
-            return isOnLAN || sessions.record(of: peer)?.reach?.isRelay == true ? 2 : 3
-        }
-        let ranked = known.map { (rank($0), $0) }.sorted { $0 < $1 }
-        return ranked.prefix(Limits.channelHelperCount).map(\.1)
     }
 
     /// Requests circuits from a new peer if it is the home relay of a peer that is still being
@@ -172,13 +125,9 @@ extension Node {
         for peer in reachability.takeDueKnocks(at: now) {
             sessions.knock(at: peer, now: now, into: &outbox)
         }
-        let links = gossip.activePeers
-        let candidates = sessions.establishedPeers.compactMap { peer -> RelayCandidate? in
-            guard let address = sessions.directAddress(of: peer), !address.isPrivate,
-                let record = sessions.record(of: peer), !record.isTransient, !record.isMetered,
-                let reach = record.reach, !reach.isHidden
-            else { return nil }
-            return RelayCandidate(record, at: address, isLink: links.contains(peer))
+        let peers = directPeers
+        let candidates = peers.filter(\.canBeHomeRelay).map {
+            RelayCandidate($0.record, at: $0.address, isLink: $0.isGossipLink)
         }
         let count = isLineSpared ? NodeSettings.meteredAnchorCount : Limits.anchorCount
         reachability.chooseAnchors(among: candidates, count: count)
@@ -193,7 +142,7 @@ extension Node {
         guard record.isHidden else { return }
         // A metered node serves nobody, so frequent keep-alives would only cost its owner.
         if !isLineSpared { probeShortTimeout(at: now) }
-        measureMappingLife(with: candidates, at: now)
+        measureMappingLife(with: peers, at: now)
     }
 
     private mutating func probeShortTimeout(at now: Instant) {
@@ -205,9 +154,9 @@ extension Node {
         outgoing.send(.askKnock(seconds: UInt8(wait.seconds)), to: anchor)
     }
 
-    /// Measures the NAT mapping timeout. Home relays and gossip neighbors can't assist, because
-    /// their mappings must stay open.
-    private mutating func measureMappingLife(with candidates: [RelayCandidate], at now: Instant) {
+    /// Measures how long this node's NAT keeps an idle mapping, by asking a silent peer to send a
+    /// packet after a delay.
+    private mutating func measureMappingLife(with peers: [DirectPeer], at now: Instant) {
         if let helper = reachability.mappingLife.helper {
             reachability.mappingLife.look(
                 heardAt: sessions.heardAt(from: helper),
@@ -215,11 +164,7 @@ extension Node {
         }
         guard reachability.mappingLife.wantsTrial(at: now) else { return }
         let anchors = reachability.anchorIDs
-        let spare = candidates.filter { one in
-            one.isOpen && !one.isLink && !anchors.contains(one.id)
-                && sessions.heardAt(from: one.id).map { now.since($0) } ?? .zero
-                    >= NodeSettings.helperSilence
-        }
+        let spare = peers.filter { $0.canTimeMapping(homeRelays: anchors, at: now) }
         guard !spare.isEmpty else { return }
         let helper = spare[random.below(spare.count)].id
         let wait = reachability.mappingLife.begin(with: helper, at: now)

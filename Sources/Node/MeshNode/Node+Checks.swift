@@ -41,7 +41,7 @@ extension Node {
             of: request, strangers: strangers, replica: pipelines.client.newRequest(), at: now)
         if verifier.policy.requiresCheck {
             open(replica, at: now)
-        } else if areHeld([request.layers], for: replica, at: now) {
+        } else if planner(for: replica, at: now).areHeld([request.layers]) {
             open(replica, loadsHere: false, at: now)
         } else {
             verifier.abandonCheck(of: id)

@@ -37,7 +37,7 @@ extension Node {
     /// Contacts holders that claim to be in the region, to obtain their certificates.
     mutating func meetRegion(for request: RoutedRequest, at now: Instant) {
         guard let region = settings.trust.region else { return }
-        let unmet = holders(of: request.model, at: now).map(\.id).filter {
+        let unmet = holders(of: request.model, at: now).candidates.map(\.id).filter {
             !sessions.isKnown($0) && knownRecord(of: $0)?.region == region
         }
         for peer in unmet.prefix(NodeSettings.spareAskCountOfAll) {

@@ -4,6 +4,7 @@ internal import Kademlia
 public import Pieces
 internal import Placement
 public import Primitives
+internal import Sessions
 public import Wire
 
 /// The driver's interface to the `ModelCatalog`.
@@ -54,6 +55,14 @@ extension Node {
             emit(event: .manifestFound(manifest))
         }
         settle(at: now, into: &outbox)
+    }
+
+    /// How much memory the nodes that serve a model lack to hold all of it, or nil if it fits or
+    /// there may be unknown nodes. Nodes that are not idle count, because they will return.
+    public func shortage(of model: Digest, at now: Instant) -> ModelShortage? {
+        guard let manifest = pieceCore.manifest(model)?.manifest else { return nil }
+        return holders(of: model, at: now)
+            .shortage(for: manifest, neighborhoodLimit: settings.neighbourhoodLimit)
     }
 
     /// Downloads a piece for the driver's own use, such as the embedding and output head.
@@ -244,10 +253,7 @@ extension Node {
                 emit(.storeManifest(known))
                 continue
             }
-            let holders = gossip.known.values
-                .filter { !$0.signed.state.holdings.isEmpty }.map(\.signed.record.id)
-            let named = directory.adHolders.holders.keys.filter { !holders.contains($0) }
-            let asked = Array((named + holders).prefix(NodeSettings.manifestAskCount))
+            let asked = pieceSources(at: now).manifestHolders
             pieceCore.findManifest(attempt.query, from: asked, at: now, into: &outgoing)
             var lookup: LookupID?
             if case .name(let name) = attempt.query {
@@ -283,7 +289,9 @@ extension Node {
 
     private func sources(of pieceIndex: Int, _ model: Digest, at now: Instant) -> [NodeID] {
         pieceSources(at: now).nearest(of: model, pieceIndex: pieceIndex) {
-            roundTripMicroseconds($0)
+            LinkTable.distance(
+                measured: sessions.roundTrip(to: $0), from: gossip.ownState.coordinate,
+                to: gossip.known[$0]?.signed.state.coordinate)
         }
     }
 

@@ -3,8 +3,10 @@ internal import Identity
 public import Primitives
 internal import Reachability
 internal import Sessions
+import Wire
 
-/// Tracks the node's addresses, from local network changes and from what peers observe.
+/// Tracks the node's addresses, from local network changes and from what peers observe, and measures
+/// its uplink.
 extension Node {
     /// Reports that the machine's addresses changed, as with another Wi-Fi network, a new DHCP
     /// lease or a VPN. Peers are notified at once, and see the new source address.
@@ -69,5 +71,23 @@ extension Node {
             return
         }
         changeRecord(addresses: told, at: now)
+    }
+
+    /// Probes the uplink if that is due, and puts what sessions have measured into the record.
+    mutating func tendUplink(at now: Instant) {
+        guard !isTransient, !isLeaving, catalog.hasLoadedLayers else { return }
+        if uplink.wantsProbe(at: now), !record.isMetered, presence == .idle, stageCount == 0,
+            let peer = UplinkMonitor.probeReceiver(among: directPeers)
+        {
+            uplink.probed(at: now)
+            sessions.forgetUplink()
+            return outgoing.send(
+                UplinkMonitor.probe(seed: now.nanoseconds), to: peer, priority: .bulk)
+        }
+        uplink.noteTraffic(sentByteCount: sessions.counters.bytesSent, at: now)
+        let (rate, loss) = (sessions.uplinkRate, sessions.uplinkLossPerMillion)
+        if uplink.update(rate: rate, lossPerMillion: loss, at: now) {
+            changeRecord(addresses: record.addresses, at: now)
+        }
     }
 }

@@ -1,5 +1,4 @@
 internal import Pipelines
-internal import Placement
 internal import Primitives
 internal import Wire
 
@@ -20,12 +19,15 @@ extension Node {
         return catalog[request.model]?.isLoading == true
     }
 
-    /// This node as a candidate for its own requests.
-    func ownCandidate(for model: Digest) -> ChainCandidate? {
-        guard let entry = catalog[model], entry.loaded != nil else { return nil }
-        return ChainCandidate(
-            id: id, holding: entry.holding, layerMicroseconds: entry.layerMicroseconds,
-            activeRequestCount: stageCount)
+    /// A node state that lists the layers of a model that a client has loaded for itself. A client
+    /// gossips no state, but is a candidate for the chains of its own requests.
+    func clientState(for model: Digest) -> NodeState {
+        var state = NodeState(id: id, sequence: 0)
+        guard let entry = catalog[model] else { return state }
+        state.holdings = [entry.holding]
+        state.layerMicroseconds = entry.layerMicroseconds
+        state.activeRequestCount = stageCount
+        return state
     }
 
     /// Unloads the layers that a client loaded for its own requests.

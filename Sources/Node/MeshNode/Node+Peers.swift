@@ -102,21 +102,6 @@ extension Node {
     public func manifest(_ model: Digest) -> SignedManifest? { pieceCore.manifest(model) }
     public func hasPeer(_ peer: NodeID) -> Bool { sessions.isEstablished(peer) }
 
-    /// The round-trip time in microseconds: measured, else predicted from coordinates, else a
-    /// default.
-    func roundTripMicroseconds(_ peer: NodeID) -> Int {
-        if let measured = sessions.roundTrip(to: peer) { return Int(measured.microseconds) }
-        guard let known = gossip.known[peer] else {
-            return NodeSettings.unknownRoundTripMicroseconds
-        }
-        return predictedMicroseconds(gossip.ownState.coordinate, known.signed.state.coordinate)
-    }
-
-    func predictedMicroseconds(_ one: Coordinate, _ other: Coordinate) -> Int {
-        guard one.isKnown, other.isKnown else { return NodeSettings.unknownRoundTripMicroseconds }
-        return Int(one.predictedRoundTrip(to: other).microseconds)
-    }
-
     // MARK: events
 
     mutating func handle(
@@ -186,11 +171,17 @@ extension Node {
     }
 
     /// Whether a node failed to reply when asked, and has not been heard of since.
-    func isSuspected(
-        _ record: NodeRecord, for time: Interval = NodeSettings.suspicionTime, at now: Instant
-    ) -> Bool {
+    func isSuspected(_ record: NodeRecord, at now: Instant) -> Bool {
         directory.isSuspected(
-            record, heardAt: gossip.known[record.id]?.heardAt, for: time, at: now)
+            record, heardAt: gossip.known[record.id]?.heardAt, for: NodeSettings.suspicionTime,
+            at: now)
+    }
+
+    /// Starts a DHT lookup for the provider records of a block of layers.
+    mutating func findHolders(of block: LayerBlock, isUrgent: Bool, at now: Instant) {
+        _ = kademlia.findAds(
+            topic: block.topic, wanted: Limits.holderAdCount, urgent: isUrgent, at: now,
+            into: &outgoing)
     }
 
     // MARK: messages

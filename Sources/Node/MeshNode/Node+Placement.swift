@@ -41,24 +41,11 @@ extension Node {
         }
         for (model, missing) in questions {
             guard let count = catalog[model]?.manifest.manifest.layerCount else { continue }
-            var isFar = Array(repeating: false, count: count)
-            for ad in directory.adHolders.ads(
-                for: model, at: now, youngerThan: NodeSettings.farAdAge)
-            {
-                let layers = ad.holding.layers
-                guard ad.record.id != id, layers.upper <= count else { continue }
-                for layer in layers.range { isFar[layer] = true }
-            }
+            let isFar = directory.adHolders.heldLayers(
+                of: model, layerCount: count, except: id, at: now)
             placement.setFar(model, layers: isFar)
-            var blocks: [Int] = []
-            for layer in missing where !isFar[layer] {
-                let block = layer / Topic.layersPerBlock
-                if !blocks.contains(block) { blocks.append(block) }
-            }
-            for block in blocks.prefix(NodeSettings.holderSearchCount) {
-                _ = kademlia.findAds(
-                    topic: Topic.layers(of: model, block: block), wanted: Limits.holderAdCount,
-                    urgent: false, at: now, into: &outgoing)
+            for block in LayerBlock.covering(missing.filter { !isFar[$0] }, of: model) {
+                findHolders(of: block, isUrgent: false, at: now)
             }
         }
     }
@@ -69,11 +56,8 @@ extension Node {
         guard presence == .idle, !isLeaving, let entry = catalog[model], entry.isServed,
             entry.loaded?.contains(layers) != true
         else { return }
-        let holders = gossip.known.values.map(\.signed).filter { signed in
-            signed.state.presence == .idle
-                && signed.state.holding(of: model)?.layers.overlaps(layers) == true
-        }
-        for peer in directory.probeHolders(holders.map(\.record), of: model, at: now) {
+        let holders = holders(of: model, at: now).idlePeers(holding: layers)
+        for peer in directory.probeHolders(holders, of: model, at: now) {
             gossip.askOwnState(of: peer, into: &outgoing)
         }
     }
@@ -91,29 +75,6 @@ extension Node {
             let sources = pieceSources(at: now)
             apply(catalog.hold(layers, of: model, holderCount: sources.count), at: now)
         case .release(let model): apply(catalog.release(model), at: now)
-        }
-    }
-}
-
-extension Neighbor {
-    init(_ state: NodeState, _ record: NodeRecord) {
-        self.init(
-            id: state.id, holdings: state.holdings, pending: state.pending,
-            presence: state.presence, domain: FailureDomain(of: record),
-            layerMicroseconds: state.layerMicroseconds,
-            memoryByteCount: UInt64(state.memoryMebibytes) << 20,
-            memoryUsedByteCount: UInt64(state.memoryUsedMebibytes) << 20, demands: state.demands)
-    }
-}
-
-extension FailureDomain {
-    /// Derives the domain from a record's first address prefix and claimed region. A record doesn't
-    /// reveal the owner.
-    init(of record: NodeRecord) {
-        self.init(of: record.id)
-        if let address = record.addresses.first { prefix = address.prefix }
-        if !record.region.isEmpty {
-            region = record.region.utf8.reduce(0) { $0 << 8 | UInt64($1) }
         }
     }
 }

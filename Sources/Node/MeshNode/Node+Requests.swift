@@ -109,6 +109,27 @@ extension Node {
         return obstacle(to: request, missing: request.missing, at: now)
     }
 
+    /// The largest number of tokens that one step of a request's prompt should have. A stage passes a
+    /// step on only once it has all of it, so on a slow link small steps let the hops overlap.
+    public func stepRowLimit(of id: RequestID, at now: Instant) -> Int {
+        guard let request = router[id], !pipelines.client.prefixCacheUse(of: id).isHashing else {
+            return .max
+        }
+        let stages = pipelines.client.chain(of: id).map(\.node)
+        return links(to: stages, at: now).stepRowLimit(
+            of: request, on: stages, rowsPerSecond: pipelines.client.rowsPerSecond(of: id))
+    }
+
+    /// Estimates how long the slowest measured uplink in a request's chain takes to send the
+    /// activations of the prompt.
+    public func promptUploadTime(of id: RequestID, at now: Instant) -> Interval {
+        guard let request = router[id] else { return .zero }
+        let stages = pipelines.client.chain(of: id).map(\.node)
+        let cachedCount = pipelines.client.prefixCacheUse(of: id).rowCount
+        return links(to: stages, at: now)
+            .uploadTime(of: request, on: stages, cachedRowCount: cachedCount)
+    }
+
     // MARK: driver interface, as a stage
 
     /// Completes a `stage` effect.

@@ -49,10 +49,7 @@ extension Node {
             _ = kademlia.findNodes(near: target, urgent: false, at: now, into: &outgoing)
         case .state(let id): gossip.askOwnState(of: id, into: &outgoing)
         case .neighbours(let id): gossip.askStates(of: id, at: now, into: &outgoing)
-        case .holders(let block):
-            _ = kademlia.findAds(
-                topic: block.topic, wanted: Limits.holderAdCount, urgent: false, at: now,
-                into: &outgoing)
+        case .holders(let block): findHolders(of: block, isUrgent: false, at: now)
         case .meeting(let id):
             guard let record = knownRecord(of: id) else { return }
             sessions.connect(to: record, address: nil, at: now, into: &outbox)

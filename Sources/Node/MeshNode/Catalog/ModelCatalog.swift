@@ -413,6 +413,25 @@ extension ModelCatalog {
         return (adSequence, topics + stale + [Topic.name(entry.name)])
     }
 
+    /// Writes the models' layers, demand, memory use and speed into the state that a node gossips.
+    ///
+    /// - Parameter pendingLayers: Returns the layers of a model that placement has chosen or
+    ///   announced, or is about to release.
+    package func describe(in state: inout NodeState, pendingLayers: (Digest) -> LayerRange?) {
+        let entries = models.values.filter { $0.isServed || $0.hasAllPieces }
+        state.holdings = entries.map(\.holding)
+        state.demands = entries.map(\.demand.told)
+        state.pending = state.holdings.compactMap { holding in
+            guard let layers = pendingLayers(holding.model) else { return nil }
+            var pending = holding
+            pending.layers = layers
+            return pending
+        }
+        let used = entries.reduce(UInt64(0)) { $0 + $1.loadedByteCount }
+        state.memoryUsedMebibytes = Int((used + 0xF_FFFF) >> 20)
+        state.layerMicroseconds = entries.map(\.layerMicroseconds).max() ?? 0
+    }
+
     /// Samples the number of requests that are running on a model.
     mutating func measureDemand(of model: Digest, activeRequestCount: Int) -> [CatalogEvent] {
         var hasChanged = false

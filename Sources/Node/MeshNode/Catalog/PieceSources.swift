@@ -10,6 +10,14 @@ struct PieceSources {
     let adHolders: AdHolders
     let now: Instant
 
+    /// The peers to ask for a model's manifest: first the holders known only from the DHT, then the
+    /// gossip neighbors that have any model.
+    var manifestHolders: [NodeID] {
+        let near = states.filter { !$0.signed.state.holdings.isEmpty }.map(\.signed.record.id)
+        let distant = adHolders.holders.keys.filter { !near.contains($0) }
+        return Array((distant + near).prefix(NodeSettings.manifestAskCount))
+    }
+
     /// The nearest peers that have a piece, up to `NodeSettings.pieceSourceCount`.
     ///
     /// - Parameter roundTrip: Returns the round-trip time to a peer known from gossip, in

@@ -1,13 +1,12 @@
 internal import Identity
-internal import Primitives
-internal import Sessions
+package import Primitives
 internal import Wire
 
 /// Decides when a node measures its uplink, and when a measurement is worth a new record.
 ///
 /// Sessions measure whatever they send. A holder that has sent little uploads a probe, so that
 /// entries know its rate before its first long prompt.
-struct UplinkMonitor: Sendable {
+package struct UplinkMonitor: Sendable {
     /// What the node's record says.
     private(set) var claim: UplinkClaim?
     private var claimedAt: Instant?
@@ -60,40 +59,26 @@ struct UplinkMonitor: Sendable {
         if !isDoubtful { probeInterval = NodeSettings.uplinkProbeInterval }
         return true
     }
-}
 
-extension Node {
-    /// Probes the uplink if that is due, and puts what sessions have measured into the record.
-    mutating func tendUplink(at now: Instant) {
-        guard !isTransient, !isLeaving, catalog.hasLoadedLayers else { return }
-        if uplink.wantsProbe(at: now), !record.isMetered, presence == .idle, stageCount == 0,
-            let peer = probeReceiver()
-        {
-            uplink.probed(at: now)
-            sessions.forgetUplink()
-            // Random, because sessions compress bulk data.
-            var noise = SeededRandom(seed: now.nanoseconds)
-            var writer = ByteWriter(reserving: NodeSettings.uplinkProbeByteCount)
-            writer.write(MessageKind.uplinkProbe.rawValue)
-            while writer.count < NodeSettings.uplinkProbeByteCount { writer.write(noise.next()) }
-            return outgoing.send(writer.bytes, to: peer, priority: .bulk)
-        }
-        uplink.noteTraffic(sentByteCount: sessions.counters.bytesSent, at: now)
-        let (rate, loss) = (sessions.uplinkRate, sessions.uplinkLossPerMillion)
-        if uplink.update(rate: rate, lossPerMillion: loss, at: now) {
-            changeRecord(addresses: record.addresses, at: now)
-        }
-    }
-
-    /// The nearest unmetered peer beyond the local network, and preferably on the internet.
-    private func probeReceiver() -> NodeID? {
-        sessions.establishedPeers.compactMap { peer -> (Int, Interval, NodeID)? in
-            guard let other = sessions.record(of: peer), other.isLinkAware, !other.isMetered,
-                !other.isTransient, let address = sessions.directAddress(of: peer),
-                !address.isLoopback, let roundTrip = sessions.minimumRoundTrip(to: peer),
+    /// Chooses the peer to which an uplink probe is sent: the nearest unmetered node beyond the
+    /// local network, and preferably on the internet.
+    package static func probeReceiver(among peers: [DirectPeer]) -> NodeID? {
+        peers.compactMap { peer -> (Int, Interval, NodeID)? in
+            guard peer.record.isLinkAware, !peer.record.isMetered, !peer.record.isTransient,
+                !peer.address.isLoopback, let roundTrip = peer.minimumRoundTrip,
                 roundTrip >= .wideAreaRoundTrip
             else { return nil }
-            return (address.isPrivate ? 1 : 0, roundTrip, peer)
+            return (peer.address.isPrivate ? 1 : 0, roundTrip, peer.id)
         }.min { $0 < $1 }?.2
+    }
+
+    /// The message that a node uploads to measure its uplink. It is random, because sessions
+    /// compress bulk data.
+    static func probe(seed: UInt64) -> [UInt8] {
+        var noise = SeededRandom(seed: seed)
+        var writer = ByteWriter(reserving: NodeSettings.uplinkProbeByteCount)
+        writer.write(MessageKind.uplinkProbe.rawValue)
+        while writer.count < NodeSettings.uplinkProbeByteCount { writer.write(noise.next()) }
+        return writer.bytes
     }
 }

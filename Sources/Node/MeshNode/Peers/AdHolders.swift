@@ -1,9 +1,9 @@
 internal import Identity
-internal import Primitives
-internal import Wire
+package import Primitives
+package import Wire
 
 /// The provider records returned by DHT lookups. They reveal holders beyond the reach of gossip.
-struct AdHolders: Sendable {
+package struct AdHolders: Sendable {
     struct Holder: Sendable {
         var ad: Ad
         /// When this sequence number was first seen. A live holder soon publishes the next one.
@@ -13,8 +13,10 @@ struct AdHolders: Sendable {
 
     private(set) var holders = OrderedTable<NodeID, [Holder]>()
 
+    package init() {}
+
     /// Adds an authenticated provider record, replacing an older one for the same node and model.
-    mutating func add(_ ad: Ad, at now: Instant) {
+    package mutating func add(_ ad: Ad, at now: Instant) {
         var known = holders[ad.record.id] ?? []
         let isKnown = known.contains {
             $0.ad.holding.model == ad.holding.model && $0.ad.sequence >= ad.sequence
@@ -38,5 +40,18 @@ struct AdHolders: Sendable {
                 $0.ad.holding.model == model && $0.goodUntil > now && now.since($0.seenAt) < age
             }.map(\.ad)
         }
+    }
+
+    /// For each layer of a model, whether another node has recently announced in the DHT that it
+    /// holds the layer.
+    package func heldLayers(of model: Digest, layerCount: Int, except own: NodeID, at now: Instant)
+        -> [Bool]
+    {
+        var isHeld = Array(repeating: false, count: layerCount)
+        for ad in ads(for: model, at: now, youngerThan: NodeSettings.farAdAge)
+        where ad.record.id != own && ad.holding.layers.upper <= layerCount {
+            for layer in ad.holding.layers.range { isHeld[layer] = true }
+        }
+        return isHeld
     }
 }

@@ -1,57 +1,77 @@
-internal import Gossip
-internal import Identity
-internal import Pieces
-public import Pipelines
+import Gossip
+package import Identity
 internal import Placement
-public import Primitives
+package import Primitives
 internal import Sessions
-internal import Wire
+package import Wire
 
 /// A snapshot of the round-trip times and uplink rates needed to choose one chain. Round trips from
 /// this node are measured, and others are predicted from coordinates. Rates are the claims in the
 /// nodes' records.
-struct LinkTable {
-    private let own: NodeID
-    private var peers = OrderedTable<NodeID, Peer>()
-    /// The round-trip time assumed when there is neither a measurement nor a prediction.
-    private let unknownRoundTrip: Int
+package struct LinkTable: Sendable {
+    /// What the node that chooses a chain knows about its own place in the network.
+    package struct Origin: Sendable {
+        let record: NodeRecord
+        package var coordinate = Coordinate.unknown
+        /// The measured rate of this node's uplink in bytes per second, if there is one.
+        package var uplinkRate: Int?
+        /// Whether this node has ever reached a peer on a public address.
+        package var isOnInternet = false
+        /// The number of peers whose state this node knows from gossip.
+        package var knownStateCount = 0
 
-    private struct Peer {
-        /// The round-trip time from this node, if there is a session.
-        var measuredRoundTrip: Int?
-        var coordinate: Coordinate?
-        var uplinkRate: Int?
-        var isMetered = false
-        var reach: Reach?
-        /// The expected delay before the peer can accept an offer.
-        var setupTime = Interval.zero
+        package init(_ record: NodeRecord) { self.record = record }
     }
 
-    init(_ node: borrowing Node, to ids: [NodeID], at now: Instant) {
-        own = node.id
-        // On the internet, an unmeasured node is usually far away.
-        unknownRoundTrip =
-            NodeSettings.unknownRoundTripMicroseconds * (node.sessions.hasMetStrangers ? 4 : 1)
-        for id in ids where id != own {
-            let record = node.knownRecord(of: id)
-            peers[id] = Peer(
-                measuredRoundTrip: node.sessions.roundTrip(to: id).map { Int($0.microseconds) },
-                coordinate: node.gossip.known[id]?.signed.state.coordinate,
-                uplinkRate: record?.uplink?.bytesPerSecond, isMetered: record?.isMetered ?? false,
-                reach: record?.reach, setupTime: node.setupTime(of: id, record, at: now))
+    private let origin: Origin
+    private var peers = OrderedTable<NodeID, PeerProfile>()
+    private let now: Instant
+
+    package init(from origin: Origin, to profiles: [PeerProfile], at now: Instant) {
+        self.origin = origin
+        self.now = now
+        for profile in profiles { peers[profile.id] = profile }
+    }
+
+    subscript(id: NodeID) -> PeerProfile? { peers[id] }
+
+    private var own: NodeID { origin.record.id }
+
+    /// The round-trip time in microseconds that is assumed without a measurement or a prediction. On
+    /// the internet, an unmeasured node is usually far away.
+    private var unknownRoundTrip: Int {
+        NodeSettings.unknownRoundTripMicroseconds * (origin.isOnInternet ? 4 : 1)
+    }
+
+    /// A round-trip time in microseconds for ranking peers by distance: measured, else predicted
+    /// from network coordinates, else a default.
+    static func distance(measured: Interval?, from own: Coordinate, to peer: Coordinate?) -> Int {
+        if let measured { return Int(measured.microseconds) }
+        guard let peer, own.isKnown, peer.isKnown else {
+            return NodeSettings.unknownRoundTripMicroseconds
         }
-        peers[own] = Peer(
-            coordinate: node.gossip.ownState.coordinate, uplinkRate: node.sessions.uplinkRate,
-            reach: node.record.reach)
+        return Int(own.predictedRoundTrip(to: peer).microseconds)
+    }
+
+    func distance(to id: NodeID) -> Int {
+        guard id != own else { return 0 }
+        return Self.distance(
+            measured: peers[id]?.measuredRoundTrip, from: origin.coordinate,
+            to: peers[id]?.coordinate)
     }
 
     /// The round-trip time between two nodes in microseconds. Nil stands for this node.
-    func roundTrip(_ one: NodeID?, _ other: NodeID?) -> Int {
+    package func roundTrip(_ one: NodeID?, _ other: NodeID?) -> Int {
         let (first, second) = (one ?? own, other ?? own)
         if first == second { return 0 }
-        guard let here = peers[first], let there = peers[second] else { return unknownRoundTrip }
-        if first == own, let measured = there.measuredRoundTrip { return measured }
-        if second == own, let measured = here.measuredRoundTrip { return measured }
+        guard let here = location(of: first), let there = location(of: second) else {
+            return unknownRoundTrip
+        }
+        if first == own || second == own,
+            let measured = peers[first == own ? second : first]?.measuredRoundTrip
+        {
+            return Int(measured.microseconds)
+        }
         // Hole punching fails beside a symmetric NAT, and a relay is a detour.
         let reaches = [here.reach, there.reach]
         let isRelayed =
@@ -62,7 +82,13 @@ struct LinkTable {
         return Int(from.predictedRoundTrip(to: to).microseconds) * (isRelayed ? 2 : 1)
     }
 
-    /// The rate of a hop in bytes per second; nil if it stays inside a local network.
+    private func location(of id: NodeID) -> (coordinate: Coordinate?, reach: Reach?)? {
+        if id == own { return (origin.coordinate, origin.record.reach) }
+        return peers[id].map { ($0.coordinate, $0.record?.reach) }
+    }
+
+    /// The rate at which one node can send to another in bytes per second, or nil if the traffic
+    /// stays inside a local network.
     func rate(from sender: NodeID?, to receiver: NodeID?) -> (
         bytesPerSecond: Int, isMeasured: Bool
     )? {
@@ -70,21 +96,40 @@ struct LinkTable {
         guard roundTrip(sender, receiver) >= wide,
             max(roundTrip(nil, sender), roundTrip(nil, receiver)) >= wide
         else { return nil }
-        if let rate = peers[sender ?? own]?.uplinkRate { return (rate, true) }
         let assumed = NodeSettings.assumedUplinkRate
-        return (peers[sender ?? own]?.isMetered == true ? assumed / 2 : assumed, false)
+        guard let sender, sender != own else {
+            return (origin.uplinkRate ?? assumed, origin.uplinkRate != nil)
+        }
+        let record = peers[sender]?.record
+        if let rate = record?.uplink?.bytesPerSecond { return (rate, true) }
+        return (record?.isMetered == true ? assumed / 2 : assumed, false)
+    }
+
+    /// Estimates how long a peer takes to reply to an offer to run a stage, beyond a round trip.
+    ///
+    /// In a large swarm, gossip carries states only two hops, and its links change. Many known
+    /// states are then minutes old: their owners may no longer be idle, or may have other relays.
+    package func setupTime(of id: NodeID) -> Interval {
+        guard id != own, let peer = peers[id] else { return .zero }
+        let isConnected =
+            peer.sessionHeardAt.map { now.since($0) < SessionSettings.mappingLifetime } ?? false
+        let needsTraversal = peer.record?.isHidden == true && !isConnected
+        let isStale =
+            origin.knownStateCount >= NodeSettings.largeNeighbourhoodCount
+            && now.since(peer.gossipHeardAt ?? .origin) > NodeSettings.freshStateAge
+        return (needsTraversal ? NodeSettings.traversalTime : .zero)
+            + (isStale ? NodeSettings.staleStateTime : .zero)
     }
 
     /// The quickest chain for some of a request's layers.
     func chooseChain(
         for request: RoutedRequest, layers: LayerRange, among candidates: [ChainCandidate],
-        ends: ChainEnds = ChainEnds(), excluded: [NodeID] = [],
-        settings: ChainSettings = ChainSettings()
+        ends: ChainEnds, excluded: [NodeID], settings: ChainSettings
     ) -> ChainChoice {
         let load = request.load
         let candidates = candidates.map { candidate in
             var candidate = candidate
-            let setup = peers[candidate.id]?.setupTime ?? .zero
+            let setup = setupTime(of: candidate.id)
             candidate.extraMicroseconds = Int(setup.microseconds) / NodeSettings.setupStepCount
             return candidate
         }
@@ -100,62 +145,41 @@ struct LinkTable {
             positionCount: 1 + (load.withPromptShare(1) - 1) / NodeSettings.promptSpeedup,
             excluded: excluded, settings: settings)
     }
-}
 
-/// Link estimates for this node's own requests.
-extension Node {
-    /// An estimate of how long it takes to get a peer's answer to an offer, beyond a round trip.
+    // MARK: prompts on slow links
+
+    /// The largest number of tokens that one step of a prompt should have. A stage passes a step on
+    /// only once it has all of it, so on a slow link small steps let the hops overlap.
     ///
-    /// In a large swarm states travel only two hops, and links change. Many known states are then
-    /// minutes old: their owners may no longer be idle, or may have other relays.
-    fileprivate func setupTime(of peer: NodeID, _ record: NodeRecord?, at now: Instant) -> Interval
+    /// - Parameter rowsPerSecond: The rate at which the chain has been processing the request.
+    package func stepRowLimit(of request: RoutedRequest, on stages: [NodeID], rowsPerSecond: Int)
+        -> Int
     {
-        let heardAt = sessions.path(to: peer)?.heardAt
-        let isConnected = heardAt.map { now.since($0) < SessionSettings.mappingLifetime } ?? false
-        var time = record?.isHidden == true && !isConnected ? NodeSettings.traversalTime : .zero
-        let age = now.since(gossip.known[peer]?.heardAt ?? .origin)
-        if gossip.known.count >= NodeSettings.largeNeighbourhoodCount,
-            age > NodeSettings.freshStateAge
-        {
-            time = time + NodeSettings.staleStateTime
-        }
-        return time
-    }
-
-    /// The slowest hop that carries the whole prompt; nil if all are local.
-    ///
-    /// - Parameter includesEntry: also considers the hop from this node, which carries embeddings.
-    private func slowestHop(of request: RoutedRequest, includesEntry: Bool, at now: Instant)
-        -> (bytesPerSecond: Int, isMeasured: Bool)?
-    {
-        let stages = pipelines.client.chain(of: request.id).map(\.node)
-        let links = LinkTable(self, to: stages, at: now)
-        let nodes = (includesEntry ? [id] : []) + stages + (request.returnsPrompt ? [id] : [])
-        return zip(nodes, nodes.dropFirst()).compactMap(links.rate).min { $0.0 < $1.0 }
-    }
-
-    /// How many rows a step of the prompt should have at most. A stage passes a step on only once
-    /// it has all of it, so on a slow link small steps let the hops overlap.
-    public func stepRowLimit(of id: RequestID, at now: Instant) -> Int {
-        guard let request = router[id], !pipelines.client.prefixCacheUse(of: id).isHashing,
-            let hop = slowestHop(of: request, includesEntry: true, at: now)
-        else { return .max }
+        guard let hop = slowestHop(of: request, along: [own] + stages) else { return .max }
         // A record may understate an uplink. Only so many steps are in flight, so steps that are
         // too small would then leave it idle.
-        let measured = pipelines.client.rowsPerSecond(of: id) * request.rowByteCount
+        let measured = rowsPerSecond * request.rowByteCount
         let byteCount = NodeSettings.stepUploadTime.byteCount(at: max(hop.bytesPerSecond, measured))
         let pass = Limits.promptPassRowCount
         return max(1, byteCount / request.rowByteCount / pass) * pass
     }
 
-    /// About how long the slowest measured uplink of the chain takes for the prompt's activations.
-    public func promptUploadTime(of id: RequestID, at now: Instant) -> Interval {
-        guard let request = router[id],
-            let hop = slowestHop(of: request, includesEntry: false, at: now),
-            hop.isMeasured
-        else { return .zero }
-        let cached = pipelines.client.prefixCacheUse(of: id).rowCount
-        let rowCount = max(0, request.load.promptTokenCount - cached)
+    /// Estimates how long the slowest uplink among a chain's stages takes to send the activations
+    /// of a prompt's uncached tokens. Zero if that uplink has not been measured.
+    package func uploadTime(of request: RoutedRequest, on stages: [NodeID], cachedRowCount: Int)
+        -> Interval
+    {
+        guard let hop = slowestHop(of: request, along: stages), hop.isMeasured else { return .zero }
+        let rowCount = max(0, request.load.promptTokenCount - cachedRowCount)
         return .sending(rowCount * request.rowByteCount, at: hop.bytesPerSecond)
+    }
+
+    /// The rate of the slowest network hop that carries a request's whole prompt along a path of
+    /// nodes, or nil if all hops are local.
+    private func slowestHop(of request: RoutedRequest, along path: [NodeID])
+        -> (bytesPerSecond: Int, isMeasured: Bool)?
+    {
+        let nodes = path + (request.returnsPrompt ? [own] : [])
+        return zip(nodes, nodes.dropFirst()).compactMap(rate).min { $0.0 < $1.0 }
     }
 }

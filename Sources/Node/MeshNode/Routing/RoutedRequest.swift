@@ -16,9 +16,9 @@ package struct RoutedRequest: Sendable {
     var outcome = CheckOutcome.unchecked
     var positionLimit: Int
     let hiddenSize: Int
-    var load = RequestLoad()
+    package var load = RequestLoad()
     /// Nodes that must not take part.
-    var avoided: [NodeID] = []
+    package var avoided: [NodeID] = []
     /// Whether the request has no chain yet, or has lost stages that were not replaced yet.
     var needsStages = true
     /// Nodes that were lost or refused, and are excluded until the given time. A restarted node has
@@ -83,6 +83,9 @@ package struct RoutedRequest: Sendable {
     /// Whether the last stage returns every row, because the entry runs further layers itself.
     var returnsPrompt: Bool { layers.upper < layerCount }
 
+    /// Whether the request has lost so many stages since its last completed step that it must fail.
+    var hasLostTooMany: Bool { lossCount > Limits.repairCount }
+
     /// Returns a copy with a new timeout that starts now.
     func waiting(_ patience: Interval, at now: Instant) -> RoutedRequest {
         var request = self
@@ -104,7 +107,7 @@ package struct RoutedRequest: Sendable {
     }
 
     /// - Parameter sequences: The sequence number of each lost node's record.
-    mutating func lost(
+    package mutating func lost(
         _ losses: [StageLoss], sequences: [UInt64], hasOpened: Bool, at now: Instant
     ) {
         // Patience begins with the first loss after a step that came back.
@@ -158,6 +161,15 @@ extension LossCause {
         default: false
         }
     }
+
+    /// Whether a node's refusal to run a stage shows that its last known state is out of date.
+    var revealsStaleState: Bool { self == .refused(.layersNotHeld) || self == .refused(.leaving) }
+
+    /// Whether the way in which a stage was lost suggests that its whole node is down.
+    var suggestsNodeIsDown: Bool { self == .silent || self == .unreachable }
+
+    /// Whether a stage was lost by missing a deadline, which counts against its node's reputation.
+    var isTimeout: Bool { self == .silent || self == .stuck }
 
     /// How long a request avoids the node, or nil if the node was not at fault.
     var rest: Interval? {

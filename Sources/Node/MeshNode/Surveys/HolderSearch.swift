@@ -1,14 +1,6 @@
 public import Primitives
 internal import Wire
 
-/// Layers of one model that share a topic, and so are searched together.
-struct LayerBlock: Hashable, Sendable {
-    var model: Digest
-    var number: Int
-
-    var topic: NodeID { Topic.layers(of: model, block: number) }
-}
-
 /// The replication of a model's layers, which shows whether any are at risk of being lost.
 public struct ModelRisk: Sendable {
     public var model: Digest

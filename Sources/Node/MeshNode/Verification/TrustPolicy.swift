@@ -1,12 +1,12 @@
 internal import Identity
 internal import Placement
-internal import Primitives
-internal import Trust
+package import Primitives
+package import Trust
 internal import Wire
 
 /// Decides which peers may compute for this node and how often their results are checked, based on
 /// the owner's settings and on each peer's reputation.
-struct TrustPolicy: Sendable {
+package struct TrustPolicy: Sendable {
     /// The wall-clock time in seconds since 1970. Reputation uses it because it outlives the
     /// process.
     var calendarSeconds: UInt64 = 0
@@ -17,7 +17,7 @@ struct TrustPolicy: Sendable {
     private var checkEntropy: EntropyStream
     private let choiceSeed: UInt64
 
-    init(own: NodeID, settings: TrustSettings, entropy: Bytes32) {
+    package init(own: NodeID, settings: TrustSettings, entropy: Bytes32) {
         self.own = own
         self.settings = settings
         reputation = settings.reputation
@@ -29,9 +29,26 @@ struct TrustPolicy: Sendable {
     /// Whether a request fails rather than run unchecked.
     var requiresCheck: Bool { settings.check == .twice }
     /// Whether peers on the local network are checked like any others.
-    var checksLocalPeers: Bool { settings.check == .spot || settings.check == .twice }
+    private var checksLocalPeers: Bool { settings.check == .spot || settings.check == .twice }
 
     func isTrusted(_ peer: NodeID) -> Bool { peer == own || settings.trusted.contains(peer) }
+
+    /// Whether a peer's results are subject to checks, and its reputation affects chain selection.
+    /// By default, peers on this computer or its local network are exempt.
+    ///
+    /// - Parameters:
+    ///   - address: The address of the direct session with the peer, if there is one.
+    ///   - isOnInternet: Whether this node has ever reached a peer on a public address.
+    package func isStranger(
+        _ peer: NodeID, at address: PeerAddress?, ownAddresses: [PeerAddress], isOnInternet: Bool
+    ) -> Bool {
+        guard !isTrusted(peer) else { return false }
+        if checksLocalPeers { return true }
+        guard let address else { return isOnInternet }
+        // With IPv6, the computers on a home network have public addresses.
+        return !address.isPrivate
+            && (address.isIPv4 || !ownAddresses.contains { $0.high == address.high })
+    }
 
     /// Updates the reputation of some peers, and returns the event that persists it.
     mutating func record(_ conduct: Reputation.Conduct, of peers: [NodeID]) -> [VerifierEvent] {

@@ -1,0 +1,68 @@
+internal import Gossip
+internal import Identity
+internal import Kademlia
+internal import Pieces
+internal import Pipelines
+internal import Primitives
+internal import Sessions
+internal import Wire
+
+/// Copies what a node's protocol cores know about its peers into plain values, so that decisions
+/// such as chain selection can be made, and tested, without the cores.
+extension Node {
+    func holders(of model: Digest, at now: Instant) -> ModelHolders {
+        ModelHolders(
+            of: model, ownState: isTransient ? clientState(for: model) : gossip.ownState,
+            ownRecord: record, peers: knownStates,
+            ads: directory.adHolders.ads(for: model, at: now))
+    }
+
+    func planner(for request: RoutedRequest, at now: Instant) -> ChainPlanner {
+        let holders = holders(of: request.model, at: now)
+        let chain = pipelines.client.chain(of: request.id)
+        let rivals = verifier.siblings(of: request.id).flatMap {
+            $0.strangers + strangers(in: $0.id)
+        }
+        return ChainPlanner(
+            for: request, chain: chain, holders: holders,
+            links: links(to: holders.nodeIDs + chain.map(\.node), at: now),
+            policy: verifier.policy, rivals: rivals, at: now)
+    }
+
+    func links(to peers: [NodeID], at now: Instant) -> LinkTable {
+        var origin = LinkTable.Origin(record)
+        origin.coordinate = gossip.ownState.coordinate
+        origin.uplinkRate = sessions.uplinkRate
+        origin.isOnInternet = sessions.hasMetStrangers
+        origin.knownStateCount = gossip.known.count
+        return LinkTable(from: origin, to: peers.map { profile(of: $0, at: now) }, at: now)
+    }
+
+    private func profile(of peer: NodeID, at now: Instant) -> PeerProfile {
+        var profile = PeerProfile(peer, record: knownRecord(of: peer))
+        let known = gossip.known[peer]
+        profile.coordinate = known?.signed.state.coordinate
+        profile.gossipHeardAt = known?.heardAt
+        profile.sessionHeardAt = sessions.path(to: peer)?.heardAt
+        profile.measuredRoundTrip = sessions.roundTrip(to: peer)
+        profile.party = party(of: peer, profile.record)
+        profile.isSuspected = profile.record.map { isSuspected($0, at: now) } ?? false
+        profile.isInRegion = isInRegion(peer)
+        profile.isStranger = isStranger(peer)
+        return profile
+    }
+
+    /// The peers with which this node has an established session without a relay, ordered by ID.
+    var directPeers: [DirectPeer] {
+        let links = gossip.activePeers
+        return sessions.establishedPeers.compactMap { id in
+            guard let address = sessions.directAddress(of: id), let record = sessions.record(of: id)
+            else { return nil }
+            var peer = DirectPeer(record, at: address)
+            peer.isGossipLink = links.contains(id)
+            peer.heardAt = sessions.heardAt(from: id)
+            peer.minimumRoundTrip = sessions.minimumRoundTrip(to: id)
+            return peer
+        }
+    }
+}

@@ -1,0 +1,28 @@
+internal import Identity
+internal import Placement
+internal import Primitives
+internal import Wire
+
+/// Converts a node's gossiped state and record into the input for layer placement.
+extension Neighbor {
+    init(_ state: NodeState, _ record: NodeRecord) {
+        self.init(
+            id: state.id, holdings: state.holdings, pending: state.pending,
+            presence: state.presence, domain: FailureDomain(of: record),
+            layerMicroseconds: state.layerMicroseconds,
+            memoryByteCount: UInt64(state.memoryMebibytes) << 20,
+            memoryUsedByteCount: UInt64(state.memoryUsedMebibytes) << 20, demands: state.demands)
+    }
+}
+
+extension FailureDomain {
+    /// Derives the domain from a record's first address prefix and claimed region. A record doesn't
+    /// reveal the owner.
+    init(of record: NodeRecord) {
+        self.init(of: record.id)
+        if let address = record.addresses.first { prefix = address.prefix }
+        if !record.region.isEmpty {
+            region = record.region.utf8.reduce(0) { $0 << 8 | UInt64($1) }
+        }
+    }
+}

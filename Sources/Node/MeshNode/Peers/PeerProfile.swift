@@ -1,0 +1,31 @@
+package import Identity
+package import Primitives
+package import Wire
+
+/// A snapshot of what sessions, gossip and the trust policy know about one node, taken in order to
+/// choose the stages of a request.
+package struct PeerProfile: Sendable {
+    let id: NodeID
+    let record: NodeRecord?
+    /// The peer's network coordinate, or nil if gossip has not delivered its state.
+    package var coordinate: Coordinate?
+    /// When gossip last had evidence that the peer was alive.
+    package var gossipHeardAt: Instant?
+    /// When the last packet from the peer arrived, or nil without an established session.
+    package var sessionHeardAt: Instant?
+    package var measuredRoundTrip: Interval?
+    /// The peer together with its network, which replicas of one request must not share.
+    var party: Party
+    /// Whether the peer recently failed to reply, and has not been heard of since.
+    package var isSuspected = false
+    /// Whether the peer is in the region to which the owner restricts requests, if there is one.
+    package var isInRegion = true
+    /// Whether the peer's results are spot-checked, and its reputation affects chain selection.
+    var isStranger = false
+
+    package init(_ id: NodeID, record: NodeRecord?) {
+        self.id = id
+        self.record = record
+        party = Party(id)
+    }
+}

@@ -1,0 +1,216 @@
+package import Identity
+package import Pipelines
+internal import Placement
+package import Primitives
+internal import Wire
+
+/// Chooses the nodes that run the layers of one request: its first chain, the successor of a stage
+/// that is leaving, and the nodes to probe or recruit when a stage may be lost.
+///
+/// The planner works on a snapshot of the mesh and changes nothing. It decides which holders are
+/// eligible, and `chooseChain` in Placement finds the fastest chain among them.
+package struct ChainPlanner: Sendable {
+    /// The result of a search for stages: the stages in order, or the layers that have none.
+    package enum Choice: Hashable, Sendable {
+        case stages([StageAssignment])
+        case missing([LayerRange])
+    }
+
+    /// Consecutive stages of a request's chain whose layers are to be assigned to other nodes.
+    package struct Gap: Sendable {
+        let places: Range<Int>
+        let layers: LayerRange
+        let ends: ChainEnds
+
+        init(_ gap: ChainGap) {
+            (places, layers) = (gap.places, gap.layers)
+            ends = ChainEnds(from: gap.previous, to: gap.next)
+        }
+
+        package init(_ places: Range<Int>, of chain: [StageAssignment]) {
+            let (first, last) = (places.lowerBound, places.upperBound - 1)
+            self.places = places
+            layers = LayerRange(chain[first].layers.lower, chain[last].layers.upper)
+            ends = ChainEnds(
+                from: first > 0 ? chain[first - 1].node : nil,
+                to: last + 1 < chain.count ? chain[last + 1].node : nil)
+        }
+    }
+
+    /// The request's current stages, including lost ones. Empty until its first chain is chosen.
+    let chain: [StageAssignment]
+    private let request: RoutedRequest
+    private let holders: ModelHolders
+    private let held: [ChainCandidate]
+    private let links: LinkTable
+    private let policy: TrustPolicy
+    private let rivals: [Party]
+    private let now: Instant
+
+    /// Creates a chain planner for one request from a snapshot of the mesh.
+    ///
+    /// - Parameters:
+    ///   - links: Has a profile of each holder of the model and each stage of the chain.
+    ///   - rivals: The untrusted nodes that run other replicas of the request.
+    package init(
+        for request: RoutedRequest, chain: [StageAssignment], holders: ModelHolders,
+        links: LinkTable, policy: TrustPolicy, rivals: [Party], at now: Instant
+    ) {
+        self.request = request
+        self.chain = chain
+        self.holders = holders
+        held = holders.candidates
+        self.links = links
+        self.policy = policy
+        self.rivals = rivals
+        self.now = now
+    }
+
+    var own: NodeID { holders.ownRecord.id }
+
+    // MARK: eligibility
+
+    /// The holders of a model's layers that may serve as stages of the request.
+    ///
+    /// - Parameters:
+    ///   - allowsSuspects: Whether to include nodes that recently failed to reply.
+    ///   - allowsResting: Whether to include nodes that recently refused or dropped the request.
+    func candidates(allowsSuspects: Bool = false, allowsResting: Bool = false) -> [ChainCandidate] {
+        let eligible = held.filter { candidate in
+            guard let peer = links[candidate.id], let record = peer.record else { return false }
+            return record.computes(request.load.activations) && peer.isInRegion
+                && !request.avoided.contains(candidate.id)
+                && (allowsResting || !request.isResting(record, at: now))
+                && (allowsSuspects || !peer.isSuspected)
+        }
+        return vetted(eligible)
+    }
+
+    private func vetted(_ candidates: [ChainCandidate]) -> [ChainCandidate] {
+        policy.vet(
+            candidates, for: request, rivals: rivals, party: { links[$0]?.party ?? Party($0) },
+            isStranger: { links[$0]?.isStranger ?? true })
+    }
+
+    /// Whether each of the given layers has an idle holder that the request may use, counting
+    /// holders that recently refused it or failed to reply.
+    package func areHeld(_ layers: [LayerRange]) -> Bool {
+        candidates(allowsSuspects: true, allowsResting: true).covers(layers)
+    }
+
+    /// Explains why the holders of some layers can't serve the request: its last stage there was
+    /// lost, or they are incompatible or not allowed. Nil if the layers lack idle holders.
+    ///
+    /// - Parameter isLoadingHere: Whether this node is loading layers of the model itself.
+    package func obstacle(to missing: [LayerRange], isLoadingHere: Bool) -> RequestEnd? {
+        if let loss = request.lastLoss, areHeld(missing) { return .failed(.stageLost(loss)) }
+        if isLoadingHere { return .loadingHere(missing) }
+        guard held.covers(missing) else { return nil }
+        let format = request.load.activations
+        let able = held.filter { links[$0.id]?.record?.computes(format) ?? true }
+        guard able.covers(missing) else { return .holdersIncompatible(missing, format) }
+        let allowed = vetted(held.filter { links[$0.id]?.isInRegion ?? false })
+        return allowed.covers(missing) ? nil : .holdersNotAllowed(missing)
+    }
+
+    // MARK: stages
+
+    /// Chooses a request's first chain. Nodes that recently failed to reply are used only if no
+    /// chain exists without them.
+    package func firstChain() -> Choice {
+        let choice = choose(request.layers, among: candidates())
+        if case .stages = choice { return choice }
+        return choose(request.layers, among: candidates(allowsSuspects: true))
+    }
+
+    /// Chooses a single node outside a request's chain to take over from a stage that is leaving.
+    package func successor(of leaver: NodeID, _ layers: LayerRange) -> StageAssignment? {
+        guard let place = chain.firstIndex(where: { $0.node == leaver && $0.layers == layers })
+        else { return nil }
+        let choice = choose(
+            layers, among: candidates(), ends: Gap(place..<place + 1, of: chain).ends,
+            excluded: chain.map(\.node), stageLimit: 1)
+        guard case .stages(let stages) = choice else { return nil }
+        return stages.first
+    }
+
+    /// Chooses the fastest stages for a range of a request's layers from the eligible holders.
+    func choose(
+        _ layers: LayerRange, among candidates: [ChainCandidate], ends: ChainEnds = ChainEnds(),
+        excluded: [NodeID] = [], stageLimit: Int = Limits.chainStageCount
+    ) -> Choice {
+        var settings = ChainSettings()
+        settings.stageLimit = stageLimit
+        let choice = links.chooseChain(
+            for: request, layers: layers, among: candidates, ends: ends, excluded: excluded,
+            settings: settings)
+        switch choice {
+        case .missing(let layers): return .missing(layers)
+        case .chain(let chain, _):
+            let stages = chain.stages.compactMap { stage in
+                links[stage.id]?.record.map { StageAssignment(record: $0, layers: stage.layers) }
+            }
+            // Holders without a record are not eligible.
+            precondition(stages.count == chain.stages.count)
+            return .stages(stages)
+        }
+    }
+
+    // MARK: spares and recruits
+
+    /// The nearest peers outside a request's chain that could replace each of its stages.
+    package func spares() -> [NodeRecord] {
+        let nearest = candidates()
+            .filter { candidate in candidate.id != own && !isStage(candidate.id) }
+            .map { (roundTrip: links.distance(to: $0.id), id: $0.id, layers: $0.holding.layers) }
+            .sorted { ($0.roundTrip, $0.id) < ($1.roundTrip, $1.id) }
+        var spares: [NodeID] = []
+        for stage in chain {
+            for candidate in nearest.filter({ $0.layers.overlaps(stage.layers) })
+                .prefix(NodeSettings.spareAskCount)
+            where !spares.contains(candidate.id) { spares.append(candidate.id) }
+        }
+        return spares.prefix(NodeSettings.spareAskCountOfAll).compactMap { links[$0]?.record }
+    }
+
+    /// Ranks the idle nodes outside a request's chain that could load its missing layers: first
+    /// those without requests, then those whose current layers have other holders, then the nearest.
+    package func recruits() -> [NodeID] {
+        let model = request.model
+        let states = holders.idleStates.filter { state in
+            guard let peer = links[state.id], let record = peer.record else { return false }
+            return record.computes(request.load.activations) && !peer.isSuspected
+                && !request.isResting(record, at: now)
+        }
+        func isCovered(_ state: NodeState) -> Bool {
+            let layers = state.holding(of: model)?.layers ?? LayerRange(0, 0)
+            return layers.range.allSatisfy { layer in
+                states.contains { other in
+                    other.id != state.id
+                        && other.holding(of: model)?.layers.contains(layer) ?? false
+                }
+            }
+        }
+        return states.filter { !isStage($0.id) }.map { state in
+            (
+                id: state.id, isBusy: state.activeRequestCount > 0, isCovered: isCovered(state),
+                roundTrip: links.distance(to: state.id)
+            )
+        }.sorted { one, other in
+            if one.isBusy != other.isBusy { return other.isBusy }
+            if one.isCovered != other.isCovered { return one.isCovered }
+            return (one.roundTrip, one.id) < (other.roundTrip, other.id)
+        }.map(\.id)
+    }
+
+    private func isStage(_ node: NodeID) -> Bool { chain.contains { $0.node == node } }
+}
+
+extension [ChainCandidate] {
+    /// Whether each of the given layers is held by at least one of these candidate nodes.
+    fileprivate func covers(_ layers: [LayerRange]) -> Bool {
+        layers.flatMap(\.range).allSatisfy { layer in
+            contains { $0.holding.layers.contains(layer) }
+        }
+    }
+}
