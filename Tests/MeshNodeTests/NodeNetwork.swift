@@ -25,6 +25,8 @@ final class Peer: NetworkNode<PeerAddress> {
     var found: [SignedManifest] = []
     var denied: [ManifestQuery] = []
     var stored: [SignedManifest] = []
+    /// The peers that have replied to its requests for node states.
+    var answered: [NodeID] = []
     var seeds: [NodeRecord] = []
     var unloaded: [Digest] = []
     var openCacheCount = 0
@@ -195,6 +197,7 @@ final class NodeNetwork: VirtualNetwork<PeerAddress, Peer> {
             peer.waiting[request] = peer.node.obstacle(to: request, at: now)
         case .event(.stepDone(let step)): peer.done.append(step)
         case .event(.receiptArrived(let account)): peer.receipts.append(account)
+        case .event(.statesArrived(let sender, _)): peer.answered.append(sender)
         case .keepEvidence(let evidence): peer.evidence.append(evidence)
         case .event(.keepSeeds(let records)): peer.seeds = records
         case .event(.note(let note)): peer.notes.append(note)

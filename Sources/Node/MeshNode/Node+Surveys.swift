@@ -5,8 +5,23 @@ public import Primitives
 internal import Sessions
 internal import Wire
 
-/// Drives a `Census` from a client, using only messages that every node answers.
+/// Lets a client survey a swarm, either by querying every node (`Survey`) or from a sample
+/// (`Census`), using only messages that every node answers.
 extension Node {
+    /// Passes the node states known from gossip to a swarm survey, and returns the survey's next
+    /// queries. Call this after every input until the survey is done.
+    public func queries(for survey: inout Survey, at now: Instant) -> [SurveyQuery] {
+        survey.take(knownStates)
+        return survey.next(at: now) { hasPeer($0) }
+    }
+
+    /// Sends one query of a swarm survey. A dial can take several datagrams, so the driver should
+    /// empty the outbox between queries.
+    public mutating func send(_ query: SurveyQuery, at now: Instant, into outbox: inout Outbox) {
+        ask(query, at: now, into: &outbox)
+        settle(at: now, into: &outbox)
+    }
+
     /// Starts a census. Call this before the client meets any peer.
     public mutating func beginCensus(
         _ settings: CensusSettings = CensusSettings(), at now: Instant
@@ -41,18 +56,18 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
-    private mutating func ask(
-        _ question: Census.Question, at now: Instant, into outbox: inout Outbox
-    ) {
-        switch question {
+    private mutating func ask(_ query: SurveyQuery, at now: Instant, into outbox: inout Outbox) {
+        switch query {
         case .nodes(let target):
             _ = kademlia.findNodes(near: target, urgent: false, at: now, into: &outgoing)
         case .state(let id): gossip.askOwnState(of: id, into: &outgoing)
-        case .neighbours(let id): gossip.askStates(of: id, at: now, into: &outgoing)
+        case .knownStates(let id): gossip.askStates(of: id, at: now, into: &outgoing)
         case .holders(let block): findHolders(of: block, isUrgent: false, at: now)
-        case .meeting(let id):
+        case .connect(let id):
             guard let record = knownRecord(of: id) else { return }
             sessions.connect(to: record, address: nil, at: now, into: &outbox)
+        case .dial(let record): meet([record], at: now, into: &outbox)
+        case .redial(let id): reach(id, at: now, into: &outbox)
         }
     }
 

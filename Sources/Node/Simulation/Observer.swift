@@ -49,7 +49,7 @@ extension World {
         machine.node.meet([contact], at: now, into: &outbox)
         performEffects(of: index)
         while !census.isDone, now.since(start) < .minutes(1) {
-            advance(to: now + .milliseconds(20))
+            advance(to: now + Survey.pollInterval)
             machine.node.advance(&census, byteCount: 0, at: now, into: &outbox)
             performEffects(of: index)
         }

@@ -92,8 +92,7 @@ enum HealthCommand: Command {
                 if case .statesArrived(let peer, _) = event { answered.append(peer) }
             }
         }
-        var survey = Survey(answered: answered)
-        if isSurvey { try survey.run(&loop, until: SystemClock.now() + Limits.surveyTime) }
+        let states = isSurvey ? try survey(&loop, answered: answered) : nil
         let ids = loop.node.knownStates.map(\.state.id)
         for id in ids.prefix(Limits.healthReachCount) {
             loop.with { node, now, outbox in node.reach(id, at: now, into: &outbox) }
@@ -106,7 +105,21 @@ enum HealthCommand: Command {
             let models = loop.node.knownStates.flatMap { $0.state.holdings.map(\.model) }
             if isMeasured, models.allSatisfy({ loop.node.manifest($0) != nil }) { break }
         }
-        return HealthReport(loop.node, states: isSurvey ? survey.states.values : nil)
+        return HealthReport(loop.node, states: states)
+    }
+
+    /// Runs a survey of the whole swarm on a client's event loop, and returns the node states found.
+    private static func survey(_ loop: inout NodeLoop, answered: [NodeID]) throws -> [SignedState] {
+        var survey = Survey(answered: answered, at: SystemClock.now())
+        while true {
+            for query in loop.node.queries(for: &survey, at: SystemClock.now()) {
+                loop.with { node, now, outbox in node.send(query, at: now, into: &outbox) }
+            }
+            if survey.isDone || loop.isSignalled { return survey.states }
+            for case .statesArrived(let peer, _) in try loop.turn(until: survey.nextDeadline) {
+                survey.statesArrived(from: peer)
+            }
+        }
     }
 
     private static func ask(_ loop: inout NodeLoop) {
@@ -119,83 +132,6 @@ enum HealthCommand: Command {
     private static func rest(_ loop: inout NodeLoop, _ time: Interval) throws {
         let end = SystemClock.now() + time
         while SystemClock.now() < end, !loop.isSignalled { _ = try loop.turn(until: end) }
-    }
-}
-
-/// Crawls a swarm by asking every known node for the states that it knows until no new nodes
-/// appear. A single neighborhood holds at most `GossipSettings.neighbourhoodLimit` nodes.
-struct Survey {
-    /// The state of the query to one node.
-    private enum Progress {
-        /// The node is known, but there is no session with it yet.
-        case connecting(until: Instant, nextDial: Instant)
-        case asked(until: Instant)
-        case done
-    }
-
-    /// The newest known state of each node.
-    private(set) var states = OrderedTable<NodeID, SignedState>()
-    private var progress = OrderedTable<NodeID, Progress>()
-
-    /// - Parameter answered: Peers that have just sent their states and would ignore a second
-    ///   request so soon.
-    init(answered: [NodeID]) {
-        for peer in answered { progress[peer] = .done }
-    }
-
-    /// Runs until every node has been queried, or until `deadline`.
-    mutating func run(_ loop: inout NodeLoop, until deadline: Instant) throws {
-        take(loop.node.knownStates)
-        while advance(&loop), SystemClock.now() < deadline, !loop.isSignalled {
-            let pause = min(deadline, SystemClock.now() + .milliseconds(20))
-            for event in try loop.turn(until: pause) {
-                guard case .statesArrived(let peer, _) = event else { continue }
-                progress[peer] = .done
-            }
-            take(loop.node.knownStates)
-        }
-    }
-
-    private mutating func take(_ found: [SignedState]) {
-        for signed in found where states.count < Limits.surveyNodeCount {
-            let known = states[signed.state.id]
-            if known.map({ $0.state.sequence < signed.state.sequence }) ?? true {
-                states[signed.state.id] = signed
-            }
-        }
-    }
-
-    /// Dials and queries nodes up to the concurrency limit. Returns false when none are left.
-    private mutating func advance(_ loop: inout NodeLoop) -> Bool {
-        let now = SystemClock.now()
-        var openCount = 0
-        for id in progress.keys {
-            guard let step = progress[id] else { continue }
-            switch step {
-            case .done: continue
-            case .connecting(let end, _) where loop.node.hasPeer(id):
-                loop.with { node, now, outbox in node.askStates(of: id, at: now, into: &outbox) }
-                progress[id] = .asked(until: end)
-                openCount += 1
-            case .connecting(let end, let nextDial) where nextDial <= now && now < end:
-                // Relays drop requests beyond their rate limit, which a survey can reach.
-                loop.with { node, now, outbox in node.reach(id, at: now, into: &outbox) }
-                progress[id] = .connecting(until: end, nextDial: now + Limits.surveyDialInterval)
-                openCount += 1
-            case .connecting(let end, _), .asked(let end):
-                // An unresponsive node is shown with the state that its peers report.
-                if end <= now { progress[id] = .done } else { openCount += 1 }
-            }
-        }
-        for signed in states.values where openCount < Limits.surveyAskCount {
-            guard progress[signed.state.id] == nil else { continue }
-            progress[signed.state.id] = .connecting(
-                until: now + Limits.surveyAnswerTime, nextDial: now + Limits.surveyDialInterval)
-            let record = signed.record
-            loop.with { node, now, outbox in node.meet([record], at: now, into: &outbox) }
-            openCount += 1
-        }
-        return openCount > 0
     }
 }
 

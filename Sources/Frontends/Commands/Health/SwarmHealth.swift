@@ -27,7 +27,7 @@ enum SwarmHealth {
             if !census.hasBegun, SystemClock.now() >= deadline {
                 throw ClientNode.nobodyAnswers(at: contacts, exitCode: 2)
             }
-            _ = try loop.turn(until: SystemClock.now() + .milliseconds(20))
+            _ = try loop.turn(until: SystemClock.now() + Survey.pollInterval)
             let byteCount = Int(clamping: loop.trafficByteCount)
             loop.with { node, now, outbox in
                 node.advance(&census, byteCount: byteCount, at: now, into: &outbox)

@@ -3,7 +3,7 @@ internal import Wire
 
 /// Consecutive layers of a model whose provider records share one DHT key, so that a single lookup
 /// finds the holders of all of them.
-package struct LayerBlock: Hashable, Sendable {
+public struct LayerBlock: Hashable, Sendable {
     var model: Digest
     package var number: Int
 

@@ -9,17 +9,6 @@ public import Wire
 /// is then asked for its state. Finally, for blocks of layers with too few holders in the sample,
 /// provider records are looked up and their holders contacted.
 public struct Census: Sendable {
-    enum Question: Hashable, Sendable {
-        case nodes(near: NodeID)
-        /// A node's own state.
-        case state(of: NodeID)
-        /// Every state that a node knows.
-        case neighbours(of: NodeID)
-        case holders(LayerBlock)
-        /// Whether the node can be reached.
-        case meeting(NodeID)
-    }
-
     private enum Phase: Sendable { case places, states, holders, done }
 
     let settings: CensusSettings
@@ -91,7 +80,7 @@ public struct Census: Sendable {
     /// Returns the queries to send now, which is none while replies are awaited.
     ///
     /// - Parameter byteCount: The traffic of the census so far.
-    mutating func next(byteCount: Int, at now: Instant) -> [Question] {
+    mutating func next(byteCount: Int, at now: Instant) -> [SurveyQuery] {
         let time = now.since(startedAt ?? now)
         startedAt = startedAt ?? now
         if time >= settings.time { phase = .done }
@@ -118,20 +107,20 @@ public struct Census: Sendable {
         let questions = search.next(
             maySearch: byteCount < settings.searchByteCount && time < settings.searchTime,
             mayMeet: byteCount < settings.meetingByteCount)
-        for case .meeting(let id) in questions { awaited[id] = now + settings.answerTime }
+        for case .connect(let id) in questions { awaited[id] = now + settings.answerTime }
         if questions.isEmpty, search.isDone { phase = .done }
         return questions
     }
 
-    private mutating func nextStates(at now: Instant) -> [Question] {
-        var questions: [Question] = []
+    private mutating func nextStates(at now: Instant) -> [SurveyQuery] {
+        var questions: [SurveyQuery] = []
         if places.isWhole, !hasAskedNeighbours {
             hasAskedNeighbours = true
-            questions = met.keys.prefix(NodeSettings.stateAskCount).map { .neighbours(of: $0) }
+            questions = met.keys.prefix(NodeSettings.stateAskCount).map { .knownStates(of: $0) }
         }
         for id in awaited.keys where awaited[id] == .never {
             awaited[id] = now + settings.answerTime
-            questions.append(.meeting(id))
+            questions.append(.connect(id))
         }
         for id in met.keys where met[id] == false && questions.count < settings.questionCount {
             met[id] = true

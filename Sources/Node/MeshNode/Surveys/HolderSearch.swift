@@ -114,8 +114,8 @@ struct HolderSearch: Sendable {
     }
 
     /// Returns the queries to send now.
-    mutating func next(maySearch: Bool, mayMeet: Bool) -> [Census.Question] {
-        var questions: [Census.Question] = []
+    mutating func next(maySearch: Bool, mayMeet: Bool) -> [SurveyQuery] {
+        var questions: [SurveyQuery] = []
         for index in blocks.indices {
             let block = blocks[index].block
             switch blocks[index].progress {
@@ -134,7 +134,7 @@ struct HolderSearch: Sendable {
                 for holder in holders {
                     models.update(block.model) { $0.asked[holder] = $0.named.remove(holder) }
                 }
-                questions += holders.map { .meeting($0) }
+                questions += holders.map { .connect($0) }
                 if !isAwaited(block) { blocks[index].progress = .done }
             }
         }
