@@ -1,6 +1,7 @@
 /// Upper bounds for every table, queue and size that peers or files can fill, grouped by the module
-/// that owns it. Each comment says what happens at the limit. Values that a module chooses for
-/// itself, such as intervals and timeouts, belong in its `...Settings` type.
+/// that owns it. Each comment says what happens at the limit. Limits that peers never meet, such as
+/// those on HTTP requests, are in their own module's `Limits+...` file. Values that a module chooses
+/// for itself, such as intervals and timeouts, belong in its `...Settings` type.
 public enum Limits {
     // MARK: datagrams and outgoing messages
 
@@ -582,51 +583,15 @@ public enum Limits {
 
     /// The maximum number of tokens in a vocabulary. Larger vocabularies are rejected.
     public static let vocabularyCount = 1_048_576
-    /// The maximum length in bytes of a token in a vocabulary. Longer ones are rejected.
-    public static let tokenByteCount = 4_096
-    /// The maximum length of a token that SentencePiece BPE or a `tekken.json` tokenizer can
-    /// produce by merging. Llama's longest has 48 bytes and Mistral's 76.
-    public static let mergedTokenByteCount = 256
-    /// The maximum size of the character replacement table with which a tokenizer normalizes text,
-    /// typically 240,000 bytes. Larger ones are rejected.
-    public static let replacementTableByteCount = 1_048_576
     /// The maximum size of a chat template. A larger one is dropped, leaving the model without a
     /// template.
     public static let chatTemplateByteCount = 131_072
-    /// The maximum number of named special-token strings, such as `bos_token`, available to a
-    /// model's chat templates. A model with more gets only those of its special token IDs.
-    public static let templateTextCount = 64
-    /// The maximum nesting depth of a chat template's syntax, its evaluation and its values. Deeper
-    /// nesting is an error.
-    public static let templateDepth = 250
-    /// The maximum number of operators, filters and member accesses in one tag of a Jinja chat
-    /// template. More is an error.
-    public static let templateOperatorCount = 4_000
-    /// The maximum number of evaluation steps in rendering a chat template: about one per value,
-    /// per 64 bytes of text and per 8 list elements. More is an error.
-    public static let templateStepCount = 2_000_000
-    /// The maximum length of any string that a chat template builds. A longer one is an error.
-    public static let templateOutputByteCount = 16_777_216
-    /// The maximum number of elements in a list that a chat template builds, and of characters that
-    /// it iterates over. More is an error.
-    public static let templateElementCount = 1_000_000
     /// The maximum length to which a tokenizer's normalizer may expand `byteCount` bytes of text. A
     /// normalizer step that would exceed it is skipped. Unicode normalization forms expand text at
     /// most elevenfold.
     public static func normalizedByteCount(of byteCount: Int) -> Int {
         min(32 * byteCount + 256, 256 * 1_024 * 1_024)
     }
-    /// The maximum number of normalizer steps per tokenizer, and likewise of pre-tokenizer steps.
-    /// More are rejected.
-    public static let tokenizerStepCount = 16
-    /// The maximum number of steps in one match of a pre-tokenizer's regular expression. At the
-    /// limit, the remaining text becomes one word. `PatternBudget` limits all the matches in a text
-    /// together.
-    public static let patternMatchStepCount: UInt32 = 10_000_000
-    /// The maximum memory for one match of a pre-tokenizer's regular expression, in KiB. At the
-    /// limit, the remaining text becomes one word. A word of 100,000 letters takes 40,000 KiB if
-    /// the pattern repeats a group.
-    public static let patternMatchKibibytes: UInt32 = 262_144
 
     // MARK: energy
 

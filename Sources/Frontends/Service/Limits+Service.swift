@@ -1,0 +1,38 @@
+public import Primitives
+
+/// Limits on the requests and responses that one client process handles at once.
+extension Limits {
+    /// The maximum number of requests that the API server handles at once. Further clients are told
+    /// to retry.
+    public static let openRequestCount = 256
+    /// The maximum number of queued completions across all open API requests. A client whose
+    /// request would exceed this is told to retry.
+    public static let waitingAnswerCount = 4 * answersPerRequest
+    /// The maximum number of messages queued for the API server's text generation thread. New
+    /// requests may use only half, which reserves the rest for messages that end or pause a
+    /// request.
+    public static let answerMessageCount = 65_536
+    /// The capacity of the queue of response events for the thread that delivers them to API
+    /// clients. Each open request has at most one per token, so the queue cannot overflow.
+    public static let answerEventCount = openRequestCount * longCachePositionCount
+    /// The number of concurrent responses at which a batch may be split into two halves, so that
+    /// the entry computes the logits of one half while the chain's stages run the other.
+    public static let halvedAnswerCount = 4
+    /// The maximum number of grammars per model whose matcher states are cached for later
+    /// constrained responses. The least recently used is evicted.
+    public static let keptGrammarCount = 16
+    /// The maximum number of concurrent API requests that are timed for Prometheus metrics. Further
+    /// ones are served but not measured.
+    public static let metricsRequestCount = 4_096
+    /// The maximum number of models with their own Prometheus metrics. The rest are aggregated as
+    /// `other`.
+    public static let metricsModelCount = 64
+    /// The maximum number of connections to the Prometheus metrics server. Further clients wait.
+    public static let metricsConnectionCount = 16
+    /// The maximum number of tokens per batch in a model's output head. With a vocabulary of
+    /// 150,000, their logits take 19 MB.
+    public static let endsBatchRowCount = 32
+    /// Once this many responses are queued or running, new ones draft speculative tokens without
+    /// the model's multi-token prediction (MTP) layer.
+    public static let mtpAnswerCount = 4
+}

@@ -1,0 +1,39 @@
+public import Primitives
+
+/// Limits and timeouts for downloading models from Hugging Face.
+extension Limits {
+    /// The maximum number of parallel HTTP connections for downloading one model file. Fewer are
+    /// used if the server asks for that.
+    public static let downloadConnectionCount = 6
+    /// The maximum number of byte ranges into which a file's download is split, and the minimum
+    /// size of each. Larger files get larger ranges.
+    public static let downloadPartCount = 64
+    public static let downloadPartByteCount = 16 * 1_024 * 1_024
+    /// The number of consecutive HTTP requests without progress before a model download gives up,
+    /// which takes about two minutes.
+    public static let downloadFailureCount = 9
+    /// The longest delay that an HTTP server can impose before a model download is retried.
+    public static let downloadPauseTime = Interval.minutes(5)
+    /// The metadata of every known GGUF file ends before this offset, as the largest vocabularies
+    /// take 20 MB. A model's compatibility is checked once this much has been downloaded.
+    public static let modelHeaderByteCount = 64 * 1_024 * 1_024
+    /// The maximum size of a Hugging Face repository's file listing. Larger responses are rejected.
+    public static let listingByteCount = 64 * 1_024 * 1_024
+    /// The maximum length of a Hugging Face owner, repository name or revision. Longer ones are
+    /// rejected.
+    public static let repositoryNameByteCount = 128
+    /// The maximum number of parts of a split GGUF file. A file whose name claims more is treated
+    /// as a single file.
+    public static let splitCount = 999
+    /// The maximum size of a model file to download. Anything larger would not fit on any disk.
+    public static let modelFileByteCount = 1 << 46
+    /// The maximum number of files in a Hugging Face repository. More are rejected. The largest
+    /// models have a few hundred.
+    public static let repositoryFileCount = 50_000
+    /// The maximum length of a file's path in a Hugging Face repository. Files with longer paths
+    /// are skipped.
+    public static let repositoryPathByteCount = 1_024
+    /// The timeout for metadata requests to Hugging Face, such as file listings. It does not apply
+    /// to file transfers.
+    public static let listingTime = Interval.seconds(60)
+}
