@@ -149,7 +149,7 @@ import Transformers
             throw TestFailure(text: "no tokens are counted")
         }
         #expect(request.prompts.count == 1)
-        #expect(reply(12).body == #"{"input_tokens":12}"#)
+        #expect(reply(12).text == #"{"input_tokens":12}"#)
     }
 
     @Test(arguments: [
@@ -174,7 +174,7 @@ import Transformers
         let tooLong = GatewayError.contextLengthExceeded(tokenCount: 5_000, limit: 4_096)
         let reply = Gateway.reply(to: "/v1/messages", tooLong)
         #expect(reply.status == 400)
-        let body = try JSONValue(parsing: Array(reply.body.utf8))
+        let body = try JSONValue(parsing: reply.body)
         #expect(body["type"]?.string == "error")
         #expect(body.at("error.type")?.string == "invalid_request_error")
         #expect(body.at("error.message")?.string?.hasPrefix("prompt is too long: This") == true)

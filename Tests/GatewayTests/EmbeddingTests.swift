@@ -11,7 +11,7 @@ import Testing
             throw TestFailure(text: "no embeddings are asked for")
         }
         let vectors: [[Float]] = [[1, -0.5], [0.1]]
-        let text = reply(Embeddings(model: "small", vectors: vectors, tokenCount: 3)).body
+        let text = reply(Embeddings(model: "small", vectors: vectors, tokenCount: 3)).text
         return try JSONValue(parsing: Array(text.utf8))
     }
 

@@ -99,7 +99,7 @@ import Transformers
             guard case .models("small", let reply) = try Gateway.action(for: call) else {
                 throw TestFailure(text: "no model is asked for")
             }
-            let body = try reply([.test(template: "{{ x }} <think></think>")]).body
+            let body = try reply([.test(template: "{{ x }} <think></think>")]).text
             let shown = try JSONValue(parsing: Array(body.utf8))
             let architecture = try #require(
                 shown["model_info"]?["general.architecture"]?.string)
@@ -108,7 +108,7 @@ import Transformers
             #expect(shown["template"]?.string == "{{ x }} <think></think>")
             let abilities = shown["capabilities"]?.array?.compactMap(\.string)
             #expect(abilities == ["completion", "tools", "thinking"])
-            #expect(try !reply([.test(template: "{{ x }}")]).body.contains("thinking"))
+            #expect(try !reply([.test(template: "{{ x }}")]).text.contains("thinking"))
         }
     }
 
@@ -119,13 +119,13 @@ import Transformers
         }
         #expect(request.texts == ["a"])
         let embeddings = Embeddings(model: "small", vectors: [[1, 0]], tokenCount: 3)
-        #expect(reply(embeddings).body == #"{"embedding":[1.0,0.0]}"#)
+        #expect(reply(embeddings).text == #"{"embedding":[1.0,0.0]}"#)
 
         let loaded = TestCall("/api/ps", method: "GET")
         guard case .models(_, let list) = try Gateway.action(for: loaded.call) else {
             throw TestFailure(text: "no models are asked for")
         }
-        let body = try JSONValue(parsing: Array(list([.test()]).body.utf8))
+        let body = try JSONValue(parsing: list([.test()]).body)
         #expect(body.at("models.0.name")?.string == "small")
         #expect(body.at("models.0.expires_at")?.string == "2023-11-15T22:13:20Z")
     }
@@ -150,7 +150,7 @@ import Transformers
             let body = reply(
                 Embeddings(model: "small", vectors: [[1, 0], [0, 1]], tokenCount: 3)
             )
-            .body
+            .text
             #expect(
                 body == #"{"model":"small","embeddings":[[1.0,0.0],[0.0,1.0]],"#
                     + #""prompt_eval_count":3}"#)
@@ -168,7 +168,7 @@ import Transformers
         #expect(error.parameter == parameter)
         let reply = Gateway.reply(to: "/api/generate", error)
         #expect(reply.status == 400)
-        let answer = try JSONValue(parsing: Array(reply.body.utf8))
+        let answer = try JSONValue(parsing: reply.body)
         #expect(answer["error"]?.string == error.message)
     }
 
@@ -176,7 +176,7 @@ import Transformers
     func `the error of an unknown route is a text`(path: String) throws {
         let reply = Gateway.reply(to: path, try TestCall(path, "{}").error())
         #expect(reply.status == 404)
-        #expect(try JSONValue(parsing: Array(reply.body.utf8))["error"]?.string != nil)
+        #expect(try JSONValue(parsing: reply.body)["error"]?.string != nil)
     }
 
     @Test func `only a model that is there can be pulled`() throws {
@@ -188,7 +188,7 @@ import Transformers
 
     @Test func `browsers get the page, and others the words that they look for`() {
         for accept in [nil, "*/*", "application/json"] {
-            #expect(Gateway.page(at: "/", accept: accept)?.body == "Ollama is running")
+            #expect(Gateway.page(at: "/", accept: accept)?.text == "Ollama is running")
         }
         let page = Gateway.page(at: "/", accept: "text/html,application/xhtml+xml,*/*;q=0.8")
         #expect(page?.contentType.hasPrefix("text/html") == true)
@@ -225,6 +225,6 @@ extension TestCall {
         guard case .models(_, let reply) = try Gateway.action(for: call) else {
             throw TestFailure(text: "no models are asked for")
         }
-        return try JSONValue(parsing: Array(reply(models).body.utf8))
+        return try JSONValue(parsing: reply(models).body)
     }
 }

@@ -9,7 +9,7 @@ import Testing
         guard case .models(_, let reply) = try Gateway.action(for: call) else {
             throw TestFailure(text: "no models are asked for")
         }
-        let body = try reply([.test(), .test(name: "owner/large")]).body
+        let body = try reply([.test(), .test(name: "owner/large")]).text
         return try JSONValue(parsing: Array(body.utf8))
     }
 
@@ -34,7 +34,7 @@ import Testing
         guard case .models(_, let reply) = try Gateway.action(for: call) else { return }
         var other = ModelTraits.test()
         other.digest = "fedcba9876543210"
-        let body = try JSONValue(parsing: Array(reply([.test(), other]).body.utf8))
+        let body = try JSONValue(parsing: reply([.test(), other]).body)
         #expect(body["data"]?.array?.map { $0["id"] } == [.string("small"), .string(other.digest)])
     }
 
@@ -53,7 +53,7 @@ import Testing
             tokenCount: 5_000, limit: 4_096, parameter: "messages")
         #expect(error.message.hasPrefix("This model's maximum context length is 4096 tokens"))
         #expect(error.code == "context_length_exceeded")
-        let body = Gateway.reply(to: "/v1/chat/completions", error).body
+        let body = Gateway.reply(to: "/v1/chat/completions", error).text
         #expect(body.contains(#""type":"invalid_request_error","param":"messages""#))
     }
 }

@@ -31,7 +31,7 @@ private let hasBrowser = unsafe system("command -v chromium python3 > /dev/null"
         let page = try #require(Gateway.page(at: "/", accept: "text/html"))
         #expect(page.contentType == "text/html; charset=utf-8")
         var open = ["page.css", "page.js", "highlight.js", "katex.js"]
-        #expect(open.prefix(2).allSatisfy { page.body.contains("\"page/\($0)\"") })
+        #expect(open.prefix(2).allSatisfy { page.text.contains("\"page/\($0)\"") })
         var seen: Set<String> = []
         while let name = open.popLast() {
             guard seen.insert(name).inserted else { continue }
@@ -39,9 +39,9 @@ private let hasBrowser = unsafe system("command -v chromium python3 > /dev/null"
             #expect(part.contentType.hasPrefix(name == "page.css" ? "text/css" : "text/javascript"))
             let tag = try #require(part.headers["ETag"])
             let known = Gateway.page(at: "/page/\(name)", known: tag)
-            #expect(known?.status == 304 && known?.body == "")
+            #expect(known?.status == 304 && known?.text == "")
             #expect(Gateway.page(at: "/page/\(name)", known: "\"other\"")?.status == 200)
-            open += part.body.split(separator: "\n").filter { $0.hasPrefix("import ") }.map {
+            open += part.text.split(separator: "\n").filter { $0.hasPrefix("import ") }.map {
                 String($0.split(separator: "\"")[1].dropFirst(2))
             }
         }

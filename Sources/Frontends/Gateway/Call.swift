@@ -4,6 +4,8 @@ public struct GatewayCall: Sendable {
     public var method: String
     /// The request's URL path, percent-decoded and without the query string.
     public var path: String
+    /// The first value of each HTTP request header, keyed by its lowercase name.
+    public var headers: [String: String]
     public var body: [UInt8]
     /// A random sampling seed, used if the request specifies none.
     public var drawnSeed: UInt64
@@ -12,11 +14,12 @@ public struct GatewayCall: Sendable {
     public var secondsSince1970: Int
 
     public init(
-        method: String, path: String, body: [UInt8], drawnSeed: UInt64, identifier: String,
-        secondsSince1970: Int
+        method: String, path: String, headers: [String: String] = [:], body: [UInt8],
+        drawnSeed: UInt64, identifier: String, secondsSince1970: Int
     ) {
         self.method = method
         self.path = path
+        self.headers = headers
         self.body = body
         self.drawnSeed = drawnSeed
         self.identifier = identifier
@@ -43,13 +46,20 @@ public struct GatewayReply: Hashable, Sendable {
     public var status: Int
     public var contentType: String
     public var headers: [String: String] = [:]
-    public var body: String
+    public var body: [UInt8]
 
-    public init(status: Int = 200, contentType: String = "application/json", body: String) {
+    public init(status: Int = 200, contentType: String, bytes: [UInt8]) {
         self.status = status
         self.contentType = contentType
-        self.body = body
+        body = bytes
     }
+
+    public init(status: Int = 200, contentType: String = "application/json", body: String) {
+        self.init(status: status, contentType: contentType, bytes: Array(body.utf8))
+    }
+
+    /// The body of an HTTP response, decoded as UTF-8.
+    public var text: String { String(decoding: body, as: UTF8.self) }
 }
 
 /// Serializes a request's events into a response body in one API's format.

@@ -39,7 +39,7 @@ extension Gateway {
         var reply =
             known == part.tag
             ? GatewayReply(status: 304, contentType: part.contentType, body: "")
-            : GatewayReply(contentType: part.contentType, body: part.text)
+            : GatewayReply(contentType: part.contentType, bytes: part.bytes)
         // The HTML declares the rest of the policy, but only a header can forbid framing.
         reply.headers = [
             "Content-Security-Policy": "frame-ancestors 'none'", "Cache-Control": "no-cache",
@@ -52,7 +52,7 @@ extension Gateway {
     /// One embedded file of the web UI.
     private struct Part {
         var contentType: String
-        var text: String
+        var bytes: [UInt8]
         /// The HTTP ETag of a web UI file: a hash of its contents.
         var tag: String
     }
@@ -71,7 +71,7 @@ extension Gateway {
             // The C strings are static too.
             parts[unsafe String(cString: part.name)] = unsafe Part(
                 contentType: String(cString: part.content_type),
-                text: String(decoding: bytes, as: UTF8.self),
+                bytes: Array(bytes),
                 tag: "\"\(String(sum, radix: 16))\"")
         }
         return parts

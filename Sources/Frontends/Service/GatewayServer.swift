@@ -139,17 +139,16 @@ public struct GatewayServer: ~Copyable {
     }
 
     private mutating func answer(_ request: HTTPRequest) throws(GatewayError) {
-        let id = request.id
-        guard let builtin = Gateway.builtin(method: request.method, path: request.path) else {
-            return try read(request)
+        let (id, call) = (request.id, GatewayCall(request))
+        guard let builtin = Gateway.builtin(method: call.method, path: call.path) else {
+            return try read(call, id, of: request.head.client)
         }
         switch builtin {
         case .home, .asset:
             let part = Gateway.page(
-                at: request.path, accept: request.headers["Accept"],
-                known: request.headers["If-None-Match"])
+                at: call.path, accept: call.headers["accept"], known: call.headers["if-none-match"])
             // An unknown file gets the same 404 as any unknown route.
-            guard let part else { return try read(request) }
+            guard let part else { return try read(call, id, of: request.head.client) }
             finish(id, part)
         case .health:
             finish(id, GatewayReply(body: #"{"status":"ok"}"#))
@@ -171,13 +170,14 @@ public struct GatewayServer: ~Copyable {
 
     /// Parses an API request. Large bodies are parsed on another thread, so that they don't delay
     /// other clients.
-    private mutating func read(_ request: HTTPRequest) throws(GatewayError) {
-        let (id, call) = (request.id, GatewayCall(request))
+    private mutating func read(
+        _ call: GatewayCall, _ id: ClientRequestID, of client: String
+    ) throws(GatewayError) {
         let byteCount = call.body.count
         guard byteCount > Limits.briefBodyByteCount else {
             return try perform(try Gateway.action(for: call), id, byteCount: byteCount)
         }
-        let isTaken = reader.submit(id, of: request.head.client, byteCount: byteCount) {
+        let isTaken = reader.submit(id, of: client, byteCount: byteCount) {
             [messages] in
             let action = Result { () throws(GatewayError) in try Gateway.action(for: call) }
             messages.require { server in
@@ -302,7 +302,7 @@ public struct GatewayServer: ~Copyable {
         headers["Content-Type"] = reply.contentType
         http.reply(
             to: id, status: reply.status, headers: headers.sorted { $0.key < $1.key },
-            body: Array(reply.body.utf8))
+            body: reply.body)
     }
 
     /// Sends a keepalive comment on idle streams, so that proxies don't close them. Also sends the
@@ -394,7 +394,7 @@ extension HTTPRefusal {
         var all = headers.merging(reply.headers) { _, new in new }
         all["Content-Type"] = reply.contentType
         self.init(
-            status: reply.status, headers: all.sorted { $0.key < $1.key }, body: reply.body)
+            status: reply.status, headers: all.sorted { $0.key < $1.key }, body: reply.text)
     }
 }
 
@@ -426,8 +426,10 @@ extension GatewayCall {
         let words = SystemEntropy.bytes(12).map {
             String($0 >> 4, radix: 16) + String($0 & 15, radix: 16)
         }
+        let headers = request.headers.fields.map { ($0.name.lowercased(), $0.value) }
         self.init(
-            method: request.method, path: request.path, body: request.body,
+            method: request.method, path: request.path,
+            headers: Dictionary(headers) { first, _ in first }, body: request.body,
             drawnSeed: SystemEntropy.bytes(4).reduce(0) { $0 << 8 | UInt64($1) } >> 1,
             identifier: words.joined(), secondsSince1970: Int(SystemClock.wallSeconds()))
     }

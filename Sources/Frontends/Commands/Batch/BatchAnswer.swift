@@ -66,7 +66,7 @@ extension BatchRequest {
     /// The error response that an HTTP client would get from the same route.
     func result(_ error: GatewayError) -> BatchResult {
         let reply = Gateway.reply(to: url, error)
-        return result(reply.status, reply.body)
+        return result(reply.status, reply.text)
     }
 
     /// Translates the request into a gateway action. A request without a seed gets one derived from

@@ -136,12 +136,12 @@ struct BatchRunner {
             ask(
                 BatchAnswer(
                     line: line.number, request, asked, writer, isAskedTwice: choice.isTwice))
-        case .reply(let reply): try keep(request.result(reply.status, reply.body))
+        case .reply(let reply): try keep(request.result(reply.status, reply.text))
         case .embed(let texts, let reply):
             let result: BatchResult
             do throws(GatewayError) {
                 let reply = reply(try embedder.vectors(for: texts))
-                result = request.result(reply.status, reply.body)
+                result = request.result(reply.status, reply.text)
             } catch {
                 result = request.result(error)
             }
