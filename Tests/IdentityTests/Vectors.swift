@@ -6,10 +6,10 @@ import Testing
 struct Vectors {
     private let table: [String: [UInt8]]
 
-    init() throws {
+    init(_ name: String = "identity") throws {
         let tests = URL(filePath: #filePath).deletingLastPathComponent()
             .deletingLastPathComponent()
-        let data = try Data(contentsOf: tests.appending(path: "Vectors/identity.json"))
+        let data = try Data(contentsOf: tests.appending(path: "Vectors/\(name).json"))
         table = try JSONDecoder().decode([String: String].self, from: data)
             .compactMapValues { bytes(hexadecimal: $0) }
     }

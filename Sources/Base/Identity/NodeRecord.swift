@@ -50,6 +50,9 @@ public struct NodeRecord: Hashable, Sendable {
     /// The uplink rate and packet loss that a node reports in its record, or nil until it has
     /// measured them. Present only if the record also has a reachability field.
     public let uplink: UplinkClaim?
+    /// The version of the program that a node runs. Nil for older nodes, and if the record had no
+    /// room for it.
+    public let software: SoftwareVersion?
     /// The node ID, derived from the node's public signing key and its proof-of-work nonce.
     public let id: NodeID
     /// The whole node record in wire format, including the signature.
@@ -73,9 +76,10 @@ public struct NodeRecord: Hashable, Sendable {
     /// Creates and signs the record in which a node announces its keys and addresses to peers.
     public init(
         keys: NodeKeys, sequence: UInt64, addresses: [PeerAddress], flags: RecordFlags = [],
-        region: String = "", reach: Reach? = nil, uplink: UplinkClaim? = nil
+        region: String = "", reach: Reach? = nil, uplink: UplinkClaim? = nil,
+        software: SoftwareVersion? = nil
     ) {
-        precondition(uplink == nil || reach != nil)
+        precondition(uplink == nil && software == nil || reach != nil)
         precondition(addresses.count <= Limits.recordAddressCount && region.utf8.count <= 8)
         self.flags = flags
         self.scheme = ArithmeticScheme.exact1.rawValue
@@ -99,7 +103,12 @@ public struct NodeRecord: Hashable, Sendable {
         writer.writeString(region)
         writer.writeVarint(addresses.count)
         for address in addresses { writer.write(address) }
-        writer.writeBlob((reach?.encoded ?? []) + (uplink?.encoded ?? []))
+        let needed = reach?.encoded ?? []
+        let all = needed + (uplink?.encoded ?? UplinkClaim.unmeasured) + (software?.encoded ?? [])
+        // The extension has one byte of length, and the signature follows it.
+        let hasRoom = writer.bytes.count + 1 + all.count + 64 <= Limits.recordByteCount
+        self.software = hasRoom ? software : nil
+        writer.writeBlob(self.software == nil ? needed + (uplink?.encoded ?? []) : all)
         writer.write(keys.sign(writer.bytes).bytes)
         encoded = writer.bytes
     }
@@ -124,6 +133,7 @@ public struct NodeRecord: Hashable, Sendable {
         var extended = ByteReader(try reader.readBlob(limit: Limits.recordByteCount))
         reach = Reach(from: &extended)
         uplink = reach == nil ? nil : UplinkClaim(from: &extended)
+        software = reach == nil ? nil : SoftwareVersion(from: &extended)
         guard reader.remaining == 64 else { throw reader.remaining < 64 ? .truncated : .trailing }
         id = Puzzle.nodeID(of: signingKey, nonce: puzzleNonce)
         encoded = bytes

@@ -8,11 +8,14 @@ public struct UplinkClaim: Hashable, Sendable {
 
     public init(bytesPerSecond: Int, lossPerMillion: Int?) {
         // A three-bit mantissa gives steps of at most one eighth.
-        let rate = min(max(bytesPerSecond, 16), 15 << 31)
+        let rate = min(max(bytesPerSecond, 16), 14 << 31)
         let exponent = Int.bitWidth - 4 - rate.leadingZeroBitCount
         rateCode = UInt8(8 * exponent + (rate >> exponent) - 8)
         lossCode = lossPerMillion.map { UInt8(clamping: 1 + ($0 + 500) / 1_000) } ?? 0
     }
+
+    /// The uplink field of a node that has not measured its uplink, but has later fields to send.
+    static let unmeasured: [UInt8] = [255, 0]
 
     public var bytesPerSecond: Int { (8 + Int(rateCode % 8)) << Int(rateCode / 8) }
     /// A node's end-to-end packet loss over all paths that use its uplink, in parts per million, or
@@ -20,11 +23,11 @@ public struct UplinkClaim: Hashable, Sendable {
     public var lossPerMillion: Int? { lossCode == 0 ? nil : (Int(lossCode) - 1) * 1_000 }
 
     /// Decodes the two bytes of a node record that give its uplink rate and packet loss. Returns
-    /// nil if the record's extension field ends before them.
+    /// nil if they are absent, or say that the node has not measured its uplink.
     init?(from reader: inout ByteReader) {
-        guard let rate = try? reader.readUInt8(), let loss = try? reader.readUInt8() else {
-            return nil
-        }
+        guard let rate = try? reader.readUInt8(), let loss = try? reader.readUInt8(),
+            rate != Self.unmeasured[0]
+        else { return nil }
         (rateCode, lossCode) = (rate, loss)
     }
 

@@ -16,6 +16,8 @@ public struct HealthReport: Sendable {
         public var roundTrip: Interval?
         /// The node's own measurement of its uplink.
         public var uplink: UplinkClaim?
+        /// The version of the program that a node runs, or nil if the node does not report it.
+        public var software: SoftwareVersion?
     }
 
     /// One model's replication across the mesh.
@@ -56,7 +58,8 @@ public struct HealthReport: Sendable {
                     isOpen: signed.record.reach.flatMap { reach in
                         reach.isOpen ? true : reach.isHidden ? false : nil
                     },
-                    roundTrip: node.roundTrip(to: state.id), uplink: signed.record.uplink))
+                    roundTrip: node.roundTrip(to: state.id), uplink: signed.record.uplink,
+                    software: signed.record.software))
             for holding in state.holdings {
                 guard var known = counts[holding.model] else { continue }
                 // A node may claim layers that the model does not have.
@@ -115,6 +118,7 @@ public struct HealthReport: Sendable {
         line.add("id", state.id.description)
         line.add("presence", state.presence.word)
         line.add("region", node.region)
+        if let software = node.software { line.add("version", software.description) }
         if let isOpen = node.isOpen { line.add("callable", isOpen) }
         line.add("requests", state.activeRequestCount)
         line.add("memoryMebibytes", state.memoryMebibytes)

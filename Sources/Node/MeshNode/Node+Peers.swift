@@ -352,7 +352,8 @@ extension Node {
         if isLineSpared { flags.insert(.metered) }
         record = NodeRecord(
             keys: keys, sequence: record.sequence + 1, addresses: addresses, flags: flags,
-            region: settings.region, reach: reachability.reach, uplink: uplink.claim)
+            region: settings.region, reach: reachability.reach, uplink: uplink.claim,
+            software: settings.software)
         sessions.update(record: record)
         kademlia.update(record: record)
         gossip.update(record: record, at: now, into: &outgoing)

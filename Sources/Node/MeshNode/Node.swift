@@ -61,7 +61,8 @@ public struct Node: ~Copyable, Core {
             local: addresses, advertised: settings.advertisedAddresses)
         let record = NodeRecord(
             keys: keys, sequence: settings.firstSequence, addresses: reachability.addresses,
-            flags: settings.flags.union(.linkAware), region: settings.region, reach: Reach())
+            flags: settings.flags.union(.linkAware), region: settings.region, reach: Reach(),
+            software: settings.software)
         self.reachability = reachability
         self.keys = keys
         self.record = record

@@ -15,6 +15,8 @@ public struct NodeSettings: Sendable {
     public var flags: RecordFlags
     /// The region that the owner claims for the node, at most eight ASCII bytes.
     public var region: String
+    /// The program version that the node reports in its record, for `bored health`.
+    public var software: SoftwareVersion?
     /// Addresses configured by the owner, such as a published or forwarded port. If empty, the node
     /// discovers its addresses.
     public var advertisedAddresses: [PeerAddress]

@@ -48,7 +48,7 @@ public enum Program {
 
     /// Runs the command given by the process's arguments and returns the exit code.
     ///
-    /// - Parameter commit: the Git commit that `--version` shows; empty if it is unknown.
+    /// - Parameter commit: the program's Git commit; empty if it is unknown.
     public static func run(commit: String) -> Int32 {
         Console.fillClosedDescriptors()
         for index in 1..<max(1, Int(CommandLine.argc)) {
@@ -108,9 +108,10 @@ public enum Program {
         }
         let name = group.isEmpty ? first : first + " " + arguments[1]
         let specification = try Help.command(name, among: specifications)
-        let settings = try Settings(
+        var settings = try Settings(
             specification, arguments: Array(arguments.dropFirst(group.isEmpty ? 1 : 2)),
             environment: environmentValue, readFile: { try? FileBytes.read($0) })
+        settings.software = software(commit: commit)
         if settings.wantsHelp {
             Console.out(Help.text(of: specification))
             return 0
@@ -121,7 +122,11 @@ public enum Program {
         return try command.run(settings)
     }
 
-    static let version = "0.1.0"
+    static let version = software(commit: "").release
+
+    private static func software(commit: String) -> SoftwareVersion {
+        SoftwareVersion(0, 1, 0, commit: commit)
+    }
 }
 
 /// Reads an environment variable. Strips the trailing carriage return left by env files saved on

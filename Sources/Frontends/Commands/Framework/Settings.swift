@@ -16,6 +16,8 @@ public struct Settings: Sendable {
     /// The names of the options that were given on the command line, as opposed to the environment
     /// or the config file.
     let typedNames: Set<String>
+    /// The version of the running program, which `bored node` reports to its peers.
+    var software: SoftwareVersion?
 
     /// Resolves a command's options from its arguments, the environment, the config file and the
     /// defaults. `readFile` returns a file's contents, or nil if it cannot be read.

@@ -142,7 +142,7 @@ extension HealthReport {
         var lines = ["nodes seen: \(nodes.count), idle: \(idleCount)"]
         if count > nodes.count { lines[0] += ", about \(count) in the swarm" }
         lines.append("")
-        var rows = [["node", "presence", "layers", "requests", "memory", "us/layer", "RTT"]]
+        var rows = [["node", "presence", "layers", "requests", "memory", "us/layer", "RTT", "version"]]
         rows += nodes.map(row)
         // Uplink figures do not exist between nodes on the same local network.
         if nodes.contains(where: { $0.uplink != nil }) {
@@ -176,6 +176,7 @@ extension HealthReport {
             memory(used: state.memoryUsedMebibytes, of: state.memoryMebibytes),
             state.layerMicroseconds == 0 ? "-" : "\(state.layerMicroseconds)",
             line.roundTrip.map { decimal($0.seconds * 1_000, 1) + " ms" } ?? "-",
+            line.software?.description ?? "-",
         ]
     }
 

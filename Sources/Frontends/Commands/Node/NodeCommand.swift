@@ -123,6 +123,7 @@ enum NodeCommand: Command {
     ) throws -> NodeLoopSettings {
         var node = NodeSettings(
             swarm: SwarmKey(name: try settings.swarmName()), firstSequence: firstSequence)
+        node.software = settings.software
         let memory = try settings.byteCount("memory").map { UInt64($0) }
         let whole = MachineMemory.byteCount
         node.memoryByteCount = memory ?? whole / 2
