@@ -193,7 +193,7 @@ extension Node {
                 placement.loadFailed(model: model, at: now)
             }
             // Gossip doesn't tell a client about its own layers.
-            if isTransient { neighborsChanged = true }
+            if isTransient || catalog[model]?.isServed == false { neighborsChanged = true }
         case .rescan(let manifest): emit(.storeManifest(manifest))
         case .removePiece(let piece): emit(.removePiece(piece))
         case .load(let model, let layers): emit(.load(model: model, layers: layers))

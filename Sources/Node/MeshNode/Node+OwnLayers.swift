@@ -1,19 +1,31 @@
 internal import Pipelines
-internal import Primitives
+public import Primitives
 internal import Wire
 
 /// Lets a client run layers for its own requests, so that its owner gets a response even when peers
 /// are busy, hold too little of the model, or don't exist.
 extension Node {
+    /// Loads all stored layers of a model ahead of local requests, which run only on this node.
+    /// The weights are memory-mapped, so the node's memory limit does not apply.
+    public mutating func loadAllLayers(
+        of model: Digest, at now: Instant, into outbox: inout Outbox
+    ) {
+        apply(catalog.loadOwnLayers(around: 0, of: model, memoryByteCount: .max), at: now)
+        settle(at: now, into: &outbox)
+    }
+
     /// Loads a request's missing layers, as far as they are on disk and fit in memory. Returns
     /// whether layers of its model are being loaded.
     mutating func loadOwnLayers(
         _ missing: [LayerRange], for id: RequestID, at now: Instant
     ) -> Bool {
-        guard settings.runsOwnLayers, let request = router[id] else { return false }
+        guard let request = router[id], settings.runsOwnLayers || request.isLocal else {
+            return false
+        }
         if router.takeOwnLayersTurn(of: id, at: now), let layer = missing.first?.lower {
             let events = catalog.loadOwnLayers(
-                around: layer, of: request.model, memoryByteCount: settings.memoryByteCount)
+                around: layer, of: request.model,
+                memoryByteCount: request.isLocal ? .max : settings.memoryByteCount)
             apply(events, at: now)
         }
         return catalog[request.model]?.isLoading == true
@@ -32,6 +44,7 @@ extension Node {
 
     /// Unloads the layers that a client loaded for its own requests.
     mutating func giveBackOwnLayers(of model: Digest, at now: Instant) {
-        if isTransient { apply(catalog.unloadOwnLayers(of: model), at: now) }
+        guard isTransient || catalog[model]?.isServed == false else { return }
+        apply(catalog.unloadOwnLayers(of: model), at: now)
     }
 }

@@ -19,11 +19,11 @@ extension Node {
     ///   - patience: How long to wait for layers without a holder, initially and after each loss of
     ///     stages.
     ///   - layers: The layers to run, or nil for all.
-    ///   - avoided: Nodes that must not take part.
+    ///   - isLocal: Whether this node must run all layers itself, loading them if necessary.
     public mutating func openRequest(
         model: Digest, layers: LayerRange? = nil, positionLimit: Int,
         load: RequestLoad = RequestLoad(), patience: Interval,
-        without avoided: [NodeID] = [], at now: Instant, into outbox: inout Outbox
+        isLocal: Bool = false, at now: Instant, into outbox: inout Outbox
     ) -> RequestID {
         let id = pipelines.client.newRequest()
         if router.isFull {
@@ -34,7 +34,7 @@ extension Node {
                 positionLimit: positionLimit,
                 patience: patience, at: now)
             request.layers = layers ?? request.layers
-            (request.avoided, request.load) = (avoided, load)
+            (request.isLocal, request.load) = (isLocal, load)
             open(request, at: now)
         } else {
             emit(event: .requestFailed(id, .unknownModel))

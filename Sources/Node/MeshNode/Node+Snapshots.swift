@@ -18,7 +18,12 @@ extension Node {
     }
 
     func planner(for request: RoutedRequest, at now: Instant) -> ChainPlanner {
-        let holders = holders(of: request.model, at: now)
+        let holders =
+            request.isLocal
+            ? ModelHolders(
+                of: request.model, ownState: clientState(for: request.model), ownRecord: record,
+                peers: [], ads: [])
+            : holders(of: request.model, at: now)
         let chain = pipelines.client.chain(of: request.id)
         let rivals = verifier.siblings(of: request.id).flatMap {
             $0.strangers + strangers(in: $0.id)

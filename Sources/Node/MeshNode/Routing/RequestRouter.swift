@@ -49,8 +49,10 @@ package struct RequestRouter: Sendable {
     /// - Parameter loadsHere: Whether this node may load layers that no peer holds.
     package mutating func add(_ request: RoutedRequest, loadsHere: Bool, at now: Instant) {
         var request = request
-        request.loadsHere = loadsHere && runsOwnLayers
-        if request.loadsHere { request.ownLayersAt = now + NodeSettings.ownLayersWait }
+        request.loadsHere = loadsHere && runsOwnLayers || request.isLocal
+        if request.loadsHere {
+            request.ownLayersAt = request.isLocal ? now : now + NodeSettings.ownLayersWait
+        }
         requests[request.id] = request
     }
 
@@ -150,10 +152,10 @@ package struct RequestRouter: Sendable {
             request.hasToldMissing = true
             events.append(.reportWaiting)
         }
-        events.append(.recruitHolders)
+        if !request.isLocal { events.append(.recruitHolders) }
         guard request.nextSearch <= now else { return events }
         request.nextSearch = now + NodeSettings.holderSearchInterval
-        return events + [.searchHolders]
+        return request.isLocal ? events : events + [.searchHolders]
     }
 
     /// Queues a request whose holders are all at capacity. It releases its other seats, because

@@ -17,6 +17,8 @@ package struct RoutedRequest: Sendable {
     var positionLimit: Int
     let hiddenSize: Int
     package var load = RequestLoad()
+    /// Whether this node must run all layers of the request itself, so that no peer sees it.
+    package var isLocal = false
     /// Nodes that must not take part.
     package var avoided: [NodeID] = []
     /// Whether the request has no chain yet, or has lost stages that were not replaced yet.
