@@ -1,3 +1,4 @@
+import Primitives
 import Testing
 
 /// Tests that `bored health` shows the version of each node.

@@ -25,25 +25,12 @@ import Wire
         try #require(run.field(field), "\(run.output)").filter { $0 != "\"" }
     }
 
-    /// Corrupts the weights that a running node has memory-mapped.
-    private func spoilWeights(of index: Int, in mesh: ProcessMesh, byCutting: Bool = false) throws {
-        let model = try #require(ModelStore(in: try DataDirectory(mesh.data(index))).models().first)
-        let piece = model.manifest.piece(ofLayer: 2)
-        let path = "\(mesh.data(index))/models/pieces/\(piece.root)"
-        try FileManager.default.setAttributes([.posixPermissions: 0o644], ofItemAtPath: path)
-        let file = try FileHandle(forUpdating: URL(filePath: path))
-        try file.seek(toOffset: piece.byteCount / 2)
-        try file.write(contentsOf: Data(count: 4_096))
-        if byCutting { try file.truncate(atOffset: 0) }
-        try file.close()
-    }
-
     @Test func `a node whose disk loses its weights says so, is replaced, and fetches them again`()
         throws
     {
         let mesh = try ProcessMesh(named: "disk")
         let peer = try start(2, in: mesh)
-        try spoilWeights(of: 1, in: mesh, byCutting: true)
+        try mesh.spoilWeights(of: 1, byCutting: true)
         // Verification makes both nodes compute.
         let answer = try mesh.run(
             ["prompt", Self.question, "--json", "--max-tokens", "40", "--check", "twice"]
@@ -62,7 +49,7 @@ import Wire
     @Test func `a node with wrong weights is outvoted, and anybody can see the evidence`() throws {
         let mesh = try ProcessMesh(named: "liar")
         _ = try start(2, in: mesh)
-        try spoilWeights(of: 1, in: mesh)
+        try mesh.spoilWeights(of: 1)
         let alone = try mesh.prompt(Self.question, Self.seed)
         // Run on the first node's machine, which arbitrates between the two.
         let checked = try mesh.run(
@@ -110,7 +97,7 @@ import Wire
                     + ["--data", mesh.data(0), "--swarm", mesh.swarm] + options)
         }
         #expect(try text(ask("Hello."), "check") == "confirmed")
-        try spoilWeights(of: 1, in: mesh)
+        try mesh.spoilWeights(of: 1)
         let checked = try ask(Self.question)
         #expect(try text(checked, "ids") == text(mesh.prompt(Self.question, options), "ids"))
         let file = "\(mesh.data(0))/evidence/\(try DataDirectory(mesh.data(1)).keys().id.short)"
@@ -196,5 +183,20 @@ import Wire
         #expect(try run(0, "prompt", "Hi", "--peer", again).code == 0)
         #expect(try run(2, "prompt", "Hi", "--peer", again, "--wait", "2").code == 1)
         #expect(try run(3, "prompt", "Hi", "--region", "eu", "--peer", again).code == 64)
+    }
+}
+
+extension ProcessMesh {
+    /// Corrupts the weights that a running node has memory-mapped.
+    func spoilWeights(of index: Int, byCutting: Bool = false) throws {
+        let model = try #require(ModelStore(in: try DataDirectory(data(index))).models().first)
+        let piece = model.manifest.piece(ofLayer: 2)
+        let path = "\(data(index))/models/pieces/\(piece.root)"
+        try FileManager.default.setAttributes([.posixPermissions: 0o644], ofItemAtPath: path)
+        let file = try FileHandle(forUpdating: URL(filePath: path))
+        try file.seek(toOffset: piece.byteCount / 2)
+        try file.write(contentsOf: Data(count: 4_096))
+        if byCutting { try file.truncate(atOffset: 0) }
+        try file.close()
     }
 }

@@ -9,12 +9,14 @@ import Testing
         signingSeed: Bytes32(Array(repeating: 1, count: 32)),
         agreementSecret: Bytes32(Array(repeating: 101, count: 32)), puzzleNonce: 0)
 
-    @Test(arguments: [
-        ("reach", false, nil, nil), ("uplink", true, nil, nil),
-        ("software", false, "0b98b29", "0.1.12+0b98b29"),
-        ("uplinkAndSoftware", true, "5b98b29c4-dirty", "0.1.12+5b98b29-dirty"),
-        ("unknownCommit", false, "", "0.1.12"), ("unknownCommit", false, "v1.0-nightly", "0.1.12"),
-    ] as [(String, Bool, String?, String?)])
+    @Test(
+        arguments: [
+            ("reach", false, nil, nil), ("uplink", true, nil, nil),
+            ("software", false, "0b98b29", "0.1.12+0b98b29"),
+            ("uplinkAndSoftware", true, "5b98b29c4-dirty", "0.1.12+5b98b29-dirty"),
+            ("unknownCommit", false, "", "0.1.12"),
+            ("unknownCommit", false, "v1.0-nightly", "0.1.12"),
+        ] as [(String, Bool, String?, String?)])
     func `each combination of fields has the bytes that another implementation writes`(
         name: String, hasUplink: Bool, commit: String?, shown: String?
     ) throws {

@@ -99,15 +99,7 @@ final class ServiceFixture {
         store = ModelStore(in: data)
         keys = try data.keys()
         try EmbeddedModel.add(to: store, keys: keys)
-        var node = NodeSettings(swarm: SwarmKey(name: name), firstSequence: 1)
-        node.memoryByteCount = 1 << 30
-        node.lonelyWait = .zero
-        var settings = ServiceSettings(
-            keys: NodeKeys.make(entropy: SystemEntropy.bytes(64)),
-            loop: NodeLoopSettings(node: node, listen: PeerAddress(127, 0, 0, 1, port: 0)),
-            store: store)
-        settings.isAlone = true
-        service = try AnswerService(settings)
+        service = try AnswerService(ServiceSettings(alone: store))
     }
 
     func finish() {

@@ -25,7 +25,7 @@ struct ModelSearchTests {
             patience: .init(name: .seconds(3), peer: .seconds(15), part: .seconds(20)), at: at(0))
     }
 
-    private var ready: NodeEffect { .pieceReady(model: signed.manifest.digest, pieceIndex: 0) }
+    private var ready: NodeEvent { .pieceReady(model: signed.manifest.digest, pieceIndex: 0) }
 
     @Test func `what peers know is fetched and opened`() {
         var search = search()
@@ -42,6 +42,19 @@ struct ModelSearchTests {
         #expect(
             search.missed(.endsMissing(signed, pieces), at: at(0)) == .fetch(signed, stored: pieces)
         )
+    }
+
+    @Test func `a model opens once all of its missing private layers have arrived`() {
+        var search = search()
+        let (digest, pieces) = (signed.manifest.digest, [PieceStatus.absent, .absent])
+        let missing = OpenFailure.layersMissing(signed, pieces, indices: [0, 1])
+        #expect(search.missed(missing, at: at(0)) == .fetch(signed, stored: pieces))
+        var failing = search
+        #expect(search.take(.pieceReady(model: digest, pieceIndex: 1), at: at(1)) == .wait)
+        #expect(search.take(ready, at: at(2)) == .open)
+        #expect(
+            failing.take(.pieceFailed(model: digest, pieceIndex: 1), at: at(1))
+                == .fail(.noSource(model: "tiny")))
     }
 
     @Test func `another model's news changes nothing`() {
@@ -107,7 +120,7 @@ struct ModelSearchTests {
     @Test func `ends that nobody has are given up`() {
         var search = search()
         _ = search.missed(.endsMissing(signed, [.absent, .absent]), at: at(0))
-        let effect = NodeEffect.pieceFailed(model: signed.manifest.digest, pieceIndex: 0)
+        let effect = NodeEvent.pieceFailed(model: signed.manifest.digest, pieceIndex: 0)
         #expect(search.take(effect, at: at(1)) == .fail(.noSource(model: "tiny")))
     }
 

@@ -41,6 +41,8 @@ public struct GatewayError: Error, Hashable, Sendable {
     public var parameter: String?
     /// A machine-readable error code, such as `context_length_exceeded` or `model_not_found`.
     public var code: String?
+    /// Whether two chains computed different results, and no third chain could break the tie.
+    public var isDisputed = false
 
     public init(
         _ kind: Kind, _ message: String, parameter: String? = nil, code: String? = nil

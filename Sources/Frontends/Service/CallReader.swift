@@ -1,4 +1,5 @@
 import Gateway
+import HTTP
 import Platform
 import Primitives
 import Synchronization

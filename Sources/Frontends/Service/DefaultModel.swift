@@ -1,4 +1,6 @@
-public import MeshNode
+package import MeshNode
+import Platform
+import Primitives
 public import Store
 import Wire
 
@@ -31,6 +33,34 @@ public struct DefaultModel: Sendable {
     }
 }
 
+/// The requests that named no model, and wait briefly after startup for peers to report theirs.
+struct DefaultModelQueue {
+    private var waiting: [(id: ClientRequestID?, candidates: DefaultModel)] = []
+    private let end = SystemClock.now() + ServiceSettings.defaultModelTime
+
+    /// When waiting requests get a default model even if no peer has reported its models.
+    var deadline: Instant { waiting.isEmpty ? .never : end }
+
+    /// - Parameter id: the request that needs a default model, or nil to preload that model.
+    mutating func add(_ candidates: DefaultModel, for id: ClientRequestID?) {
+        waiting.append((id, candidates))
+    }
+
+    /// Removes the requests whose default model is now known, and returns them with its name.
+    mutating func takeDecided(_ node: borrowing Node) -> [(ClientRequestID?, String)] {
+        guard !waiting.isEmpty else { return [] }
+        let knowsMesh = end <= SystemClock.now() || node.knowsItsModels
+        let around = node.answeringModels
+        let decided = waiting.filter { knowsMesh || $0.candidates.isSettled }
+        waiting.removeAll { knowsMesh || $0.candidates.isSettled }
+        return decided.map { id, candidates in
+            var choice = candidates
+            choice.around = around
+            return (id, choice.name)
+        }
+    }
+}
+
 extension ModelStore {
     /// The complete text generation models that the user added, newest first.
     var broughtTextModels: [String] {
@@ -47,18 +77,18 @@ extension StoredModel {
 
 extension Node {
     /// The names of all models that neighboring nodes serve, whether or not those nodes are idle.
-    public var namedModels: [String] {
+    package var namedModels: [String] {
         HealthReport(self).models.compactMap { manifest($0.digest)?.manifest.name }
     }
 
     /// Whether neighbors have announced models and all their manifests are known.
-    public var knowsItsModels: Bool {
+    package var knowsItsModels: Bool {
         let models = HealthReport(self).models
         return !models.isEmpty && models.allSatisfy { manifest($0.digest) != nil }
     }
 
     /// Models whose layers all have an idle holder.
-    public var answeringModels: [String] {
+    var answeringModels: [String] {
         HealthReport(self, states: workingStates).models
             .filter { $0.missing.isEmpty && manifest($0.digest) != nil }.map(\.name)
     }

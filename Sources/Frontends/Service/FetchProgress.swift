@@ -1,21 +1,21 @@
 public import Primitives
 public import Wire
 
-/// Tracks the download of one piece. The timeout measures inactivity, so it does not depend on the
-/// piece's size.
+/// Tracks a download of model pieces. The timeout measures inactivity, so it does not depend on
+/// their size.
 public struct FetchProgress: Sendable {
     /// The time at which the download counts as stalled.
     public private(set) var deadline: Instant
-    private let piece: PieceEntry
+    private let byteCount: UInt64
     private let patience: Interval
     private var missingChunkCount: Int
     private var nextLine: Instant
     private static let lineInterval = Interval.seconds(5)
 
-    public init(_ piece: PieceEntry, patience: Interval, at now: Instant) {
-        self.piece = piece
+    public init(_ pieces: [PieceEntry], patience: Interval, at now: Instant) {
+        byteCount = pieces.reduce(0) { $0 + $1.byteCount }
         self.patience = patience
-        missingChunkCount = piece.chunkCount
+        missingChunkCount = pieces.reduce(0) { $0 + $1.chunkCount }
         deadline = now + patience
         nextLine = now + Self.lineInterval
     }
@@ -23,8 +23,8 @@ public struct FetchProgress: Sendable {
     /// `12.0 MiB of 700.0 MiB`
     public var summary: String {
         let missing = UInt64(missingChunkCount * Limits.chunkByteCount)
-        let present = piece.byteCount - min(piece.byteCount, missing)
-        let sizes = [present, piece.byteCount].map {
+        let present = byteCount - min(byteCount, missing)
+        let sizes = [present, byteCount].map {
             FailureText.size($0, .toNearestOrAwayFromZero)
         }
         return sizes.joined(separator: " of ")
@@ -39,6 +39,6 @@ public struct FetchProgress: Sendable {
         deadline = now + (count == 0 ? max(patience, .seconds(30)) : patience)
         guard now >= nextLine else { return nil }
         nextLine = now + Self.lineInterval
-        return "(\(summary) downloaded)"
+        return "\(summary) downloaded"
     }
 }

@@ -63,12 +63,14 @@ public struct GatewayServer: ~Copyable {
         }
         let messages = Mailbox<Message>(capacity: Limits.answerEventCount, doorbell: http.doorbell)
         var inner = settings.service
+        inner.waitsForDownloads = false
         inner.signalled = { messages.require { $0.stop() } }
         let embedder = try Embedder(
             inner.store, threadCount: inner.loop.threadCount,
             kernels: inner.loop.kernels)
         let reader = try CallReader()
         service = try AnswerService(inner)
+        service.preload()
         self.reader = reader
         self.embedder = embedder
         self.messages = messages

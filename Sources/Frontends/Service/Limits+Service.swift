@@ -1,3 +1,4 @@
+import Gateway
 public import Primitives
 
 /// Limits on the requests and responses that one client process handles at once.

@@ -12,7 +12,13 @@ import Wire
 
 /// The models that a service has opened or is searching for, keyed by the names that clients use.
 struct ModelCache {
-    typealias Outcome = Result<OpenedModel, GatewayError>
+    /// News for a request that waits for its model.
+    enum Outcome {
+        case success(OpenedModel)
+        case failure(RequestError)
+        /// A status line about the model's download. The request keeps waiting.
+        case notice(String)
+    }
 
     /// The buffers for a model's embedding and output head, boxed because they are noncopyable.
     final class Buffers {
@@ -38,19 +44,20 @@ struct ModelCache {
         var waiting: [ClientRequestID] = []
         var patienceEnd: Instant
         var usedAt: Instant
+        /// Whether a search for a model has already waited once for the names of the peers' models.
+        var hasAwaitedNames = false
         var hasWantedMTPLayer = false
     }
 
-    private let settings: ServiceSettings
+    private let opener: ModelOpener
+    private var settings: ServiceSettings { opener.settings }
     private let messages: Mailbox<AnswerLoop.Message>
     /// The worker thread that reads the store and tokenizes requests.
     let reader: WorkerThread
     private var entries: [String: Entry] = [:]
 
-    init(
-        _ settings: ServiceSettings, _ messages: Mailbox<AnswerLoop.Message>, _ reader: WorkerThread
-    ) {
-        self.settings = settings
+    init(_ opener: ModelOpener, _ messages: Mailbox<AnswerLoop.Message>, _ reader: WorkerThread) {
+        self.opener = opener
         self.messages = messages
         self.reader = reader
     }
@@ -80,25 +87,17 @@ struct ModelCache {
         }
         if entries[name] == nil {
             guard makeRoom(isInUse, &loop) else {
-                return .failure(
-                    GatewayError(
-                        .busy(retryAfter: 30),
-                        "\(entries.count) other models are in use. Try again later."))
+                let message = "\(entries.count) other models are in use. Try again later."
+                return .failure(.rejected(GatewayError(.busy(retryAfter: 30), message)))
             }
-            let search = ModelSearch(
-                ModelName.find(name, among: loop.node.namedModels) ?? name,
-                isAlone: settings.isAlone,
-                patience: .init(
-                    name: ServiceSettings.modelSearchTime, peer: settings.patience,
-                    part: max(settings.patience, ServiceSettings.modelPartTime)),
-                at: now)
+            let search = newSearch(for: name, loop.node)
             entries[name] = Entry(state: .searching(search), patienceEnd: .never, usedAt: now)
             open(name)
         }
         if let id {
             // Later requests don't extend the first one's timeout.
             if entries[name]?.waiting.isEmpty == true {
-                let end = now + settings.patience
+                let end = settings.waitsForDownloads ? .never : now + settings.patience
                 entries[name]?.patienceEnd = end
                 if case .searching(var search) = entries[name]?.state {
                     search.hurry(at: now)
@@ -107,7 +106,18 @@ struct ModelCache {
             }
             entries[name]?.waiting.append(id)
         }
-        return nil
+        guard case .searching(let search) = entries[name]?.state else { return nil }
+        return search.notice.map(Outcome.notice)
+    }
+
+    /// Starts a search for a model, spelling its name as the known peers do.
+    private func newSearch(for name: String, _ node: borrowing Node) -> ModelSearch {
+        ModelSearch(
+            ModelName.find(name, among: node.namedModels) ?? name, isAlone: settings.isAlone,
+            patience: .init(
+                name: settings.modelSearchTime, peer: settings.patience,
+                part: max(settings.patience, settings.downloadStallTime)),
+            at: SystemClock.now())
     }
 
     /// The buffers for a model's embedding and output head, allocated on first use.
@@ -160,9 +170,12 @@ struct ModelCache {
     ) -> [(ClientRequestID, Outcome)] {
         switch result {
         case .success(let model):
-            loop.with { [isAlone = settings.isAlone] node, now, outbox in
+            loop.with { node, now, outbox in
                 node.addModel(
-                    model.signed, pieces: model.pieces, isServed: isAlone, at: now, into: &outbox)
+                    model.signed, pieces: model.pieces, isServed: false, at: now, into: &outbox)
+                if case .all = model.localLayers {
+                    node.loadAllLayers(of: model.digest, at: now, into: &outbox)
+                }
             }
             entries[name]?.state = .ready(model, nil)
             fetchMTPLayer(of: model, name, &loop)
@@ -174,20 +187,29 @@ struct ModelCache {
         }
     }
 
-    /// Handles an effect of the node, such as a peer's reply.
+    /// Handles an event of the node, such as a peer's reply.
     mutating func take(
-        _ effect: NodeEffect, _ loop: inout NodeLoop
+        _ event: NodeEvent, _ loop: inout NodeLoop
     ) -> [(ClientRequestID, Outcome)] {
-        if case .pieceReady(let digest, let index) = effect, index > 0 {
+        if case .pieceReady(let digest, let index) = event {
             for (name, entry) in entries where entry.hasWantedMTPLayer {
-                if case .ready(let model, _) = entry.state, model.digest == digest { open(name) }
+                guard case .ready(let model, _) = entry.state, model.digest == digest else {
+                    continue
+                }
+                if index == model.text.manifest.mtpIndex { open(name) }
             }
         }
         var told: [(ClientRequestID, Outcome)] = []
         for (name, entry) in entries {
             guard case .searching(var search) = entry.state else { continue }
-            let step = search.take(effect, at: SystemClock.now())
-            if step != .wait { told += take(step, of: search, for: name, &loop) }
+            if case .manifestMissing = event, !entry.hasAwaitedNames, !loop.node.knowsItsModels {
+                // The peers' own names are needed to correct the spelling or to list the choices,
+                // and arrive before the search's next attempt.
+                entries[name]?.hasAwaitedNames = true
+                continue
+            }
+            let step = search.take(event, at: SystemClock.now())
+            told += take(step, of: search, for: name, &loop)
         }
         return told
     }
@@ -202,10 +224,9 @@ struct ModelCache {
             told += take(step, of: search, for: name, &loop)
             guard entry.patienceEnd <= SystemClock.now(), let (model, summary) = search.fetched
             else { continue }
-            let error = GatewayError(
-                .unavailable,
-                "Still downloading the embedding and output head of \(model.name) from peers "
-                    + "(\(summary)). Try again shortly.")
+            let error = RequestError.download(
+                "Still downloading \(search.subject) of \(model.name) from peers (\(summary)). Try "
+                    + "again shortly.")
             told += takeWaiting(name).map { ($0, .failure(error)) }
         }
         return told
@@ -219,20 +240,33 @@ struct ModelCache {
         loop.take(step, of: search)
         switch step {
         case .open: open(name)
+        case .fetch:
+            guard let notice = search.notice else { break }
+            return tellWaiting(name, notice)
+        case .report(let line): return tellWaiting(name, line)
         case .fail(let failure):
-            let error = error(failure, name, loop.node)
+            // Peers that joined during the search may spell the name differently.
+            let retry = newSearch(for: name, loop.node)
+            if case .unknown = failure, retry.name != search.name, retry.name != name {
+                return take(.open, of: retry, for: name, &loop)
+            }
+            let error = error(failure, of: search, name, loop.node)
             defer { entries[name] = nil }
             return takeWaiting(name).map { ($0, .failure(error)) }
-        case .wait, .ask, .fetch, .report: break
+        case .wait, .ask: break
         }
         return []
     }
 
     private func open(_ name: String) {
-        reader.require { [messages, store = settings.store, keys = settings.keys] in
-            let result = Result { () throws(OpenFailure) in try store.open(name, keys: keys) }
+        reader.require { [messages, opener] in
+            let result = Result { () throws(OpenFailure) in try opener.open(name) }
             messages.require { $0.opened(name, result) }
         }
+    }
+
+    private func tellWaiting(_ name: String, _ notice: String) -> [(ClientRequestID, Outcome)] {
+        (entries[name]?.waiting ?? []).map { ($0, .notice(notice)) }
     }
 
     private mutating func takeWaiting(_ name: String) -> [ClientRequestID] {
@@ -247,7 +281,8 @@ struct ModelCache {
         of model: OpenedModel, _ name: String, _ loop: inout NodeLoop
     ) {
         guard let index = model.text.manifest.mtpIndex, model.text.mtpLayer == nil,
-            !settings.isAlone, entries[name]?.hasWantedMTPLayer == false
+            case .automatic = model.draft, settings.fetchesMTPLayers, !settings.isAlone,
+            entries[name]?.hasWantedMTPLayer == false
         else { return }
         entries[name]?.hasWantedMTPLayer = true
         loop.with { node, now, outbox in
@@ -256,30 +291,25 @@ struct ModelCache {
     }
 
     private func error(
-        _ failure: ModelSearch.Failure, _ name: String, _ node: borrowing Node
-    ) -> GatewayError {
+        _ failure: ModelSearch.Failure, of search: ModelSearch, _ name: String,
+        _ node: borrowing Node
+    ) -> RequestError {
         switch failure {
         case .unknown(let stored):
             let own = settings.computesText ? [EmbeddedModel.name] : []
             let others = own + stored + ready.map(\.traits.name) + node.namedModels
-            return .modelNotFound(name: name, available: Set(others).sorted())
-        case .noPeers:
-            return GatewayError(
-                .unavailable,
-                "No node in the mesh is responding. Start one with bored node, or run this server "
-                    + "with --peer ADDR:PORT or --alone.")
+            return .unknownModel(name, available: others, isAlone: settings.isAlone)
+        case .noPeers: return .noPeers
         case .noSource(let model):
-            return GatewayError(
-                .unavailable,
-                "Can't download the embedding and output head of \(model): no peer that has "
-                    + "them is responding.")
+            return .download(
+                "Can't download \(search.subject) of \(model): no peer that has them is "
+                    + "responding.")
         case .stalled(let model, let summary):
-            return GatewayError(
-                .unavailable,
-                "The download of the embedding and output head of \(model) stalled at \(summary). "
-                    + "Try again.")
-        case .encoder(let model): return .makesNoText(model: model)
-        case .unusable(let sentence): return GatewayError(.failed, sentence)
+            return .download(
+                "The download of \(search.subject) of \(model) stalled at \(summary). Try again "
+                    + "to resume.")
+        case .encoder(let model): return .encoder(model: model)
+        case .unusable(let sentence): return .unusable(sentence)
         }
     }
 
@@ -303,6 +333,15 @@ struct ModelCache {
             view.models[..<builtIn].sort { $0.name < $1.name }
             tell(view)
         }
+    }
+}
+
+extension ModelSearch {
+    /// The status line that announces the search's download; nil if none is active.
+    fileprivate var notice: String? {
+        guard let model = fetched?.model else { return nil }
+        let byteCount = awaitedPieces.reduce(0) { $0 + model.pieces[$1].byteCount }
+        return "fetching \(subject) of \(model.name), \(FailureText.size(byteCount)), from peers"
     }
 }
 

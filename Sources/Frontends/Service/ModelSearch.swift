@@ -2,11 +2,12 @@ public import MeshNode
 import Pieces
 import Platform
 public import Primitives
-public import Runtime
+import Runtime
 public import Wire
 
-/// A state machine that resolves a model name and gets the model's embedding and output head into
-/// the store, downloading them from peers if necessary.
+/// A state machine that resolves a model name and gets the pieces that a client needs into the
+/// store, downloading them from peers if necessary: the embedding and output head, and any private
+/// layers.
 ///
 /// It has no clock, disk or socket. The first step is `open`. Each call returns the next step,
 /// which the owner performs and reports back.
@@ -19,8 +20,8 @@ public struct ModelSearch: Sendable {
         case open
         /// Query peers for the name.
         case ask
-        /// Download the embedding and output head. `stored` lists the pieces of a model that the
-        /// store already knows.
+        /// Download the model's `awaitedPieces` from peers. `stored` has the status of each piece if
+        /// the store already knows the model.
         case fetch(SignedManifest, stored: [PieceStatus]?)
         /// Show a progress line to the user.
         case report(String)
@@ -33,7 +34,7 @@ public struct ModelSearch: Sendable {
         case unknown(stored: [String])
         /// There are no peers to query.
         case noPeers
-        /// No peer that has the embedding and output head responds.
+        /// No peer that has the pieces being downloaded responds.
         case noSource(model: String)
         /// The download stalled at the progress in `summary`.
         case stalled(model: String, summary: String)
@@ -68,6 +69,8 @@ public struct ModelSearch: Sendable {
     public let name: String
     /// The next time `look` has work to do.
     public private(set) var deadline = Instant.never
+    /// The indices of the model pieces whose download has not finished yet.
+    private(set) var awaitedPieces: [Int] = []
     private let isAlone: Bool
     private let patience: Patience
     private var wantedAt: Instant
@@ -89,6 +92,11 @@ public struct ModelSearch: Sendable {
         return (model, progress.summary)
     }
 
+    /// What the search is downloading, as messages to the user name it.
+    var subject: String {
+        awaitedPieces == [0] ? "the embedding and output head" : "the private layers"
+    }
+
     /// Restarts the timeouts, because a request is now waiting for the model.
     public mutating func hurry(at now: Instant) {
         wantedAt = now
@@ -108,22 +116,28 @@ public struct ModelSearch: Sendable {
             deadline = now + patience.name
             return .ask
         case .endsMissing(let signed, let pieces): return fetch(signed, stored: pieces, at: now)
+        case .layersMissing(let signed, let pieces, let indices):
+            return fetch(signed, stored: pieces, indices: indices, at: now)
         }
     }
 
-    /// Handles an effect of the node.
-    public mutating func take(_ effect: NodeEffect, at now: Instant) -> Step {
-        switch (state, effect) {
+    /// Handles an event of the node.
+    public mutating func take(_ event: NodeEvent, at now: Instant) -> Step {
+        switch (state, event) {
         case (.asking, .manifestFound(let signed))
         where ManifestQuery(name).matches(signed.manifest):
             return fetch(signed, stored: nil, at: now)
         case (.asking, .manifestMissing(let query)) where query == ManifestQuery(name):
             return .fail(.unknown(stored: stored))
-        case (.fetching(let model, _), .pieceReady(let digest, 0)) where digest == model.digest:
+        case (.fetching(let model, _), .pieceReady(let digest, let index))
+        where digest == model.digest:
+            awaitedPieces.removeAll { $0 == index }
+            guard awaitedPieces.isEmpty else { return .wait }
             state = .opening
             deadline = .never
             return .open
-        case (.fetching(let model, _), .pieceFailed(let digest, 0)) where digest == model.digest:
+        case (.fetching(let model, _), .pieceFailed(let digest, let index))
+        where digest == model.digest && awaitedPieces.contains(index):
             return .fail(.noSource(model: model.name))
         default: return .wait
         }
@@ -155,10 +169,11 @@ public struct ModelSearch: Sendable {
     }
 
     private mutating func fetch(
-        _ signed: SignedManifest, stored: [PieceStatus]?, at now: Instant
+        _ signed: SignedManifest, stored: [PieceStatus]?, indices: [Int] = [0], at now: Instant
     ) -> Step {
+        awaitedPieces = indices
         let progress = FetchProgress(
-            signed.manifest.pieces[0], patience: patience.part, at: now)
+            indices.map { signed.manifest.pieces[$0] }, patience: patience.part, at: now)
         state = .fetching(signed.manifest, progress)
         deadline = progress.deadline
         return .fetch(signed, stored: stored)
@@ -167,7 +182,7 @@ public struct ModelSearch: Sendable {
 
 extension NodeLoop {
     /// Performs a step's network actions. The search's owner performs the rest.
-    public mutating func take(_ step: ModelSearch.Step, of search: ModelSearch) {
+    mutating func take(_ step: ModelSearch.Step, of search: ModelSearch) {
         let query = ManifestQuery(search.name)
         with { node, now, outbox in
             switch step {
@@ -176,8 +191,10 @@ extension NodeLoop {
                 if let pieces {
                     node.addModel(signed, pieces: pieces, isServed: false, at: now, into: &outbox)
                 }
-                node.fetch(
-                    model: signed.manifest.digest, pieceIndex: 0, at: now, into: &outbox)
+                for index in search.awaitedPieces {
+                    node.fetch(
+                        model: signed.manifest.digest, pieceIndex: index, at: now, into: &outbox)
+                }
             case .fail: node.stopFinding(query)
             case .wait, .open, .report: break
             }
@@ -185,8 +202,11 @@ extension NodeLoop {
     }
 
     /// Reports the peer count and download progress to a search.
-    public func look(after search: inout ModelSearch) -> ModelSearch.Step {
-        let parts = search.fetched.flatMap { node.missingChunkCount(ofPiece: $0.model.pieces[0]) }
+    func look(after search: inout ModelSearch) -> ModelSearch.Step {
+        let parts = search.fetched.map { model, _ in
+            search.awaitedPieces.map { model.pieces[$0] }
+                .reduce(0) { $0 + (node.missingChunkCount(ofPiece: $1) ?? $1.chunkCount) }
+        }
         return search.look(
             peerCount: node.peerCount, missingPartCount: parts, at: SystemClock.now())
     }

@@ -35,9 +35,9 @@ struct Observers {
 
     /// Removes and returns the callers whose snapshot is ready.
     mutating func takeReady(
-        _ effects: [NodeEffect], _ node: borrowing Node
+        _ events: [NodeEvent], _ node: borrowing Node
     ) -> [@Sendable (MeshView) -> Void] {
-        for case .statesArrived in effects { hasAnswer = true }
+        for case .statesArrived in events { hasAnswer = true }
         guard !waiting.isEmpty else { return [] }
         let isKnown = node.workingStates.flatMap(\.state.holdings).allSatisfy {
             node.manifest($0.model) != nil

@@ -1,5 +1,5 @@
 import Gateway
-public import Identity
+import Identity
 public import MeshNode
 import Platform
 import Primitives
@@ -10,18 +10,23 @@ import Tokenizers
 import Transformers
 public import Wire
 
-/// A model that is ready for requests: its embedding and output head are local, and its layers run
-/// in the mesh.
+/// A model that is ready for requests: this process has its tokenizer, embedding and output head,
+/// and any layers that must run locally.
 public struct OpenedModel: Sendable {
     public let signed: SignedManifest
     public let pieces: [PieceStatus]
     public let text: TextModel
     let traits: ModelTraits
     let grammars: ModelGrammars
+    /// The name or digest by which the model was requested.
+    let requestedName: String
+    var draft = DraftSource.automatic
+    var localLayers = LocalLayers.none
 
     var digest: Digest { text.manifest.digest }
 
-    init(_ stored: StoredModel, _ store: ModelStore) throws(DataError) {
+    init(_ stored: StoredModel, named name: String, _ store: ModelStore) throws(DataError) {
+        requestedName = name
         signed = stored.signed
         pieces = store.statuses(of: stored.manifest)
         text = try TextModel(stored.manifest, store: store)
@@ -38,6 +43,8 @@ public enum OpenFailure: Error, Hashable, Sendable {
     case notStored(others: [String])
     /// The store has the manifest, but not the embedding and output head.
     case endsMissing(SignedManifest, [PieceStatus])
+    /// The store lacks layers that must run in this process. `indices` are those of their pieces.
+    case layersMissing(SignedManifest, [PieceStatus], indices: [Int])
     /// The named model only produces embeddings.
     case encoder(String)
     case unusable(String)
@@ -57,7 +64,7 @@ extension ModelTraits {
 
 extension ModelStore {
     /// Opens a model by name, digest or source file.
-    public func open(_ name: String, keys: NodeKeys) throws(OpenFailure) -> OpenedModel {
+    func open(_ name: String, keys: NodeKeys) throws(OpenFailure) -> OpenedModel {
         var found = models(meantBy: name)
         guard found.count < 2 else {
             throw .unusable(
@@ -71,7 +78,7 @@ extension ModelStore {
                 found = models(matching: EmbeddedModel.name)
             }
             if let stored = found.first, stored.isComplete[0] {
-                return try OpenedModel(stored, self)
+                return try OpenedModel(stored, named: name, self)
             }
         } catch {
             throw .unusable("\(error)")

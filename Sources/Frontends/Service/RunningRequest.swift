@@ -1,8 +1,7 @@
 import Gateway
-import JSON
 import MeshNode
+import Pipelines
 import Primitives
-import Templates
 import TextGeneration
 import Tokenizers
 import Transformers
@@ -10,75 +9,121 @@ import Transformers
 /// An active client request and its responses. After it is posted, only the service's thread
 /// accesses it.
 final class RunningRequest: @unchecked Sendable {
-    /// The work requested: generating responses or counting tokens.
+    /// The work that a caller asked `AnswerService` for, and the handler that receives its results.
     enum Task {
-        case answer(AnswerService.Tell)
-        case count(@Sendable (Result<Int, GatewayError>) -> Void)
+        /// Tokenize an API request and generate its responses.
+        case answer(AnswerRequest, AnswerService.Tell)
+        /// Tokenize an API request and report the number of its tokens.
+        case count(AnswerRequest, @Sendable (Result<Int, GatewayError>) -> Void)
+        /// Find the named model and hand it to the caller.
+        case open(model: String, AnswerService.Watch)
+        /// Generate the response to a prompt that the caller has tokenized.
+        case generate(model: String, TokenPrompt, AnswerService.Watch)
     }
 
     let id: ClientRequestID
-    let asked: AnswerRequest
     let task: Task
     var model: OpenedModel?
     var answers: [RunningAnswer] = []
 
-    init(_ id: ClientRequestID, _ asked: AnswerRequest, _ task: Task) {
+    init(_ id: ClientRequestID, _ task: Task) {
         self.id = id
-        self.asked = asked
         self.task = task
     }
 
-    /// The key for fair scheduling. An anonymous request counts as its own client.
-    var client: String { asked.client.isEmpty ? "\(id)" : asked.client }
-
-    func tell(_ event: AnswerEvent) {
-        if case .answer(let tell) = task { tell(event) }
-    }
-
-    func fail(_ error: GatewayError) {
+    /// The API request to tokenize; nil if the caller tokenizes its prompt itself.
+    var asked: AnswerRequest? {
         switch task {
-        case .answer(let tell): tell(.failed(error))
-        case .count(let tell): tell(.failure(error))
+        case .answer(let asked, _), .count(let asked, _): asked
+        case .open, .generate: nil
         }
     }
 
-    func tellBeginning(of index: Int, _ model: ModelTraits) {
+    /// The name of the requested model. Empty selects the default model.
+    var modelName: String {
+        switch task {
+        case .answer(let asked, _), .count(let asked, _): asked.model
+        case .open(let model, _), .generate(let model, _, _): model
+        }
+    }
+
+    /// The key by which clients are scheduled fairly. An anonymous request is its own client.
+    var client: String { asked.flatMap { $0.client.isEmpty ? nil : $0.client } ?? "\(id)" }
+
+    /// Whether the request is large enough to delay others if the shared worker thread read it.
+    var isLong: Bool { asked?.byteCount ?? 0 > Limits.briefBodyByteCount }
+
+    private func tell(_ event: AnswerEvent) {
+        if case .answer(_, let tell) = task { tell(event) }
+    }
+
+    private func report(_ event: GenerationEvent) {
+        switch task {
+        case .open(_, let watch), .generate(_, _, let watch): watch(event)
+        case .answer, .count: break
+        }
+    }
+
+    func fail(_ error: RequestError) {
+        switch task {
+        case .answer(_, let tell): tell(.failed(GatewayError(error)))
+        case .count(_, let tell): tell(.failure(GatewayError(error)))
+        case .open(_, let watch), .generate(_, _, let watch): watch(.failed(error))
+        }
+    }
+
+    func tellNotice(_ text: String) {
+        tell(.notice(text))
+        report(.notice(text))
+    }
+
+    func tellWaiting(for missing: [LayerRange], because reason: String) {
+        tell(.notice(reason))
+        report(.waiting(missing: missing, reason: reason))
+    }
+
+    func tellRepair(of index: Int, _ chain: [StageAssignment]) {
+        tell(.repaired(answer: index))
+        if !answers[index].generation.isLocal { report(.chainRepaired(chain)) }
+    }
+
+    func tellBeginning(of index: Int, _ chain: [StageAssignment], _ model: OpenedModel) {
+        if !answers[index].generation.isLocal { report(.chainOpened(chain)) }
         guard !answers[index].hasBegun else { return }
         answers[index].hasBegun = true
         let answer = answers[index].generation.answer
-        // Enough tokens to include the delimiter with which some chat templates open reasoning.
-        let promptEnd = self.model?.text.tokenizer
-            .decode(answer.promptIDs.suffix(16), skipSpecial: false)
         tell(
             .began(
                 answer: index,
                 AnswerBeginning(
-                    model: model, promptTokenCount: answer.promptIDs.count, seed: answer.seed,
-                    promptEnd: promptEnd ?? "")))
+                    model: model.traits, promptTokenCount: answer.promptIDs.count,
+                    seed: answer.seed, promptEnd: model.text.end(ofPrompt: answer.promptIDs))))
     }
 
-    /// Emits the prompt's logprobs, which are known before the first output.
+    /// Emits the logprobs of a prompt's tokens, which are known before the first output.
     private func tellPrompt(of index: Int) {
-        guard asked.wantsPromptLikelihoods, !answers[index].hasToldPrompt else { return }
+        guard asked?.wantsPromptLikelihoods == true, !answers[index].hasToldPrompt else { return }
         answers[index].hasToldPrompt = true
         tell(.prompt(answer: index, answers[index].promptReports))
     }
 
-    private var wantsText: Bool { asked.maximumTokenCount != 0 }
+    private var wantsText: Bool { asked?.maximumTokenCount != 0 }
 
     func tellText(of index: Int) {
         guard wantsText else { return }
-        let text = answers[index].collector.take()
-        let reports = text.isEmpty ? [] : answers[index].takeReports()
-        guard !text.isEmpty else { return }
+        let parts = answers[index].collector.take()
+        guard case .answer = task else { return parts.forEach { report(.text($0)) } }
+        guard !parts.isEmpty else { return }
         tellPrompt(of: index)
-        tell(.text(answer: index, text, reports))
+        tell(.text(answer: index, parts.joined(), answers[index].takeReports()))
     }
 
+    /// Emits the rest of a response's text and, for an API request, the response's last event.
     func tellEnd(of index: Int, _ answer: Answer) {
         answers[index].hasEnded = true
+        guard case .answer = task else { return tellText(of: index) }
         tellPrompt(of: index)
-        let text = answers[index].collector.take()
+        let text = answers[index].collector.take().joined()
         let reports = answers[index].takeReports()
         if wantsText, !text.isEmpty || !reports.isEmpty {
             tell(.text(answer: index, text, reports))
@@ -93,8 +138,7 @@ final class RunningRequest: @unchecked Sendable {
                 AnswerEnd(
                     reason: reason, tokenCount: wantsText ? answer.ids.count : 0,
                     firstTokenMicroseconds: answer.stats.firstTokenMicroseconds,
-                    decodeMicroseconds: answer.stats.decodeMicroseconds,
-                    nodes: answers[index].generation.nodes)))
+                    decodeMicroseconds: answer.stats.decodeMicroseconds)))
     }
 }
 
@@ -103,14 +147,11 @@ final class RunningRequest: @unchecked Sendable {
 final class RunningAnswer: @unchecked Sendable {
     /// Buffers text that has not been sent to the client yet.
     final class Collector {
-        private var text = ""
+        private var parts: [String] = []
 
-        func add(_ more: String) { text += more }
+        func add(_ more: String) { parts.append(more) }
 
-        func take() -> String {
-            defer { text = "" }
-            return text
-        }
+        func take() -> [String] { exchange(&parts, with: []) }
     }
 
     var generation: DistributedGeneration
@@ -125,7 +166,7 @@ final class RunningAnswer: @unchecked Sendable {
     var isUnderWay: Bool { generation.request != nil && !hasEnded }
 
     init(
-        _ model: OpenedModel, _ prompt: TokenPrompt, draftedBy drafter: any Drafter,
+        _ model: OpenedModel, _ prompt: TokenPrompt, draftedBy drafter: (any Drafter)?,
         patience: Interval
     ) throws(AnswerError) {
         let collector = Collector()
@@ -133,7 +174,8 @@ final class RunningAnswer: @unchecked Sendable {
         self.model = model.text
         generation = try DistributedGeneration(
             model.text, promptIDs: prompt.ids, settings: prompt.settings, draftedBy: drafter,
-            patience: patience, tell: collector.add)
+            localLayers: model.localLayers, patience: patience, pace: prompt.pace,
+            tell: collector.add)
     }
 
     var promptReports: [TokenReport] {
@@ -153,60 +195,6 @@ final class RunningAnswer: @unchecked Sendable {
     }
 }
 
-/// A tokenized prompt and its generation settings.
-struct TokenPrompt: Sendable {
-    var ids: [Int]
-    var settings: GenerationSettings
-}
-
-extension OpenedModel {
-    /// Tokenizes a request, producing one prompt per response.
-    func prompts(of request: AnswerRequest) throws(GatewayError) -> [TokenPrompt] {
-        let prepared = try grammars.prepare(request, for: traits)
-        let matcher = prepared.grammar.map { grammars.matcher(for: $0) }
-        var prompts: [TokenPrompt] = []
-        for prompt in prepared.prompts {
-            let ids = try ids(of: prompt, tools: prepared.tools)
-            for number in 0..<request.answerCount {
-                // Responses to the same prompt use consecutive seeds.
-                var sampling = request.sampling(for: traits)
-                sampling.seed &+= UInt64(number)
-                var settings = GenerationSettings(
-                    sampling: sampling,
-                    // At least one token is generated. It is withheld if the client wanted none.
-                    maximumTokenCount: max(1, request.maximumTokenCount ?? Limits.positionCount),
-                    stopIDs: text.stopIDs, stopStrings: request.stopStrings,
-                    likelihoodCount: request.likelihoodCount)
-                settings.grammar = matcher
-                settings.activations = request.activations ?? .f32
-                settings.keepsPromptLikelihoods = request.wantsPromptLikelihoods
-                prompts.append(TokenPrompt(ids: ids, settings: settings))
-            }
-        }
-        return prompts
-    }
-
-    private func ids(
-        of prompt: AnswerRequest.Prompt, tools: JSONValue
-    ) throws(GatewayError) -> [Int] {
-        switch prompt {
-        case .tokens(let ids): return ids
-        case .text(let words):
-            // Parse control tokens, which editors use for fill-in-the-middle.
-            return text.tokenizer.encode(words, addSpecial: true, parseSpecial: true)
-        case .chat(let chat):
-            do throws(TemplateError) {
-                return try text.promptIDs(
-                    forChat: chat.messages, tools: tools, others: chat.variables)
-            } catch {
-                throw GatewayError(
-                    .invalidRequest, "The model's chat template rejected the messages: \(error)",
-                    parameter: "messages")
-            }
-        }
-    }
-}
-
 extension TokenReport {
     init(_ likelihood: LogProbabilities, _ model: TextModel) {
         func candidate(_ entry: LogProbabilities.Entry) -> Candidate {
@@ -215,24 +203,5 @@ extension TokenReport {
                 logProbability: entry.value)
         }
         self.init(chosen: candidate(likelihood.chosen), best: likelihood.best.map(candidate))
-    }
-}
-
-extension GatewayError {
-    init(_ error: AnswerError, model: ModelTraits) {
-        switch error {
-        case .generation(.promptTooLong(let tokenCount, let limit)),
-            .promptTooLongForNodes(let tokenCount, let limit):
-            self = .contextLengthExceeded(tokenCount: tokenCount, limit: limit)
-        case .generation(let error): self.init(.invalidRequest, "\(error)")
-        case .system(let error): self.init(.failed, "\(error)")
-        case .cancelled: self.init(.failed, "The request was canceled.")
-        case .request(.tooMany):
-            self.init(.busy(retryAfter: 5), "Too many requests are running. Try again shortly.")
-        case .request(let end):
-            self.init(
-                .unavailable,
-                FailureText.sentence(for: end, model: model.name, patience: .later))
-        }
     }
 }

@@ -1,18 +1,25 @@
 public import Identity
 import MeshNode
+import Platform
 public import Primitives
 public import Runtime
 public import Store
+import Wire
 
 /// The configuration of an `AnswerService`.
 public struct ServiceSettings: Sendable {
+    /// The keys with which the service's node signs its requests.
     public var keys: NodeKeys
     public var loop: NodeLoopSettings
     public var store: ModelStore
+    /// The keys that sign the built-in model's manifest when it is added to the store.
+    public var storeKeys: NodeKeys
     /// Whether this process computes everything itself, as a node without peers.
     public var isAlone = false
     /// Whether this is the installed system service, whose models only an administrator can change.
     public var isInstalled = false
+    /// The bootstrap peers to contact at startup.
+    public var contacts: [PeerAddress] = []
     /// Returns the bootstrap peers. It is called repeatedly while no peer responds, on a thread
     /// that may block on DNS.
     public var findContacts: @Sendable () -> [PeerAddress] = { [] }
@@ -24,6 +31,19 @@ public struct ServiceSettings: Sendable {
     public var patience = Interval.seconds(15)
     /// For requests that name no activation format.
     public var activations = ActivationFormat.f32
+    public var draft = DraftSource.automatic
+    public var privateLayerCount = PrivateLayerCount.none
+    /// How long peers are queried for a model before its name counts as unknown.
+    public var modelSearchTime = Interval.seconds(3)
+    /// How long a download of model pieces from peers may make no progress. A node gives up sooner
+    /// on a piece that no peer has.
+    public var downloadStallTime = Interval.seconds(60)
+    /// Whether a request waits for its model's download for as long as that makes progress. If not,
+    /// the request fails after `patience`, and the download continues.
+    public var waitsForDownloads = true
+    /// Whether the service downloads a model's MTP layer in the background, to speed up later
+    /// requests.
+    public var fetchesMTPLayers = true
 
     /// The handler for SIGTERM and SIGINT. If nil, those signals end the process.
     public var signalled: (@Sendable () -> Void)?
@@ -33,8 +53,46 @@ public struct ServiceSettings: Sendable {
 
     public init(keys: NodeKeys, loop: NodeLoopSettings, store: ModelStore) {
         self.keys = keys
+        storeKeys = keys
         self.loop = loop
         self.store = store
+    }
+
+    /// The settings of a client whose prompts run on the nodes of a swarm. Its node is transient,
+    /// so peers keep it out of their tables.
+    ///
+    /// - Parameters:
+    ///   - firstSequence: must exceed every sequence number that these keys have signed.
+    ///   - runsOwnLayers: whether the client runs stored layers itself when no node can.
+    public init(
+        client keys: NodeKeys, swarm: String, firstSequence: UInt64, store: ModelStore,
+        runsOwnLayers: Bool
+    ) {
+        var node = NodeSettings(swarm: SwarmKey(name: swarm), firstSequence: firstSequence)
+        node.flags = [.transient]
+        node.runsOwnLayers = runsOwnLayers
+        node.memoryByteCount = runsOwnLayers ? MachineMemory.byteCount : 0
+        // Bind to all addresses even if every bootstrap peer is local, because other machines may
+        // hold the remaining layers.
+        self.init(keys: keys, node, listen: PeerAddress(high: 0, low: 0, port: 0), store: store)
+    }
+
+    /// The settings of a client that runs every layer itself. Its node is the only member of a
+    /// swarm with a random name, and listens on loopback.
+    public init(alone store: ModelStore) {
+        let name = SystemEntropy.bytes(16).map { String($0, radix: 16) }.joined()
+        var node = NodeSettings(swarm: SwarmKey(name: name), firstSequence: 1)
+        node.memoryByteCount = MachineMemory.byteCount
+        self.init(
+            keys: NodeKeys.make(entropy: SystemEntropy.bytes(64)), node,
+            listen: PeerAddress(127, 0, 0, 1, port: 0), store: store)
+        isAlone = true
+    }
+
+    private init(keys: NodeKeys, _ node: NodeSettings, listen: PeerAddress, store: ModelStore) {
+        var loop = NodeLoopSettings(node: node, listen: listen)
+        loop.cacheByteLimit = min(loop.cacheByteLimit, Int(clamping: MachineMemory.byteCount / 4))
+        self.init(keys: keys, loop: loop, store: store)
     }
 }
 
@@ -54,11 +112,10 @@ extension ServiceSettings {
     static let gatewayFarewellTime = Interval.milliseconds(200)
     /// How often a node's mesh metrics are refreshed.
     static let metricsMeshInterval = Interval.seconds(1)
-    /// How long peers are queried for a model before its name counts as unknown.
-    static let modelSearchTime = Interval.seconds(3)
-    /// The inactivity timeout for downloading a model's embedding and output head. A node gives up
-    /// sooner on a piece that no peer has.
-    static let modelPartTime = Interval.seconds(60)
+    /// How long a new service waits for peers to name their models before it picks a default model.
+    static let defaultModelTime = Interval.seconds(1)
+    /// How long a finished response waits for the signed receipts of its stages.
+    static let receiptTime = Interval.milliseconds(250)
     /// The number of concurrent response slots reserved for clients that hold few.
     static let keptPlaceCount = 8
     /// Rate-limits status lines in the log, because many requests share the same status.

@@ -52,7 +52,7 @@ public struct AnswerStats: Hashable, Sendable {
     public var chainMicroseconds: UInt64 = 0
     /// The part of `chainMicroseconds` that the stages report as compute time.
     public var computeMicroseconds: UInt64 = 0
-    /// Each token's arrival time since the request started. Recorded only on a mesh.
+    /// Each token's arrival time since the request started.
     public var tokenMicroseconds: [UInt64] = []
     /// How often lost stages were replaced.
     public var repairCount = 0

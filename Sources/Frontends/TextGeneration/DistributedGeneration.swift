@@ -1,5 +1,5 @@
-import Engine
 public import Grammars
+import Mailboxes
 public import MeshNode
 public import Pipelines
 public import Platform
@@ -23,13 +23,10 @@ public enum AnswerError: Error, Hashable, Sendable {
 /// Generates a response on a chain of stages. The stages run the layers; this process runs the
 /// embedding, the output head and sampling.
 ///
-/// The value is driven by the node's effects, so one loop can serve many responses. `begin` opens
-/// the chain, `take` handles each effect, the hidden states that it returns go to `accept` with
-/// their logits, and `goOn` sends the next tokens. `run` does all of this for a single response.
+/// The value is driven by the node's events, so one loop can serve many responses. `begin` opens
+/// the chain, `take` handles each event, the hidden states that it returns go to `accept` with
+/// their logits, and `goOn` sends the next tokens.
 public struct DistributedGeneration {
-    /// How long to wait for the stages' receipts after the last token.
-    static let receiptPatience = Interval.milliseconds(250)
-
     /// Hidden states returned by the chain, from whose logits the next tokens are sampled.
     public struct ReturnedRows: Sendable {
         let rows: Generation.Rows
@@ -63,15 +60,12 @@ public struct DistributedGeneration {
     private var firstAt: Instant?
     private let pace: Interval
     /// The earliest time at which `pace` allows the next step to be sent.
-    public private(set) var nextAt = Instant.origin
+    private var nextAt = Instant.origin
     /// Whether the next step is waiting for `nextAt`.
-    public private(set) var isResting = false
-    /// Nodes to exclude from the chain. Set before `begin`.
-    public var avoidedNodes: [NodeID] = []
-    /// Layers that stay on this computer. Set before `run`.
-    public var privateLayers: PrivateLayers?
-    /// Every node that has taken part in the response.
-    public private(set) var nodes: [NodeID] = []
+    private var isResting = false
+    private let localLayers: LocalLayers
+    /// The response's steps and KV caches in the private layers; nil if the model has none.
+    private var privateSequence: PrivateSequence?
     /// Backpressure: while set, nothing more is sent, because the consumer of the text is slow.
     public var isHeld = false
 
@@ -80,8 +74,8 @@ public struct DistributedGeneration {
     ///   - pace: the minimum time between tokens, for demos.
     public init(
         _ model: TextModel, promptIDs: [Int], settings: GenerationSettings,
-        draftedBy drafter: (any Drafter)? = PromptLookup(), patience: Interval,
-        pace: Interval = .zero, tell: @escaping (String) -> Void
+        draftedBy drafter: (any Drafter)?, localLayers: LocalLayers, patience: Interval,
+        pace: Interval, tell: @escaping (String) -> Void
     ) throws(AnswerError) {
         var settings = settings
         let rowLimit = Step.rowCountMaximum(hiddenSize: model.shape.rowSize)
@@ -107,11 +101,24 @@ public struct DistributedGeneration {
         answer = Answer(
             promptIDs: promptIDs, seed: settings.sampling.seed, model: model.manifest)
         self.drafter = drafter
+        self.localLayers = localLayers
         self.patience = patience
         self.pace = pace
     }
 
     private var activations: ActivationFormat { generation.settings.activations }
+
+    /// Whether every layer of the response runs in this process.
+    public var isLocal: Bool { if case .all = localLayers { true } else { false } }
+    /// Whether the response needs a call of `poll` after every turn of the loop, because it has
+    /// private layers or a minimum time between tokens.
+    public var needsPolling: Bool { privateLayers != nil || pace > .zero }
+    /// When a paced response needs its next call of `poll`.
+    public var nextDeadline: Instant { isResting && !isHeld ? nextAt : .never }
+
+    private var privateLayers: PrivateLayers? {
+        if case .ends(let layers) = localLayers { layers } else { nil }
+    }
 
     /// Whether the response is complete, in which case the caller should `close` it.
     public var isFinished: Bool { generation.finishReason != nil }
@@ -134,27 +141,47 @@ public struct DistributedGeneration {
     public mutating func begin(on loop: inout NodeLoop) {
         if startedAt == .origin { startedAt = SystemClock.now() }
         let (digest, old, patience) = (model.manifest.digest, request, patience)
-        let (avoided, layers) = (avoidedNodes, privateLayers?.between)
+        let (isLocal, layers) = (isLocal, privateLayers?.between)
         let limit = generation.cachePositionCount
         openedPositionCount = limit
         let load = RequestLoad(
             activations: activations, promptTokenCount: generation.ids.count,
             responseTokenCount: generation.positionCountMaximum - generation.ids.count)
-        privateLayers?.begin(positionLimit: limit, activations: activations, on: loop)
+        restartPrivateSequence(on: loop)
         request = loop.with { node, now, outbox in
             if let old { node.closeRequest(old, at: now, into: &outbox) }
             return node.openRequest(
                 model: digest, layers: layers, positionLimit: limit, load: load, patience: patience,
-                without: avoided, at: now, into: &outbox)
+                isLocal: isLocal, at: now, into: &outbox)
         }
     }
 
-    /// Handles one of the node's effects, and returns any hidden states that need logits. Effects
+    private mutating func restartPrivateSequence(on loop: borrowing NodeLoop) {
+        privateSequence.take()?.end(on: loop)
+        guard let privateLayers else { return }
+        privateSequence = PrivateSequence(
+            privateLayers, positionLimit: openedPositionCount, activations: activations, on: loop)
+    }
+
+    /// Does the work on a response that no node event triggers: sends a paced step that is due, and
+    /// advances the private layers. Returns hidden states that need logits.
+    public mutating func poll(
+        on loop: inout NodeLoop, _ buffers: inout HeadBuffers
+    ) throws(AnswerError) -> ReturnedRows? {
+        if isResting { goOn(on: &loop, &buffers) }
+        while let step = try privateSequence?.advance(on: &loop) {
+            if let returned = receive(step) { return returned }
+            goOn(on: &loop, &buffers)
+        }
+        return nil
+    }
+
+    /// Handles one of the node's events, and returns any hidden states that need logits. Events
     /// of other requests are ignored.
     public mutating func take(
-        _ effect: NodeEffect, on loop: inout NodeLoop, _ buffers: inout HeadBuffers
+        _ event: NodeEvent, on loop: inout NodeLoop, _ buffers: inout HeadBuffers
     ) throws(AnswerError) -> ReturnedRows? {
-        switch effect {
+        switch event {
         case .requestOpened(request, let stages):
             take(stages)
             packsEmbeddings = privateLayers == nil && stages.first?.node != loop.node.id
@@ -167,12 +194,11 @@ public struct DistributedGeneration {
             inFlight = []
             waiting = nil
             generation.rewind()
-            privateLayers?.begin(
-                positionLimit: openedPositionCount, activations: activations, on: loop)
+            restartPrivateSequence(on: loop)
             goOn(on: &loop, &buffers)
         case .stepDone(let step) where step.request == request:
-            if let privateLayers, !step.isLast {
-                privateLayers.receive(step, on: loop)
+            if let privateSequence {
+                privateSequence.receive(step)
                 return nil
             }
             if let returned = receive(step) { return returned }
@@ -189,8 +215,7 @@ public struct DistributedGeneration {
     }
 
     private mutating func take(_ stages: [StageAssignment]) {
-        answer.chain = stages
-        for stage in stages where !nodes.contains(stage.node) { nodes.append(stage.node) }
+        if !isLocal { answer.chain = stages }
     }
 
     private mutating func receive(_ step: Step) -> ReturnedRows? {
@@ -200,7 +225,7 @@ public struct DistributedGeneration {
             generation.accept(rows)
             return nil
         }
-        if firstAt != nil {
+        if firstAt != nil, !isLocal {
             answer.stats.chainMicroseconds += SystemClock.now().since(sentAt).microseconds
             answer.stats.computeMicroseconds += step.stageMicroseconds.reduce(0) { $0 + UInt64($1) }
         }
@@ -261,7 +286,7 @@ public struct DistributedGeneration {
 
     /// Sends a step. Returns false if the maximum number of steps is already in flight.
     private func send(_ step: Step, mayBeCached: Bool, on loop: inout NodeLoop) -> Bool {
-        guard let privateLayers else {
+        guard let privateSequence else {
             return loop.with { node, now, outbox in
                 node.step(
                     step.request, position: step.position, rowCount: step.rowCount,
@@ -271,13 +296,16 @@ public struct DistributedGeneration {
             }
         }
         guard inFlight.count < Limits.stepsInFlight else { return false }
-        privateLayers.send(step, on: loop)
+        privateSequence.send(step)
+        // The loop must not sleep before `poll` has started the step.
+        loop.doorbell.ring()
         return true
     }
 
     /// Cancels the response and releases the stages' resources. The text so far is kept.
     public mutating func cancel(on loop: inout NodeLoop) {
         answer.finish = .cancelled
+        privateSequence.take()?.end(on: loop)
         guard let old = request else { return }
         request = nil
         loop.with { node, now, outbox in node.cancelRequest(old, at: now, into: &outbox) }
@@ -285,6 +313,7 @@ public struct DistributedGeneration {
 
     /// Closes the request and returns the response. The stages' signed receipts arrive later.
     public mutating func close(on loop: inout NodeLoop) -> Answer {
+        privateSequence.take()?.end(on: loop)
         writer.finish()
         let end = SystemClock.now()
         let isCancelled = answer.finish == .cancelled
@@ -293,83 +322,12 @@ public struct DistributedGeneration {
         answer.stats.firstTokenMicroseconds = (firstAt ?? end).since(startedAt).microseconds
         answer.stats.decodeMicroseconds = end.since(firstAt ?? end).microseconds
         answer.stats.decodedTokenCount = max(0, generation.answerIDs.count - 1)
-        answer.stats.check = request.map { loop.node.checkOutcome(of: $0) } ?? .unchecked
+        if !isLocal {
+            answer.stats.check = request.map { loop.node.checkOutcome(of: $0) } ?? .unchecked
+        }
         if let request {
             answer.stats.uploadTime = loop.node.promptUploadTime(of: request, at: end)
             loop.with { node, now, outbox in node.closeRequest(request, at: now, into: &outbox) }
-        }
-        return answer
-    }
-}
-
-extension DistributedGeneration {
-    /// Generates a single response to completion.
-    ///
-    /// - Parameters:
-    ///   - watch: receives the node's effects along the way, such as the opening of the chain.
-    ///   - waits: receives the reason whenever the request has to wait.
-    public consuming func run(
-        on loop: inout NodeLoop, watch: (NodeEffect) -> Void,
-        waits: (RequestEnd) -> Void = { _ in }
-    ) throws(AnswerError) -> Answer {
-        var buffers = HeadBuffers(model, kernels: loop.engine.kernels)
-        begin(on: &loop)
-        while !isFinished {
-            for effect in try turn(&loop, isResting ? nextAt : .never) {
-                watch(effect)
-                if case .requestWaiting(let id, _) = effect,
-                    let obstacle = loop.node.obstacle(to: id, at: SystemClock.now())
-                {
-                    waits(obstacle)
-                }
-                try follow(effect, on: &loop, &buffers)
-            }
-            for step in try privateLayers?.advance(on: &loop) ?? [] {
-                try follow(.stepDone(step), on: &loop, &buffers)
-            }
-            if isResting { goOn(on: &loop, &buffers) }
-            if loop.isSignalled, !isFinished {
-                cancel(on: &loop)
-                guard hasFirstToken else { throw .cancelled }
-                break
-            }
-        }
-        return try finish(&loop)
-    }
-
-    private mutating func follow(
-        _ effect: NodeEffect, on loop: inout NodeLoop, _ buffers: inout HeadBuffers
-    ) throws(AnswerError) {
-        guard let returned = try take(effect, on: &loop, &buffers) else { return }
-        buffers.withLogits(of: returned) { logits in accept(returned, logits: logits) }
-        goOn(on: &loop, &buffers)
-    }
-
-    private func turn(_ loop: inout NodeLoop, _ limit: Instant) throws(AnswerError) -> [NodeEffect]
-    {
-        do { return try loop.turn(until: limit) } catch { throw .system(error) }
-    }
-
-    /// Closes the request, and waits a moment for the stages' signed receipts.
-    private consuming func finish(_ loop: inout NodeLoop) throws(AnswerError) -> Answer {
-        var answer = close(on: &loop)
-        guard let request else { return answer }
-        let patience = SystemClock.now() + DistributedGeneration.receiptPatience
-        while answer.stats.receiptCount < answer.chain.count, SystemClock.now() < patience {
-            for effect in try turn(&loop, patience) {
-                if case .receiptArrived(let receipt) = effect, receipt.request == request {
-                    answer.stats.receiptCount += 1
-                }
-                if case .hopMeasured(let hop) = effect, hop.request == request,
-                    !answer.stats.hops.contains(where: { $0.from == hop.from })
-                {
-                    answer.stats.hops.append(hop)
-                }
-            }
-        }
-        let order = answer.chain.map(\.node)
-        answer.stats.hops.sort {
-            order.firstIndex(of: $0.from) ?? -1 < order.firstIndex(of: $1.from) ?? -1
         }
         return answer
     }

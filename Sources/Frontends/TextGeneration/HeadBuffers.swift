@@ -43,16 +43,6 @@ public struct HeadBuffers: ~Copyable {
         return packed
     }
 
-    /// Computes the logits for one step on the calling thread.
-    mutating func withLogits(
-        of returned: DistributedGeneration.ReturnedRows, tell: (Span<Float>) -> Void
-    ) {
-        hidden.write(littleEndian: returned.bytes[...])
-        computeLogits(rowCount: returned.count, pool: SerialFor())
-        let count = returned.count * ends.shape.vocabularySize
-        scratch.logits.withSpan { logits in tell(logits.extracting(0..<count)) }
-    }
-
     /// Computes the logits for several steps and calls `tell` with each step's index and logits, in
     /// parallel if `pool` has several threads.
     public mutating func computeLogits(

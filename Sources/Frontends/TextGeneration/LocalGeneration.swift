@@ -5,7 +5,8 @@ public import Tensors
 public import Transformers
 import Wire
 
-/// Generates a response entirely in this process. A mesh must produce a bit-identical one.
+/// Generates a response with a plain loop over the forward pass, without a node or batching. It is
+/// the reference that every other way of running a model must match bit for bit.
 public enum LocalGeneration {
     /// Loads the layers of a stored model. Throws if a piece is missing or damaged.
     public static func load(_ model: TextModel, store: ModelStore) throws(DataError) -> LocalModel {

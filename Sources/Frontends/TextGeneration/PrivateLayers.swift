@@ -1,80 +1,110 @@
-public import Engine
+import Engine
 import Glibc
 import Mailboxes
 import MeshNode
 import Pipelines
-import Platform
-public import Primitives
-public import Runtime
+public import Platform
+import Primitives
+import Runtime
+public import Store
+import Synchronization
+public import Tensors
+public import Wire
 
-/// Runs the first and last layers of a private prompt on this computer. The chain receives the
-/// output of the first layers, and returns the activations of every token for the last layers.
+/// The layers of a model that must run in this process, whatever the mesh offers.
+public enum LocalLayers: Sendable {
+    case none
+    /// The first and last layers run in this process, and a chain runs those in between.
+    case ends(PrivateLayers)
+    /// The client's own node is the only stage, so nothing about the request leaves the process.
+    case all
+}
+
+/// The first and last layers of a model, loaded in this process so that peers see only activations
+/// from the middle of the model. All responses of that model share them.
 ///
-/// The layers run on the loop's compute thread, so that the loop keeps responding to peers.
-public final class PrivateLayers {
-    /// The result of running a step through local layers. `rows` is nil on failure.
-    private struct Output: Sendable {
-        let textNumber: Int
-        var step: Step
-        let rows: [UInt8]?
-    }
-
-    /// The layers that the chain runs.
+/// They run outside the chain, because a node holds one range of layers and appears in a chain once.
+public final class PrivateLayers: Sendable {
+    /// The layers that are left for a chain of peers to run.
     let between: LayerRange
-    private let first: LocalStage
-    private let last: LocalStage
-    private let outputs: Mailbox<Output>
-    /// Identifies the current sequence. Outputs of earlier ones are discarded.
-    private var textNumber = 0
-    /// The result counts of the steps that have not yet reached the last layers.
-    private var resultCounts: [Int] = []
-    private var unsent: [Step] = []
+    fileprivate let first: LocalStage
+    fileprivate let last: LocalStage
+    private let sequenceCount = Atomic<UInt64>(0)
 
+    /// Loads `count` layers at each end of a model. Throws if one is missing from the store or
+    /// damaged.
+    ///
+    /// - Parameter cacheByteLimit: the memory for the KV caches of both ends together.
     public init(
-        first: LocalStage, between: LayerRange, last: LocalStage, on loop: borrowing NodeLoop
-    ) {
-        (self.first, self.between, self.last) = (first, between, last)
-        outputs = Mailbox(capacity: Limits.loopAnswerCount, doorbell: loop.doorbell)
-    }
-
-    /// Starts a new sequence at position 0. If memory is short, the first step reports the error.
-    func begin(positionLimit: Int, activations: ActivationFormat, on loop: borrowing NodeLoop) {
-        (textNumber, resultCounts, unsent) = (textNumber + 1, [], [])
-        loop.compute.require { [first, last] in
-            for stage in [first, last] {
-                try? stage.begin(positionLimit: positionLimit, activations: activations)
-            }
+        count: Int, of model: ModelManifest, in store: ModelStore, kernels: Kernels,
+        pool: ThreadPool, cacheByteLimit: Int
+    ) throws {
+        func load(_ layers: LayerRange) throws -> LocalStage {
+            try LocalStage(
+                layers, of: model, in: store, kernels: kernels, pool: pool,
+                cacheByteLimit: cacheByteLimit / 2)
         }
+        between = LayerRange(count, model.layerCount - count)
+        first = try load(LayerRange(0, between.lower))
+        last = try load(LayerRange(between.upper, model.layerCount))
     }
 
-    /// Runs embedded tokens through the first layers.
-    func send(_ step: Step, on loop: borrowing NodeLoop) {
+    fileprivate func newSequence() -> UInt64 { sequenceCount.add(1, ordering: .relaxed).newValue }
+}
+
+/// Passes the steps of one response through a model's private layers: embeddings through the first
+/// layers on their way to the chain, and the chain's output through the last layers.
+///
+/// The layers run on the loop's compute thread, so that the loop keeps responding to peers. A
+/// response queues one step there at a time, so that concurrent responses take turns.
+final class PrivateSequence {
+    private let layers: PrivateLayers
+    private let number: UInt64
+    private let positionLimit: Int
+    private let activations: ActivationFormat
+    /// Steps that the compute thread has finished; nil for one that did not fit in memory.
+    private let outputs: Mailbox<Step?>
+    /// Steps that wait for the compute thread. Those for the last layers have `isLast` set.
+    private var queued: [Step] = []
+    /// Steps that have passed the first layers, and wait for room in the chain.
+    private var unsent: [Step] = []
+    /// How many rows of each step in the chain need logits, oldest step first.
+    private var resultCounts: [Int] = []
+    private var isComputing = false
+    private var hasCaches = false
+
+    init(
+        _ layers: PrivateLayers, positionLimit: Int, activations: ActivationFormat,
+        on loop: borrowing NodeLoop
+    ) {
+        (self.layers, self.positionLimit, self.activations) = (layers, positionLimit, activations)
+        number = layers.newSequence()
+        outputs = Mailbox(capacity: 1, doorbell: loop.doorbell)
+    }
+
+    /// Queues a step of embedded tokens for the first private layers.
+    func send(_ step: Step) {
         resultCounts.append(step.resultCount)
-        run(step, in: first, on: loop)
+        queued.append(step)
     }
 
-    /// Runs activations returned by the chain through the last layers.
-    func receive(_ result: Step, on loop: borrowing NodeLoop) {
+    /// Queues activations that the chain returned for the last private layers.
+    func receive(_ result: Step) {
         var step = result
         (step.isLast, step.resultCount) = (true, resultCounts.removeFirst())
-        run(step, in: last, on: loop)
+        queued.append(step)
     }
 
-    private func run(_ step: Step, in stage: LocalStage, on loop: borrowing NodeLoop) {
-        loop.compute.require { [outputs, textNumber] in
-            outputs.require(Output(textNumber: textNumber, step: step, rows: stage.run(step)))
-        }
-    }
-
-    /// Sends the first layers' output to the chain, and returns the last layers' output.
-    func advance(on loop: inout NodeLoop) throws(AnswerError) -> [Step] {
-        var done: [Step] = []
-        for var output in outputs.takeAll() where output.textNumber == textNumber {
-            guard let rows = output.rows else {
+    /// Sends the first private layers' output to the chain and starts the next queued step. Returns
+    /// a step that has passed the last layers, if there is one.
+    func advance(on loop: inout NodeLoop) throws(AnswerError) -> Step? {
+        var done: Step?
+        if let output = outputs.next() {
+            isComputing = false
+            guard let output else {
                 throw .system(SystemError(code: ENOMEM, call: "the private layers"))
             }
-            output.step.rows = rows
-            if output.step.isLast { done.append(output.step) } else { unsent.append(output.step) }
+            if output.isLast { done = output } else { unsent.append(output) }
         }
         while let step = unsent.first {
             let isSent = loop.with { node, now, outbox in
@@ -85,6 +115,36 @@ public final class PrivateLayers {
             guard isSent else { break }
             unsent.removeFirst()
         }
+        computeNext(on: loop)
         return done
+    }
+
+    /// Hands the oldest queued step to the compute thread. If that thread's queue is full, the step
+    /// stays queued until another job's result wakes the loop.
+    private func computeNext(on loop: borrowing NodeLoop) {
+        guard !isComputing, let step = queued.first else { return }
+        let stage = step.isLast ? layers.last : layers.first
+        isComputing = loop.compute.submit { [outputs, number, positionLimit, activations] in
+            // If the KV cache can't be allocated, the step reports the error.
+            if step.position == 0 {
+                try? stage.begin(number, positionLimit: positionLimit, activations: activations)
+            }
+            var output = step
+            guard let rows = stage.run(step, in: number) else { return outputs.require(nil) }
+            output.rows = rows
+            outputs.require(output)
+        }
+        guard isComputing else { return }
+        queued.removeFirst()
+        hasCaches = true
+    }
+
+    /// Frees the response's KV caches in the private layers.
+    func end(on loop: borrowing NodeLoop) {
+        guard hasCaches else { return }
+        loop.compute.require { [layers, number] in
+            layers.first.end(number)
+            layers.last.end(number)
+        }
     }
 }

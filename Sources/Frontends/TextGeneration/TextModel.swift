@@ -123,6 +123,12 @@ public struct TextModel: Sendable {
         } ?? candidates[0]
     }
 
+    /// The last tokens of a prompt as text, including control tokens: enough to contain the
+    /// delimiter with which some chat templates open the reasoning block.
+    public func end(ofPrompt ids: [Int]) -> String {
+        tokenizer.decode(ids.suffix(16), skipSpecial: false)
+    }
+
     /// Whether both models have the same vocabulary, so that one can draft for the other.
     public func hasVocabulary(of other: TextModel) -> Bool {
         tokenizer.model.kind == other.tokenizer.model.kind

@@ -9,8 +9,6 @@ public import Wire
 /// A range of a model's layers that runs in this process for one sequence, exactly as a stage of a
 /// chain would run it.
 public struct LocalStage: Sendable {
-    private static let request = RequestID(entry: NodeID(.zero), number: 0)
-
     private let engine: StageEngine
     private let model: ModelManifest
     private let layers: LayerRange
@@ -19,32 +17,38 @@ public struct LocalStage: Sendable {
     /// them is missing.
     public init(
         _ layers: LayerRange, of model: ModelManifest, in store: ModelStore, kernels: Kernels,
-        pool: ThreadPool
+        pool: ThreadPool, cacheByteLimit: Int = Int(clamping: MachineMemory.byteCount / 2)
     ) throws {
         (self.model, self.layers) = (model, layers)
-        engine = StageEngine(
-            kernels: kernels, pool: pool, cacheByteLimit: Int(clamping: MachineMemory.byteCount / 2)
-        )
+        engine = StageEngine(kernels: kernels, pool: pool, cacheByteLimit: cacheByteLimit)
         let pieces = try layers.range.map { try store.readPiece(model.piece(ofLayer: $0)) }
         _ = try engine.load(
             model.digest, shape: try ModelShape(decoding: model.shape), layers: layers,
             pieces: pieces)
     }
 
-    /// Starts a new token sequence on locally run layers, discarding the previous sequence's KV
-    /// cache.
-    public func begin(positionLimit: Int, activations: ActivationFormat) throws(StageRefusal) {
-        engine.close(Self.request)
+    /// Allocates the KV cache of a new token sequence, discarding an earlier one with that number.
+    public func begin(
+        _ sequence: UInt64 = 0, positionLimit: Int, activations: ActivationFormat
+    ) throws(StageRefusal) {
+        end(sequence)
         try engine.open(
-            Self.request, model: model.digest, layers: layers, hiddenSize: model.hiddenSize,
+            request(sequence), model: model.digest, layers: layers, hiddenSize: model.hiddenSize,
             positionLimit: positionLimit, allowsPrefixCache: false, activations: activations)
     }
 
-    /// Runs one step's tokens through the locally loaded layers and returns the output activations;
-    /// nil if the step does not continue the sequence or does not fit in memory.
-    public func run(_ step: Step) -> [UInt8]? {
+    /// Runs a step through the layers and returns its activations; nil if the step does not
+    /// continue its token sequence or does not fit in memory.
+    public func run(_ step: Step, in sequence: UInt64 = 0) -> [UInt8]? {
         var step = step
-        step.request = Self.request
+        step.request = request(sequence)
         return engine.run(step)?.output
+    }
+
+    /// Frees the KV cache of a token sequence.
+    public func end(_ sequence: UInt64) { engine.close(request(sequence)) }
+
+    private func request(_ sequence: UInt64) -> RequestID {
+        RequestID(entry: NodeID(.zero), number: sequence)
     }
 }

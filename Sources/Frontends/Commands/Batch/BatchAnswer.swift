@@ -2,59 +2,35 @@ import Gateway
 import JSON
 import Platform
 
-/// An in-flight batch request, which runs on one chain, or on two in turn with `--twice`.
+/// An in-flight batch request, which collects its response body from the service's events.
 struct BatchAnswer {
     let line: Int
     let request: BatchRequest
     private let asked: AnswerRequest
     private let emptyWriter: any AnswerWriter
     private var writer: any AnswerWriter
-    private var transcript = BatchTranscript()
-    private let isAskedTwice: Bool
-    /// The first chain's output, set when the second chain starts.
-    private var first: BatchTranscript?
+    private var endCount = 0
 
-    init(
-        line: Int, _ request: BatchRequest, _ asked: AnswerRequest, _ writer: any AnswerWriter,
-        isAskedTwice: Bool
-    ) {
+    init(line: Int, _ request: BatchRequest, _ asked: AnswerRequest, _ writer: any AnswerWriter) {
         self.line = line
         self.request = request
         self.asked = asked
         self.writer = writer
-        self.isAskedTwice = isAskedTwice
         emptyWriter = writer
     }
 
-    /// Returns the request to submit next, discarding the output of any failed attempt.
+    /// Returns the batch request to submit, discarding the output of any failed attempt.
     mutating func begin() -> AnswerRequest {
-        transcript = BatchTranscript()
-        var asked = asked
-        if let first { asked.avoidedNodes = first.nodes } else { writer = emptyWriter }
+        (writer, endCount) = (emptyWriter, 0)
         return asked
     }
 
-    /// Handles an event from the service. Returns true once the response is complete.
-    mutating func add(_ event: AnswerEvent) -> Bool {
-        if first == nil { _ = writer.write(event) }
-        transcript.add(event)
-        return transcript.endCount == asked.prompts.count * asked.answerCount
-    }
-
-    /// The result of a completed request, or nil if a second chain still has to run it.
-    mutating func finish() -> BatchResult? {
-        guard isAskedTwice else { return request.result(200, writer.finish()) }
-        guard let first else {
-            first = transcript
-            return nil
-        }
-        guard !first.agrees(with: transcript) else { return request.result(200, writer.finish()) }
-        let message =
-            "Two chains gave different responses, so one of them is wrong: \(first.nodeNames), or "
-            + "\(transcript.nodeNames)."
-        return BatchResult(
-            digest: request.digest, customID: request.customID,
-            error: (BatchResult.differenceCode, message))
+    /// Handles an event of a batch request. Returns the result once all its responses are complete.
+    mutating func add(_ event: AnswerEvent) -> BatchResult? {
+        _ = writer.write(event)
+        if case .ended = event { endCount += 1 }
+        guard endCount == asked.prompts.count * asked.answerCount else { return nil }
+        return request.result(200, writer.finish())
     }
 }
 

@@ -2,6 +2,7 @@ import Primitives
 import Service
 import Store
 import Tensors
+import Trust
 
 /// `bored batch`: runs a file of requests.
 enum BatchCommand: Command {
@@ -14,9 +15,7 @@ enum BatchCommand: Command {
                 .init("at-once", .value("N"), "number of concurrent requests", standard: "16"),
                 .init(
                     "model", .value("NAME"), "use this model for every request"),
-                .init(
-                    "twice", .flag,
-                    "run each request on two chains that share no node, and report differences"),
+                .init("twice", .flag, "the same as --check twice"),
             ], ServiceOptions.all.filter { $0.name != "model" }),
         notes: [
             "Each line of INPUT is a JSON object with custom_id, method, url and body. Invalid",
@@ -32,8 +31,8 @@ enum BatchCommand: Command {
         }
         let choice = BatchChoice(
             atOnce: try settings.integer("at-once", in: 1...Limits.batchAtOnceCount) ?? 16,
-            isOneModel: settings.string("model") != nil, isTwice: settings.flag("twice"))
-        guard !choice.isTwice || !settings.flag("alone") else {
+            isOneModel: settings.string("model") != nil, isTwice: try settings.check() == .twice)
+        guard !settings.flag("twice") || !settings.flag("alone") else {
             throw UsageError("--twice needs a mesh and cannot be combined with --alone.")
         }
         var lines = try BatchLines(path: input)
@@ -46,8 +45,10 @@ enum BatchCommand: Command {
             Console.note(BatchRunner.summary(plan.requestCount, failed: failed))
             return failed == 0 ? 0 : 1
         }
-        let service = try ServiceOptions.start(settings)
-        defer { service.finish() }
+        let identity = try ClientIdentity.of(settings)
+        defer { identity.leave() }
+        let service = try AnswerService(try ServiceOptions.service(settings, as: identity))
+        defer { service.finish(waitsForWorkers: false) }
         let embedder = try Embedder(
             ModelStore(in: try settings.dataDirectory()), threadCount: try settings.threadCount(),
             kernels: try settings.kernels())

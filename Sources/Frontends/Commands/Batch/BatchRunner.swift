@@ -11,7 +11,7 @@ struct BatchChoice {
     var atOnce: Int
     /// Whether the service's default model overrides the model named in each request.
     var isOneModel: Bool
-    /// Whether each request runs on two chains.
+    /// Whether each request is verified on a second chain.
     var isTwice: Bool
 }
 
@@ -133,9 +133,7 @@ struct BatchRunner {
         switch action {
         case .answer(var asked, let writer):
             if choice.isOneModel { asked.model = "" }
-            ask(
-                BatchAnswer(
-                    line: line.number, request, asked, writer, isAskedTwice: choice.isTwice))
+            ask(BatchAnswer(line: line.number, request, asked, writer))
         case .reply(let reply): try keep(request.result(reply.status, reply.text))
         case .embed(let texts, let reply):
             let result: BatchResult
@@ -172,20 +170,23 @@ struct BatchRunner {
             guard let answer = running.removeValue(forKey: told.id) else { return }
             return try fail(answer, error)
         }
-        guard running[told.id]?.add(told.event) == true,
-            var answer = running.removeValue(forKey: told.id)
-        else { return }
+        guard let result = running[told.id]?.add(told.event) else { return }
+        running[told.id] = nil
         rest.end(at: SystemClock.now())
-        guard let result = answer.finish() else { return ask(answer) }
-        if let error = result.error {
-            bar.clear()
-            Console.note("(\(TerminalText.shown(result.customID)): \(error.message))")
-        }
         try keep(result)
     }
 
     private mutating func fail(_ answer: BatchAnswer, _ error: GatewayError) throws {
         switch error.kind {
+        case .unavailable where error.isDisputed && choice.isTwice:
+            // Retrying would only ask the same two chains again.
+            let (digest, id) = (answer.request.digest, answer.request.customID)
+            bar.clear()
+            Console.note("(\(TerminalText.shown(id)): \(error.message))")
+            try keep(
+                BatchResult(
+                    digest: digest, customID: id,
+                    error: (BatchResult.differenceCode, error.message)))
         case .busy, .unavailable:
             refused.append(answer)
             guard let reason = try rest.begin(after: error, at: SystemClock.now()) else { return }

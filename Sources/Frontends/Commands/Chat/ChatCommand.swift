@@ -24,9 +24,17 @@ enum ChatCommand: Command {
 
     static func run(_ settings: Settings) throws -> Int32 {
         let directory = try settings.dataDirectory()
-        let service = try ServiceOptions.start(
-            settings, asking: settings.operands.first ?? settings.string("model"))
-        defer { service.finish() }
+        let word = settings.operands.first ?? settings.string("model")
+        // Fail at once if neither this machine nor any node could run the model.
+        if !settings.flag("alone"), let word, try !settings.askedStore().writesText(word) {
+            _ = try ClientNode.contacts(settings, directory)
+        }
+        let identity = try ClientIdentity.of(settings)
+        defer { identity.leave() }
+        let service = try AnswerService(
+            try ServiceOptions.service(settings, as: identity, asking: word))
+        defer { service.finish(waitsForWorkers: false) }
+        service.preload(settings.operands.first ?? "")
         let session = try ChatSession(
             settings, service, signals: try SignalPipe(), history: ChatHistory(in: directory))
         return try session.run()

@@ -18,7 +18,8 @@ extension AnswerService {
         // A digest prefix also identifies a model.
         let digits = ModelName.folded(typed)
         guard digits.count >= 8, models.contains(where: { $0.digest.hasPrefix(digits) }) else {
-            throw ClientModel.unknown(typed, others: Array(names))
+            let error = RequestError.unknownModel(typed, available: Array(names), isAlone: false)
+            throw CommandError("\(error)")
         }
         return digits
     }

@@ -10,56 +10,36 @@ import Sessions
 import Store
 import Wire
 
-/// Starts the client-only node through which commands such as `bored prompt` and `bored health`
-/// join the mesh. The node serves no layers and is marked transient, so peers keep it out of their
-/// tables.
+/// Finds bootstrap peers for a command, and starts the client-only node through which commands such
+/// as `bored health` observe the mesh. The node serves no layers and is marked transient, so peers
+/// keep it out of their tables.
 enum ClientNode {
     /// - Parameters:
     ///   - identity: The keys that sign requests.
     ///   - neighbourhoodLimit: The number of node states to keep. Defaults to that of a regular
     ///     node.
-    ///   - runsOwnLayers: Whether to run layers locally for its own prompts when no peer can.
     ///   - isObserver: Whether the node reports on the mesh, and so keeps the states of quiet
     ///     nodes.
     static func start(
         _ settings: Settings, store: ModelStore?, contacts: [PeerAddress],
         identity: borrowing ClientIdentity = ClientIdentity(), neighbourhoodLimit: Int? = nil,
-        runsOwnLayers: Bool = false, isObserver: Bool = false
+        isObserver: Bool = false
     ) throws -> NodeLoop {
         var node = NodeSettings(
             swarm: SwarmKey(name: try settings.swarmName()), firstSequence: identity.firstSequence)
         node.flags = [.transient]
         node.isObserver = isObserver
-        node.allowsPrefixCache = identity.isLasting
         if let neighbourhoodLimit { node.neighbourhoodLimit = neighbourhoodLimit }
-        if settings.isSet("wait") { node.outagePatience = .zero }
-        node.runsOwnLayers = runsOwnLayers
-        node.memoryByteCount = runsOwnLayers ? MachineMemory.byteCount : 0
-        // Bind to all addresses even if every bootstrap peer is local, because other machines may
-        // hold the remaining layers.
+        // Bind to all addresses even if every bootstrap peer is local, because other nodes may not
+        // be.
         var loopSettings = NodeLoopSettings(
             node: node, listen: PeerAddress(high: 0, low: 0, port: 0))
-        if settings.command.option("threads") != nil {
-            loopSettings.threadCount = try settings.threadCount()
-            loopSettings.kernels = try settings.kernels()
-        }
         try settings.addTrust(to: &loopSettings)
         try settings.addMembership(to: &loopSettings, for: identity.keys.id)
         var loop = try NodeLoop(keys: identity.keys, settings: loopSettings, store: store)
         try loop.watchSignals()
         loop.with { node, now, outbox in node.meet(contacts, at: now, into: &outbox) }
         return loop
-    }
-
-    /// Starts a client node with the peers that `contacts` found.
-    static func start(
-        _ settings: Settings, store: ModelStore?, contacts: BootstrapPeers,
-        identity: borrowing ClientIdentity = ClientIdentity(), neighbourhoodLimit: Int? = nil,
-        runsOwnLayers: Bool = false
-    ) throws -> NodeLoop {
-        try start(
-            settings, store: store, contacts: contacts.addresses, identity: identity,
-            neighbourhoodLimit: neighbourhoodLimit, runsOwnLayers: runsOwnLayers)
     }
 
     /// The bootstrap peers: those from `--peer`, else the local node, else nodes on the local
@@ -194,58 +174,4 @@ func wallMilliseconds() -> UInt64 {
     // The pointer refers to a local variable.
     unsafe clock_gettime(CLOCK_REALTIME, &time)
     return UInt64(max(0, time.tv_sec)) * 1_000 + UInt64(time.tv_nsec / 1_000_000)
-}
-
-/// The keys that a client signs its requests with. By default each prompt gets new keys, so a
-/// user's prompts cannot be linked. With `--as NAME` the keys persist, so nodes can reuse the
-/// previous prompt's KV caches.
-struct ClientIdentity: ~Copyable {
-    let keys: NodeKeys
-    let firstSequence: UInt64
-    private let directory: DataDirectory?
-    private let lock: DataLock?
-    private let startedAt = SystemClock.now()
-
-    /// Whether the keys persist, which lets nodes keep KV caches for the next prompt.
-    var isLasting: Bool { directory != nil }
-
-    /// The identity named by `--as`, or else an ephemeral one.
-    static func of(_ settings: Settings, _ data: DataDirectory) throws -> ClientIdentity {
-        guard let name = settings.string("as") else { return ClientIdentity() }
-        guard DataDirectory.isIdentityName(name) else {
-            throw UsageError(
-                "--as takes 1 to \(Limits.clientNameByteCount) letters, digits, - and _.")
-        }
-        return try ClientIdentity(named: name, in: data)
-    }
-
-    /// Creates an ephemeral identity.
-    init() {
-        keys = NodeKeys.make(entropy: SystemEntropy.bytes(64))
-        firstSequence = wallMilliseconds()
-        directory = nil
-        lock = nil
-    }
-
-    /// Loads a named identity, creating it on first use. Throws if another prompt is using it.
-    init(named name: String, in data: DataDirectory) throws(DataError) {
-        let directory = try data.clientIdentity(named: name)
-        let held = try directory.lock(
-            otherwise:
-                "The identity '\(name)' is in use by another prompt. Wait for it to finish, or use "
-                + "another name.")
-        let known = try directory.keys()
-        let first = directory.firstSequence(wallMilliseconds: wallMilliseconds())
-        try directory.noteSequence(first)
-        (keys, firstSequence) = (known, first)
-        self.directory = directory
-        lock = consume held
-    }
-
-    /// Records the sequence numbers that the prompt used.
-    func leave() {
-        // If the write fails, the clock alone keeps later sequence numbers increasing.
-        try? directory?.noteSequence(
-            firstSequence + SystemClock.now().since(startedAt).milliseconds)
-    }
 }

@@ -8,14 +8,22 @@ import Service
 import Store
 import Wire
 
-/// Options and setup for the `AnswerService` behind `serve`, `chat` and `batch`, the commands that
-/// handle many prompts.
+/// The options that `prompt`, `chat`, `serve` and `batch` share, and the `AnswerService` settings
+/// that they produce.
 enum ServiceOptions {
     static let all: [OptionSpecification] = OptionSpecification.joined(
         [
             .peers, .swarm, .data,
             .init("alone", .flag, "run the whole model in this process, without a mesh"),
             .usualModel, .wait, .activations,
+            .init(
+                "as", .value("NAME"),
+                "use a persistent identity, so nodes can reuse the KV caches of its last run"),
+            .init(
+                "draft", .value("MODEL"),
+                "speculative decoding: a small model with the same vocabulary, text (draft from "
+                    + "repeated text), auto (also use the model's MTP layer) or none",
+                standard: "auto"),
         ], OptionSpecification.trusting,
         [
             .init(
@@ -24,41 +32,19 @@ enum ServiceOptions {
             .threads, .kernel, .config,
         ])
 
-    /// Starts the service. It joins the mesh through `--peer` or the local node, or runs standalone
-    /// with `--alone`. Throws if no node is running and this machine lacks the model.
+    /// The settings of a service that keeps looking for peers: those of `--peer`, the local node,
+    /// or nodes on the local network. With `--alone` it looks for none.
     ///
     /// - Parameter word: The first model to be used, or nil for the default.
-    static func start(_ settings: Settings, asking word: String? = nil) throws -> AnswerService {
-        let directory = try settings.dataDirectory()
-        if !settings.flag("alone"), let word, try !settings.askedStore().writesText(word) {
-            _ = try ClientNode.contacts(settings, directory)
-        }
-        return try AnswerService(try service(settings, asking: word))
-    }
-
     static func service(
-        _ settings: Settings, asking word: String? = nil
+        _ settings: Settings, as identity: borrowing ClientIdentity, asking word: String? = nil
     ) throws -> ServiceSettings {
-        let directory = try settings.dataDirectory()
-        let store = try settings.askedStore()
-        let own = try directory.keys()
-        let name = try settings.string("model").map { try store.nameOfModel($0, keys: own) }
-        // Use fresh keys so that requests cannot be linked to the local node.
-        let keys = NodeKeys.make(entropy: SystemEntropy.bytes(64))
-        let isAlone = settings.flag("alone")
-        var service = ServiceSettings(
-            keys: keys, loop: try isAlone ? lonelyLoop(settings) : visitingLoop(settings),
-            store: store)
-        service.isAlone = isAlone
-        if !isAlone {
-            try settings.addTrust(to: &service.loop)
-            try settings.addMembership(to: &service.loop, for: keys.id)
-        }
-        service.isInstalled = directory.path == ControlClient.service.path
+        var service = try self.service(settings, as: identity, isAlone: settings.flag("alone"))
         // Malformed names fail immediately. A name that does not resolve yet may resolve later.
         let names = try settings.contactNames()
-        let swarm = try settings.swarmName()
-        let needsNobody = try store.answers(word ?? settings.string("model"))
+        let (swarm, directory) = (try settings.swarmName(), try settings.dataDirectory())
+        guard !service.isAlone else { return service }
+        let needsNobody = try service.store.answers(word ?? settings.string("model"))
         let search =
             settings.looksAround && !needsNobody ? LocalSearch(for: SwarmKey(name: swarm)) : nil
         service.findContacts = {
@@ -66,44 +52,60 @@ enum ServiceOptions {
             if let own = ClientNode.ownNode(directory, swarm: swarm) { return [own] }
             return settings.fleetContacts + (search?.look() ?? [])
         }
-        service.modelName = name
+        return service
+    }
+
+    /// The settings of a service without bootstrap peers, which the caller supplies.
+    static func service(
+        _ settings: Settings, as identity: borrowing ClientIdentity, isAlone: Bool
+    ) throws -> ServiceSettings {
+        let directory = try settings.dataDirectory()
+        let store = try settings.askedStore()
+        var service =
+            isAlone
+            ? ServiceSettings(alone: store)
+            : ServiceSettings(
+                client: identity.keys, swarm: try settings.swarmName(),
+                firstSequence: identity.firstSequence, store: store,
+                runsOwnLayers: settings.list("peer").isEmpty)
+        service.loop.threadCount = try settings.threadCount()
+        service.loop.kernels = try settings.kernels()
+        if let limit = try settings.byteCount("cache") { service.loop.cacheByteLimit = limit }
+        service.loop.warn = { Console.note("(\($0))") }
+        if !isAlone {
+            try settings.addTrust(to: &service.loop)
+            try settings.addMembership(to: &service.loop, for: identity.keys.id)
+            service.privateLayerCount = try settings.privateLayerCount()
+        }
+        service.storeKeys = try directory.keys()
+        service.isInstalled = directory.path == ControlClient.service.path
+        service.modelName = try settings.string("model").map {
+            try store.nameOfModel($0, keys: service.storeKeys)
+        }
         service.findNode = { settings.askedNode(directory) }
         service.patience = try settings.seconds("wait")
         service.activations = try settings.activations()
+        service.draft = try draft(settings, store)
         if settings.isSet("wait") { service.loop.node.outagePatience = .zero }
         return service
     }
 
-    /// Settings for a client whose prompts run on other nodes. Without `--peer`, the client runs
-    /// layers itself when no node can.
-    private static func visitingLoop(_ settings: Settings) throws -> NodeLoopSettings {
-        var node = NodeSettings(
-            swarm: SwarmKey(name: try settings.swarmName()), firstSequence: wallMilliseconds())
-        node.flags = [.transient]
-        node.runsOwnLayers = settings.list("peer").isEmpty
-        node.memoryByteCount = node.runsOwnLayers ? MachineMemory.byteCount : 0
-        return try loop(node, listen: PeerAddress(high: 0, low: 0, port: 0), settings)
-    }
-
-    /// Settings for an isolated node in a random swarm, which runs all layers itself.
-    private static func lonelyLoop(_ settings: Settings) throws -> NodeLoopSettings {
-        let name = SystemEntropy.bytes(16).map { String($0, radix: 16) }.joined()
-        var node = NodeSettings(swarm: SwarmKey(name: name), firstSequence: wallMilliseconds())
-        node.memoryByteCount = MachineMemory.byteCount
-        node.lonelyWait = .zero
-        return try loop(node, listen: PeerAddress(127, 0, 0, 1, port: 0), settings)
-    }
-
-    private static func loop(
-        _ node: NodeSettings, listen: PeerAddress, _ settings: Settings
-    ) throws -> NodeLoopSettings {
-        var loop = NodeLoopSettings(node: node, listen: listen)
-        loop.threadCount = try settings.threadCount()
-        loop.kernels = try settings.kernels()
-        loop.cacheByteLimit =
-            try settings.byteCount("cache")
-            ?? min(Limits.cacheByteCountDefault, Int(clamping: MachineMemory.byteCount / 4))
-        return loop
+    private static func draft(_ settings: Settings, _ store: ModelStore) throws -> DraftSource {
+        switch settings.string("draft") ?? "auto" {
+        case "none": return .none
+        case "text": return .text
+        case "auto": return .automatic
+        case let name:
+            guard let stored = try store.model(named: name), stored.hasAllPieces else {
+                throw CommandError(
+                    "Draft model '\(name)' is missing from the store or incomplete. See bored "
+                        + "model list.")
+            }
+            // The clients of a server and the lines of a batch choose their own models, which one
+            // draft model need not all suit.
+            let isRequired = !["serve", "batch"].contains(settings.command.name)
+            return .model(try DraftModel(stored.manifest, store: store, isRequired: isRequired))
+        }
     }
 }
 

@@ -2,6 +2,7 @@ import Identity
 import MeshNode
 import Primitives
 import Runtime
+import Service
 import Store
 import Trust
 
@@ -17,23 +18,47 @@ extension OptionSpecification {
             plural: "trust"),
         .init(
             "region", .value("NAME"), "in a fleet, use only nodes certified for this region"),
+        .init(
+            "private", .flag,
+            "run the first and last layers locally, or on the nodes given with --trust"),
+        .init(
+            "private-layers", .value("N"),
+            "private layers at each end (default: as many as fit in half of RAM, or 2 with --trust)"
+        ),
     ]
 }
 
 extension Settings {
-    /// Applies the trust options and the peer reputation stored in the data directory.
-    func addTrust(to loop: inout NodeLoopSettings) throws {
-        guard let word = string("check") else { return }
+    /// The verification mode from `--check`, or from its alias in `bored batch`, `--twice`. Nil if
+    /// the command has neither option.
+    func check() throws(UsageError) -> TrustSettings.Check? {
+        guard let word = string("check") else { return nil }
         guard let check = TrustSettings.Check(rawValue: word.trimmingSpaces.lowercased()) else {
             throw UsageError("--check takes none, strangers, spot or twice, not '\(word)'.")
         }
+        return flag("twice") ? .twice : check
+    }
+
+    /// The layers that `--private` and `--private-layers` keep away from untrusted nodes.
+    func privateLayerCount() throws(UsageError) -> PrivateLayerCount {
+        guard flag("private") || isSet("private-layers") else { return .none }
+        let count = try integer("private-layers", in: 1...Limits.layerCount)
+        guard list("trust").isEmpty else { return .trusted(count ?? 2) }
+        return count.map(PrivateLayerCount.local) ?? .fitting
+    }
+
+    /// Applies the trust options and the peer reputation stored in the data directory.
+    func addTrust(to loop: inout NodeLoopSettings) throws {
+        guard let check = try check() else { return }
         let directory = try dataDirectory()
         loop.directory = directory
         loop.warn = { Console.note("(\($0))") }
         loop.node.trust.check = check
         loop.node.trust.reputation = directory.reputation()
         loop.node.trust.trusted = try list("trust").map { try NodeID(typed: $0, for: "--trust") }
-        loop.node.trust.privateLayerCount = try PrivatePrompt.trustedLayerCount(self)
+        if case .trusted(let count) = try privateLayerCount() {
+            loop.node.trust.privateLayerCount = count
+        }
         guard let region = string("region")?.trimmingSpaces.lowercased() else { return }
         if Fleet(swarm: try swarmName()) != nil {
             loop.node.trust.region = region

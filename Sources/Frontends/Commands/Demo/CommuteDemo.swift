@@ -5,6 +5,7 @@ import Pipelines
 import Platform
 import Primitives
 import Runtime
+import Service
 import Store
 import Tensors
 import TextGeneration
@@ -121,9 +122,13 @@ struct Reader {
 
     /// Returns each response from the mesh, paired with the one generated locally.
     func run(prompt: String, count: Int) throws -> [(mesh: Answer, alone: Answer)] {
-        var loop = try ClientNode.start(client, store: store, contacts: [try fleet.address()])
-        let model = try ClientModel.find(
-            EmbeddedModel.name, loop: &loop, store: store, settings: client, patience: .seconds(5))
+        let peers = BootstrapPeers(addresses: [try fleet.address()], swarm: fleet.swarm)
+        let mesh = try PromptClient(client, as: ClientIdentity(), peers: peers) {
+            ($0.patience, $0.draft) = (.seconds(20), .none)
+        }
+        defer { mesh.leave() }
+        let opened = try mesh.open(EmbeddedModel.name)
+        let model = opened.text
         let local = try LocalGeneration.load(model, store: store)
         let promptIDs = try model.promptIDs(for: prompt, isRaw: false)
         let seed = try client.seed("seed") ?? 7
@@ -135,27 +140,18 @@ struct Reader {
                 maximumTokenCount: 250, stopIDs: model.stopIDs)
             screen.line("\nreader>  \(prompt)")
             drive.begin()
-            let mesh: Answer
-            let tell = { (piece: String) in
-                if piece.first?.isWhitespace == true { drive.betweenWords() }
-                screen.text(piece)
-            }
-            do {
-                mesh = try DistributedGeneration(
-                    model, promptIDs: promptIDs, settings: generation, draftedBy: nil,
-                    patience: .seconds(20), pace: pace, tell: tell
-                ).run(on: &loop, watch: drive.take)
-            } catch { throw PromptCommand.sentence(for: error, model: model.manifest) }
+            var paced = TokenPrompt(ids: promptIDs, settings: generation)
+            paced.pace = pace
+            let answer = try mesh.generate(paced, with: opened, watch: drive.take)
             drive.end()
             let alone = try LocalGeneration.run(
                 model, local, promptIDs: promptIDs, settings: generation,
                 kernels: Kernels(level: .detected), pool: SerialFor(), tell: { _ in })
-            answers.append((mesh, alone))
-            guard mesh.finish != .cancelled else {
+            answers.append((answer, alone))
+            guard answer.finish != .cancelled else {
                 throw CommandError("Interrupted.", exitCode: 130)
             }
         }
-        try loop.leave()
         return answers
     }
 }
@@ -219,24 +215,26 @@ final class CommuteDrive {
         moveAt = SystemClock.now() + Self.firstMove
     }
 
-    func take(_ effect: NodeEffect) {
-        switch effect {
-        case .requestOpened(_, let seats):
+    func take(_ event: GenerationEvent) {
+        switch event {
+        case .chainOpened(let seats):
             chain = seats
             screen.event("Chain: " + seats.map(describe).joined(separator: ", ") + ".")
-        case .requestRepaired(_, let seats):
+        case .chainRepaired(let seats):
             chain = seats
             let layers = open?.layers
             let successors = seats.filter { layers?.overlaps($0.layers) ?? false }
             open?.successors = successors.map { fleet.member($0.node)?.number ?? 0 }
             open?.continuedAt = tokens.count
-        case .requestWaiting(_, let missing):
+        case .waiting(let missing, _):
             let layers = missing.map(\.inclusiveText).joined(separator: ", ")
             screen.event("No car has layers \(layers), so generation waits until one does.")
-        case .stepDone:
+        case .text(let text):
             let now = SystemClock.now()
             if let last = tokens.last { gaps.append(now.since(last)) }
             tokens.append(now)
+            if text.first?.isWhitespace == true { betweenWords() }
+            screen.text(text)
         default: break
         }
     }
@@ -249,7 +247,7 @@ final class CommuteDrive {
     }
 
     /// Called between words, where status lines can be printed.
-    func betweenWords() {
+    private func betweenWords() {
         let now = SystemClock.now()
         if let departure = open { conclude(departure) }
         if open == nil, moveAt <= now { depart(at: now) }

@@ -91,30 +91,26 @@ enum DemoCommand: Command {
         let directory = try client.dataDirectory()
         let store = ModelStore(in: directory)
         try EmbeddedModel.add(to: store, keys: try directory.keys())
-        guard let stored = store.models(matching: EmbeddedModel.name).first else {
-            throw CommandError("The built-in model is not in the store.")
+        let peers = BootstrapPeers(addresses: [address], swarm: fleet.swarm)
+        let mesh = try PromptClient(client, as: ClientIdentity(), peers: peers) {
+            $0.patience = .seconds(20)
         }
-        let model = try TextModel(stored.manifest, store: store)
+        defer { mesh.leave() }
+        let opened = try mesh.open(EmbeddedModel.name)
+        let model = opened.text
         let prompt = try model.promptIDs(for: client.operands[0], isRaw: false)
         let sampling = try SamplingSettings(
             temperature: 0.7, topP: 0.9, seed: try client.seed("seed") ?? 7)
         let generation = GenerationSettings(
             sampling: sampling, maximumTokenCount: 200, stopIDs: model.stopIDs)
         say(settings, "\nprompt> \(client.operands[0])\n")
-        var loop = try ClientNode.start(client, store: store, contacts: [address])
-        loop.with { node, now, outbox in
-            node.addModel(
-                stored.signed, pieces: store.statuses(of: stored.manifest), isServed: false,
-                at: now, into: &outbox)
-        }
         let printer = AnswerPrinter(settings)
-        let overMesh = try DistributedGeneration(
-            model, promptIDs: prompt, settings: generation, patience: .seconds(20),
-            tell: printer.tell
-        ).run(on: &loop) { effect in
-            if case .requestOpened(_, let seats) = effect { show(seats, settings) }
+        let overMesh = try mesh.generate(
+            TokenPrompt(ids: prompt, settings: generation), with: opened
+        ) { event in
+            if case .text(let text) = event { printer.tell(text) }
+            if case .chainOpened(let seats) = event { show(seats, settings) }
         }
-        try loop.leave()
         let alone = try LocalGeneration.run(
             model, try LocalGeneration.load(model, store: store), promptIDs: prompt,
             settings: generation, kernels: Kernels(level: .detected), pool: SerialFor(),

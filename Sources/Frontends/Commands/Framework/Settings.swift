@@ -1,3 +1,4 @@
+import Identity
 import JSON
 public import Primitives
 

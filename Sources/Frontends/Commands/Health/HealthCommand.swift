@@ -142,7 +142,9 @@ extension HealthReport {
         var lines = ["nodes seen: \(nodes.count), idle: \(idleCount)"]
         if count > nodes.count { lines[0] += ", about \(count) in the swarm" }
         lines.append("")
-        var rows = [["node", "presence", "layers", "requests", "memory", "us/layer", "RTT", "version"]]
+        var rows = [
+            ["node", "presence", "layers", "requests", "memory", "us/layer", "RTT", "version"]
+        ]
         rows += nodes.map(row)
         // Uplink figures do not exist between nodes on the same local network.
         if nodes.contains(where: { $0.uplink != nil }) {

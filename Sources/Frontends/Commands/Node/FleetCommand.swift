@@ -205,7 +205,7 @@ enum FleetRevokeCommand: Command {
                 + settings.list("peer").flatMap { ["--peer", $0] },
             environment: { _ in nil }, readFile: { _ in nil })
         let contacts = try ClientNode.contacts(visit, directory)
-        var loop = try ClientNode.start(visit, store: nil, contacts: contacts)
+        var loop = try ClientNode.start(visit, store: nil, contacts: contacts.addresses)
         var end = SystemClock.now() + (try settings.seconds("wait"))
         while SystemClock.now() < end, !loop.isSignalled {
             _ = try loop.turn(until: end)

@@ -110,8 +110,8 @@ enum NodeCommand: Command {
         }
         log.write("leaving", "node \(keys.id.short)")
         local?.finish()
-        try loop.leave { effect in
-            if case .note(let note) = effect { log.write(note) }
+        try loop.leave { event in
+            if case .note(let note) = event { log.write(note) }
         }
         directory.withdraw(holding: lock)
         loop.finish()
@@ -242,8 +242,8 @@ enum NodeCommand: Command {
                 loop.with { node, now, outbox in node.meet([address], at: now, into: &outbox) }
             }
             let nextLook = try contacts.advance(&loop, log)
-            for effect in try loop.turn(until: nextLook) {
-                switch effect {
+            for event in try loop.turn(until: nextLook) {
+                switch event {
                 case .note(let note): log.write(note)
                 case .keepSeeds(let records):
                     try? directory.keep(peers: records)

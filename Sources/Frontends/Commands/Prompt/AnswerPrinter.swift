@@ -31,10 +31,20 @@ final class AnswerPrinter {
         guard Console.isScreen, !isRaw else { return }
         thoughts = ReasoningParser(
             chatTemplate: model.tokenizer.model.chatTemplate,
-            promptEnd: model.tokenizer.decode(promptIDs.suffix(16), skipSpecial: false))
+            promptEnd: model.end(ofPrompt: promptIDs))
     }
 
-    /// Prints the next part of the text.
+    /// Prints the progress of a response: its text, its chain, and what it is waiting for.
+    func show(_ event: GenerationEvent) {
+        switch event {
+        case .text(let text): tell(text)
+        case .chainOpened(let chain), .chainRepaired(let chain): show(chain: chain)
+        case .waiting(_, let reason): Console.note("(\(reason))")
+        case .notice, .modelOpened, .finished, .failed: break
+        }
+    }
+
+    /// Prints the next part of a response's text.
     func tell(_ text: String) {
         if isJSON {
             var line = JSONLine()
@@ -46,7 +56,7 @@ final class AnswerPrinter {
     }
 
     /// Prints the chain when it opens and after each failover.
-    func show(chain: [StageAssignment]) {
+    private func show(chain: [StageAssignment]) {
         guard wantsStats else { return }
         guard isJSON else { return Console.note("(chain: \(text(of: chain)))") }
         var line = JSONLine()

@@ -39,7 +39,10 @@ enum ServeCommand: Command {
     static func run(_ settings: Settings) throws -> Int32 {
         let key = try key(settings)
         let listen = try addresses(settings, hasKey: key != nil)
-        var gateway = GatewaySettings(listen: listen, service: try ServiceOptions.service(settings))
+        let identity = try ClientIdentity.of(settings)
+        defer { identity.leave() }
+        var gateway = GatewaySettings(
+            listen: listen, service: try ServiceOptions.service(settings, as: identity))
         gateway.access = AccessRules(
             hosts: settings.list("host"), origins: settings.list("origin"), key: key)
         let (data, watts) = (try settings.dataDirectory(), try settings.watts())

@@ -1,5 +1,3 @@
-public import Primitives
-
 /// A progress event of a generation request, independent of the API that serializes it. A request
 /// can have several responses: `answer` numbers them from zero, with all responses to the first
 /// prompt first.
@@ -61,14 +59,10 @@ public struct AnswerEnd: Hashable, Sendable {
     /// first token to the last.
     public var firstTokenMicroseconds: UInt64
     public var decodeMicroseconds: UInt64
-    /// The nodes that computed the response.
-    public var nodes: [NodeID]
 
     public init(
-        reason: Reason, tokenCount: Int, firstTokenMicroseconds: UInt64, decodeMicroseconds: UInt64,
-        nodes: [NodeID] = []
+        reason: Reason, tokenCount: Int, firstTokenMicroseconds: UInt64, decodeMicroseconds: UInt64
     ) {
-        self.nodes = nodes
         self.reason = reason
         self.tokenCount = tokenCount
         self.firstTokenMicroseconds = firstTokenMicroseconds

@@ -42,8 +42,6 @@ public struct AnswerRequest: Hashable, Sendable {
     public var client = ""
     /// The size of the request's HTTP body in bytes, or 0 if it did not arrive over HTTP.
     public var byteCount = 0
-    /// Nodes that must not run any layers for this request.
-    public var avoidedNodes: [NodeID] = []
 
     public init(model: String, prompts: [Prompt], sampling: SamplingSettings) {
         self.model = model

@@ -1,0 +1,93 @@
+import Identity
+import Mailboxes
+import MeshNode
+import Platform
+import Primitives
+import Runtime
+import Service
+import TextGeneration
+
+/// A blocking interface to an `AnswerService`, for commands that run one prompt at a time: `bored
+/// prompt` and the demos. SIGINT and SIGTERM interrupt the current request.
+final class PromptClient {
+    /// The ID of the client's node, which appears in a chain if this process runs layers itself.
+    let id: NodeID
+    private let service: AnswerService
+    private let peers: BootstrapPeers?
+    private let signals: SignalPipe
+    private let doorbell: Doorbell
+    private let events: Mailbox<GenerationEvent>
+    private var requestCount: UInt64 = 0
+
+    /// - Parameters:
+    ///   - peers: The nodes through which to join the mesh, or nil to run without one.
+    ///   - adjust: Changes the service's settings before it starts.
+    init(
+        _ settings: Settings, as identity: borrowing ClientIdentity, peers: BootstrapPeers?,
+        adjust: (inout ServiceSettings) -> Void = { _ in }
+    ) throws {
+        var wanted = try ServiceOptions.service(settings, as: identity, isAlone: peers == nil)
+        wanted.contacts = peers?.addresses ?? []
+        wanted.findContacts = { [contacts = wanted.contacts] in contacts }
+        (wanted.modelSearchTime, wanted.downloadStallTime) = (wanted.patience, wanted.patience)
+        // No later request would benefit from an MTP layer or, under a new key, from cached pages.
+        wanted.fetchesMTPLayers = false
+        wanted.loop.node.allowsPrefixCache = identity.isLasting
+        wanted.loop.cacheByteLimit = Int(clamping: MachineMemory.byteCount)
+        adjust(&wanted)
+        id = wanted.keys.id
+        self.peers = peers
+        doorbell = try Doorbell()
+        events = Mailbox(capacity: Limits.answerEventCount, doorbell: doorbell)
+        signals = try SignalPipe()
+        service = try AnswerService(wanted)
+    }
+
+    /// Opens a model, first downloading the pieces that this process needs.
+    ///
+    /// - Parameter name: The model's name or digest, or nil for the one that the options select.
+    func open(_ name: String? = nil) throws -> OpenedModel {
+        try wait(for: { service.open(name ?? "", id: $0, watch: $1) }) { event in
+            if case .modelOpened(let model) = event { model } else { nil }
+        }
+    }
+
+    /// Generates a response, passing each progress event to `watch` on the calling thread. An
+    /// interrupted response is returned with the text so far.
+    func generate(
+        _ prompt: TokenPrompt, with model: OpenedModel, watch: (GenerationEvent) -> Void
+    ) throws -> Answer {
+        try wait(for: { service.generate(prompt, with: model, id: $0, watch: $1) }) { event in
+            watch(event)
+            guard case .finished(let answer) = event else { return nil }
+            return answer
+        }
+    }
+
+    /// Says goodbye to the client's peers. The process is expected to exit soon.
+    func leave() { service.finish(waitsForWorkers: false) }
+
+    /// Starts a request, and passes its events to `take` until that returns a value.
+    private func wait<Value>(
+        for start: (ClientRequestID, @escaping AnswerService.Watch) -> Void,
+        _ take: (GenerationEvent) -> Value?
+    ) throws -> Value {
+        requestCount += 1
+        let id = ClientRequestID(number: requestCount)
+        start(id) { [events] in events.require($0) }
+        while true {
+            for event in events.takeAll() {
+                if case .failed(let error) = event { throw commandError(error) }
+                if case .notice(let text) = event { Console.note("(\(text))") }
+                if let value = take(event) { return value }
+            }
+            if signals.wait(orFor: doorbell) != nil { service.interrupt(id) }
+        }
+    }
+
+    private func commandError(_ error: RequestError) -> CommandError {
+        if error.isForLackOfPeers, let peers { return ClientNode.nobodyAnswers(at: peers) }
+        guard case .generation(.cancelled, _, _) = error else { return CommandError("\(error)") }
+        return CommandError("\(error)", exitCode: 130)
+    }
+}

@@ -1,0 +1,492 @@
+import Engine
+import Gateway
+import Mailboxes
+import MeshNode
+import Pipelines
+import Platform
+import Primitives
+import Runtime
+import TextGeneration
+import Transformers
+import Wire
+
+/// The event loop behind `AnswerService`. It owns the node's loop and advances each response as the
+/// node's events arrive.
+struct AnswerLoop: ~Copyable {
+    /// Work that another thread posts to this loop.
+    typealias Message = @Sendable (inout AnswerLoop) -> Void
+
+    /// Identifies one response within a client request.
+    private struct Place: Hashable {
+        var request: ClientRequestID
+        var answer: Int
+    }
+
+    /// A response's final activations, waiting for the output head to compute their logits.
+    private struct Returned {
+        var place: Place
+        var rows: DistributedGeneration.ReturnedRows
+    }
+
+    private var loop: NodeLoop
+    private let messages: Mailbox<Message>
+    private let settings: ServiceSettings
+    private var models: ModelCache
+    /// Tokenizes long prompts, taking turns between clients, so that short prompts are not delayed.
+    private let longReader: CallReader
+    private var requests: [ClientRequestID: RunningRequest] = [:]
+    /// Maps each of the node's requests to its response.
+    private var places: [RequestID: Place] = [:]
+    /// The queue of responses waiting for a free slot, in order of arrival.
+    private var line: [Place] = []
+    /// Whether to check the queue, because a slot was freed or a response was added.
+    private var isLineDue = false
+    /// The running responses that need work after every turn of the loop, not just on node events.
+    private var polled: [Place] = []
+    /// Finished responses that wait for the receipts of their stages.
+    private var closing: [ClosingAnswer] = []
+    private var defaults = DefaultModelQueue()
+    private var observers = Observers()
+    /// The next time to search for peers if there are none. Never, when running without a mesh.
+    private var nextPeerLook: Instant
+    private var peerLookCount = 0
+    private var isLeaving = false
+    private var waitsForWorkers = true
+    private var wasSignalled = false
+
+    init(
+        _ settings: ServiceSettings, _ loop: consuming NodeLoop, _ messages: Mailbox<Message>,
+        _ reader: WorkerThread, _ longReader: CallReader
+    ) {
+        self.longReader = longReader
+        self.settings = settings
+        self.messages = messages
+        models = ModelCache(
+            ModelOpener(settings: settings, pool: loop.engine.pool), messages, reader)
+        let firstLook = settings.contacts.isEmpty ? .zero : ServiceSettings.peerLookInterval
+        nextPeerLook = settings.isAlone ? .never : SystemClock.now() + firstLook
+        self.loop = loop
+    }
+
+    /// Serves requests until `AnswerService.finish` is called.
+    mutating func run() {
+        loop.with { [settings] node, now, outbox in
+            node.meet(settings.contacts, at: now, into: &outbox)
+        }
+        while !isLeaving {
+            var events: [NodeEvent] = []
+            lookForPeers()
+            do throws(SystemError) { events = try loop.turn(until: nextDeadline) } catch {
+                let failure = GatewayError(.failed, "The connection to the mesh failed: \(error)")
+                for id in requests.keys { fail(id, .rejected(failure)) }
+            }
+            if loop.takeSignal() {
+                wasSignalled = true
+                settings.signalled?()
+            }
+            for message in messages.takeAll() { message(&self) }
+            advance(events)
+            for (id, name) in defaults.takeDecided(loop.node) { want(name, for: id) }
+            for (id, outcome) in models.advance(&loop) { read(id, outcome) }
+            startWaiting()
+            closing = closing.compactMap { answer in
+                var answer = answer
+                return answer.take(events) ? nil : answer
+            }
+            for tell in observers.takeReady(events, loop.node) {
+                models.look(&loop, tell)
+            }
+        }
+    }
+
+    private var nextDeadline: Instant {
+        var deadline = min(models.nextDeadline, observers.deadline, defaults.deadline, nextPeerLook)
+        for answer in closing { deadline = min(deadline, answer.deadline) }
+        for place in polled {
+            let generation = requests[place.request]?.answers[place.answer].generation
+            deadline = min(deadline, generation?.nextDeadline ?? .never)
+        }
+        return deadline
+    }
+
+    consuming func finish() {
+        let leaving = GatewayError(.unavailable, "The server is shutting down. Try again shortly.")
+        for id in Array(requests.keys) { fail(id, .rejected(leaving)) }
+        for index in closing.indices { closing[index].deliver() }
+        // A check that found a wrong result may still be identifying the faulty node.
+        let end = SystemClock.now() + (wasSignalled ? .zero : settings.patience)
+        while loop.node.hasInquests, !loop.isSignalled, SystemClock.now() < end {
+            guard (try? loop.turn(until: end)) != nil else { break }
+        }
+        // If the goodbye fails, peers detect the departure themselves.
+        if !settings.isAlone { try? loop.leave() }
+        guard waitsForWorkers else { return }
+        longReader.finish()
+        models.finish()
+        loop.finish()
+    }
+
+    /// Retries bootstrapping while there are no peers. The local node may start after this service,
+    /// or restart on another port.
+    private mutating func lookForPeers() {
+        let now = SystemClock.now()
+        guard nextPeerLook <= now else { return }
+        if loop.node.peerCount > 0 { peerLookCount = 0 }
+        nextPeerLook = now + ServiceSettings.peerLookInterval * min(1 + peerLookCount, 10)
+        guard loop.node.peerCount == 0 else { return }
+        peerLookCount += 1
+        models.reader.submit { [messages, find = settings.findContacts] in
+            let contacts = find()
+            messages.require { answers in
+                answers.loop.with { node, now, outbox in
+                    node.meet(contacts, at: now, into: &outbox)
+                }
+            }
+        }
+    }
+
+    // MARK: messages
+
+    mutating func begin(_ request: RunningRequest) {
+        requests[request.id] = request
+        guard requests.count <= Limits.openRequestCount else {
+            return fail(request.id, .rejected(.tooManyRequests))
+        }
+        want(request.modelName, for: request.id)
+    }
+
+    /// Resolves the model for a request, or preloads it if `id` is nil. An empty name selects the
+    /// default model.
+    mutating func want(_ name: String, for id: ClientRequestID?) {
+        guard let name = name.isEmpty ? settings.modelName : name else {
+            guard !settings.isAlone else { return want(DefaultModel().name, for: id) }
+            return models.reader.require { [messages, settings] in
+                // With explicit peers, the default comes from that mesh and not from this machine.
+                let candidates =
+                    settings.loop.node.runsOwnLayers
+                    ? DefaultModel(here: settings.store, node: settings.findNode()) : DefaultModel()
+                messages.require { $0.defaults.add(candidates, for: id) }
+            }
+        }
+        let used = Set(requests.values.compactMap { $0.model?.digest })
+        let outcome = models.want(name, for: id, isInUse: { used.contains($0) }, &loop)
+        if let id, let outcome { read(id, outcome) }
+    }
+
+    /// Ends a request early, keeping the text of a response that has begun.
+    mutating func interrupt(_ id: ClientRequestID) {
+        guard let request = requests[id] else { return }
+        guard let answer = request.answers.first, answer.generation.hasFirstToken else {
+            return fail(id, .cancelled)
+        }
+        if let id = answer.generation.request { places[id] = nil }
+        answer.generation.cancel(on: &loop)
+        end(Place(request: id, answer: 0))
+    }
+
+    /// Pauses or resumes generation for a request.
+    mutating func hold(_ id: ClientRequestID, _ isHeld: Bool) {
+        guard let request = requests[id] else { return }
+        for index in request.answers.indices where request.answers[index].isUnderWay {
+            request.answers[index].generation.isHeld = isHeld
+            if !isHeld { goOn(Place(request: id, answer: index)) }
+        }
+    }
+
+    mutating func look(_ tell: @escaping @Sendable (MeshView) -> Void) {
+        observers.add(tell, on: &loop)
+    }
+
+    /// Handles the worker thread's attempt to open a model from the store.
+    mutating func opened(_ name: String, _ result: Result<OpenedModel, OpenFailure>) {
+        for (id, outcome) in models.take(result, for: name, &loop) { read(id, outcome) }
+    }
+
+    mutating func leave(waitsForWorkers: Bool) {
+        isLeaving = true
+        self.waitsForWorkers = waitsForWorkers
+    }
+
+    // MARK: queued requests
+
+    /// Handles news about the model that a request waits for.
+    private mutating func read(_ id: ClientRequestID, _ outcome: ModelCache.Outcome) {
+        guard let request = requests[id] else { return }
+        switch outcome {
+        case .notice(let text): request.tellNotice(text)
+        case .failure(let error): fail(id, error)
+        case .success(let model):
+            request.model = model
+            switch request.task {
+            case .answer(let asked, _), .count(let asked, _): tokenize(asked, of: request, model)
+            case .generate(_, let prompt, _): enqueue(id, .success([prompt]))
+            case .open(_, let watch):
+                requests[id] = nil
+                watch(.modelOpened(model))
+            }
+        }
+    }
+
+    /// Hands an API request to a worker thread for tokenization.
+    private mutating func tokenize(
+        _ asked: AnswerRequest, of request: RunningRequest, _ model: OpenedModel
+    ) {
+        var completed = asked
+        completed.activations = completed.activations ?? settings.activations
+        let (asked, id) = (completed, request.id)
+        let job: @Sendable () -> Void = { [messages] in
+            model.grammars.whenReady(for: asked, model.traits) {
+                let result = Result { () throws(GatewayError) in try model.readyPrompts(of: asked) }
+                messages.require { $0.enqueue(id, result) }
+            }
+        }
+        let isTaken =
+            request.isLong
+            ? longReader.submit(id, of: asked.client, byteCount: asked.byteCount, job)
+            : models.reader.submit(job)
+        guard !isTaken else { return }
+        fail(id, .rejected(GatewayError(.busy(retryAfter: 5), "Too many prompts are queued.")))
+    }
+
+    private mutating func enqueue(
+        _ id: ClientRequestID, _ result: Result<[TokenPrompt], GatewayError>
+    ) {
+        guard let request = requests[id], let model = request.model else { return }
+        let prompts: [TokenPrompt]
+        do throws(GatewayError) { prompts = try result.get() } catch {
+            return fail(id, .rejected(error))
+        }
+        if case .count(_, let tell) = request.task {
+            requests[id] = nil
+            tell(.success(prompts.reduce(0) { $0 + $1.ids.count }))
+            return release(request)
+        }
+        guard line.count + prompts.count <= Limits.waitingAnswerCount else {
+            return fail(id, .rejected(.tooManyRequests))
+        }
+        for (number, prompt) in prompts.enumerated() {
+            let drafter = model.drafter(
+                for: prompt, isBusy: places.count + line.count >= Limits.mtpAnswerCount,
+                kernels: loop.engine.kernels, pool: loop.engine.pool)
+            do throws(AnswerError) {
+                let added = try RunningAnswer(
+                    model, prompt, draftedBy: drafter, patience: settings.patience)
+                if let asked = request.asked, case .chat = asked.prompts.first,
+                    !asked.stopStrings.isEmpty
+                {
+                    added.generation.stops = ResponseStops(
+                        asked.stopStrings, model.traits,
+                        promptEnd: model.text.end(ofPrompt: prompt.ids))
+                }
+                request.answers.append(added)
+            } catch {
+                return fail(id, error)
+            }
+            line.append(Place(request: id, answer: number))
+            isLineDue = true
+        }
+    }
+
+    /// Starts queued responses in order of arrival. The last slots are reserved for light users: a
+    /// client gets one only while it holds fewer slots than remain free.
+    private mutating func startWaiting() {
+        guard isLineDue else { return }
+        isLineDue = false
+        var underWay: [String: Int] = [:]
+        for place in places.values {
+            if let request = requests[place.request] { underWay[request.client, default: 0] += 1 }
+        }
+        var waiting: [Place] = []
+        for place in line {
+            guard let request = requests[place.request] else { continue }
+            let count = underWay[request.client, default: 0]
+            let free = Limits.entryRequestCount - places.count
+            guard free > ServiceSettings.keptPlaceCount || count < free else {
+                waiting.append(place)
+                continue
+            }
+            request.answers[place.answer].generation.begin(on: &loop)
+            if let id = request.answers[place.answer].generation.request { places[id] = place }
+            if request.answers[place.answer].generation.needsPolling { polled.append(place) }
+            underWay[request.client] = count + 1
+        }
+        line = waiting
+    }
+
+    // MARK: running responses
+
+    /// Dispatches events to their responses, then computes the logits for all returned activations
+    /// in batches.
+    private mutating func advance(_ events: [NodeEvent]) {
+        var returned: [Returned] = []
+        for event in events {
+            for (id, outcome) in models.take(event, &loop) { read(id, outcome) }
+            // A later event for the same response depends on the tokens before it.
+            if let id = event.request, let place = places[id],
+                let index = returned.firstIndex(where: { $0.place == place })
+            {
+                choose([returned.remove(at: index)])
+            }
+            guard let id = event.request, let place = places[id],
+                let request = requests[place.request], let model = request.model
+            else { continue }
+            let buffers = models.buffers(for: model, loop.engine.kernels)
+            do throws(AnswerError) {
+                let rows = try request.answers[place.answer].generation.take(
+                    event, on: &loop, &buffers.ends)
+                note(place, id)
+                if let rows { returned.append(Returned(place: place, rows: rows)) }
+                tell(event, place, request, model)
+                if request.answers[place.answer].generation.isFinished { end(place) }
+            } catch {
+                fail(place.request, error)
+            }
+        }
+        for place in polled { returned += poll(place) }
+        while let first = returned.first {
+            let digest = requests[first.place.request]?.model?.digest
+            let same = returned.filter { requests[$0.place.request]?.model?.digest == digest }
+            returned.removeAll { requests[$0.place.request]?.model?.digest == digest }
+            // If all responses return at once, the stages sit idle. Sending half back before
+            // computing the other half's logits keeps them busy.
+            let isInStep = same.count >= places.count && same.count >= Limits.halvedAnswerCount
+            let firstCount = isInStep ? same.count / 2 : same.count
+            choose(Array(same[..<firstCount]))
+            choose(Array(same[firstCount...]))
+        }
+    }
+
+    /// Advances a response that has private layers or a pace. Returns its activations if they are
+    /// ready for the output head.
+    private mutating func poll(_ place: Place) -> [Returned] {
+        guard let answer = requests[place.request]?.answers[place.answer], !answer.hasEnded,
+            let model = requests[place.request]?.model, let old = answer.generation.request
+        else { return [] }
+        let buffers = models.buffers(for: model, loop.engine.kernels)
+        do throws(AnswerError) {
+            let rows = try answer.generation.poll(on: &loop, &buffers.ends)
+            note(place, old)
+            return rows.map { [Returned(place: place, rows: $0)] } ?? []
+        } catch {
+            fail(place.request, error)
+            return []
+        }
+    }
+
+    /// Updates the request mapping. A response that outgrew its KV caches has a new request, or
+    /// none if it ended at that point.
+    private mutating func note(_ place: Place, _ old: RequestID) {
+        let now = requests[place.request]?.answers[place.answer].generation.request
+        guard now != old else { return }
+        places[old] = nil
+        if let now { places[now] = place }
+    }
+
+    /// Samples the next tokens for responses that share a model, skipping requests that have
+    /// already ended.
+    private mutating func choose(_ returned: [Returned]) {
+        let returned = returned.filter { requests[$0.place.request] != nil }
+        guard let first = returned.first, let model = requests[first.place.request]?.model else {
+            return
+        }
+        let buffers = models.buffers(for: model, loop.engine.kernels)
+        let answers = returned.map { requests[$0.place.request]?.answers[$0.place.answer] }
+        let rows = returned.map(\.rows)
+        buffers.ends.computeLogits(of: rows, pool: loop.engine.pool) { index, logits in
+            answers[index]?.generation.accept(rows[index], logits: logits)
+        }
+        for place in returned.map(\.place) { goOn(place) }
+        for place in returned.map(\.place) {
+            guard let request = requests[place.request] else { continue }
+            request.tellText(of: place.answer)
+            if request.answers[place.answer].generation.isFinished { end(place) }
+        }
+    }
+
+    private mutating func goOn(_ place: Place) {
+        guard let request = requests[place.request], let model = request.model,
+            let old = request.answers[place.answer].generation.request
+        else { return }
+        let buffers = models.buffers(for: model, loop.engine.kernels)
+        request.answers[place.answer].generation.goOn(on: &loop, &buffers.ends)
+        note(place, old)
+    }
+
+    private func tell(
+        _ event: NodeEvent, _ place: Place, _ request: RunningRequest, _ model: OpenedModel
+    ) {
+        switch event {
+        case .requestOpened(_, let chain): request.tellBeginning(of: place.answer, chain, model)
+        case .requestRepaired(_, let chain): request.tellRepair(of: place.answer, chain)
+        case .requestWaiting(let id, let missing):
+            guard let obstacle = loop.node.obstacle(to: id, at: SystemClock.now()) else { return }
+            let reason = WaitText.words(for: obstacle, model: model.traits.name)
+            request.tellWaiting(for: missing, because: reason)
+        default: break
+        }
+    }
+
+    private mutating func end(_ place: Place) {
+        guard let request = requests[place.request] else { return }
+        isLineDue = true
+        polled.removeAll { $0 == place }
+        let id = request.answers[place.answer].generation.request
+        if let id { places[id] = nil }
+        let answer = request.answers[place.answer].generation.close(on: &loop)
+        request.tellEnd(of: place.answer, answer)
+        if case .generate(_, _, let watch) = request.task {
+            closing.append(ClosingAnswer(answer, request: id, tell: watch))
+        }
+        if let matcher = request.answers[place.answer].generation.matcher {
+            request.model?.grammars.keep(matcher)
+        }
+        guard request.answers.allSatisfy(\.hasEnded) else { return }
+        requests[place.request] = nil
+        release(request)
+    }
+
+    /// Removes a request and frees its state on the stages.
+    @discardableResult
+    mutating func remove(_ id: ClientRequestID) -> RunningRequest? {
+        guard let request = requests.removeValue(forKey: id) else { return nil }
+        line.removeAll { $0.request == id }
+        polled.removeAll { $0.request == id }
+        isLineDue = true
+        for index in request.answers.indices where request.answers[index].isUnderWay {
+            if let id = request.answers[index].generation.request { places[id] = nil }
+            request.answers[index].generation.cancel(on: &loop)
+        }
+        return request
+    }
+
+    private mutating func fail(_ id: ClientRequestID, _ error: AnswerError) {
+        let model = requests[id]?.model?.traits.name ?? ""
+        fail(id, .generation(error, model: model, hasPeers: loop.node.peerCount > 0))
+    }
+
+    private mutating func fail(_ id: ClientRequestID, _ error: RequestError) {
+        guard let request = remove(id) else { return }
+        request.fail(error)
+        release(request)
+    }
+
+    /// Deallocates a large request on the thread that tokenized it. Its tools can consist of a
+    /// hundred thousand objects, which are slow to free.
+    private func release(_ request: RunningRequest) {
+        guard request.isLong else { return }
+        _ = longReader.submit(request.id, of: request.client, byteCount: 0) { _ = request }
+    }
+}
+
+extension NodeEvent {
+    /// The ID of the request that the event concerns.
+    fileprivate var request: RequestID? {
+        switch self {
+        case .requestOpened(let id, _), .requestRepaired(let id, _), .requestRewound(let id),
+            .requestFailed(let id, _), .requestWaiting(let id, _):
+            id
+        case .stepDone(let step): step.request
+        default: nil
+        }
+    }
+}

@@ -1,0 +1,68 @@
+import MeshNode
+public import Pipelines
+import Platform
+public import Primitives
+public import TextGeneration
+
+/// A progress event of a prompt that the caller of `AnswerService` tokenized itself. The last event
+/// is `finished` or `failed`.
+public enum GenerationEvent: Sendable {
+    /// A status line for the waiting user, such as the progress of a download.
+    case notice(String)
+    /// The requested model is ready for prompts. This is the last event of `AnswerService.open`.
+    case modelOpened(OpenedModel)
+    /// The request is waiting for a node that can run these layers. `reason` is a status line.
+    case waiting(missing: [LayerRange], reason: String)
+    /// These stages have accepted the request. Not reported if the whole model runs in this process.
+    case chainOpened([StageAssignment])
+    /// A failover replaced lost stages, and this is the new chain. The output is unaffected.
+    case chainRepaired([StageAssignment])
+    /// The text that one token adds to the response, in whole characters.
+    case text(String)
+    case finished(Answer)
+    case failed(RequestError)
+}
+
+/// A complete response that is held back briefly, until its stages have sent their signed receipts
+/// and the measurements of their links.
+struct ClosingAnswer {
+    private var answer: Answer
+    private let request: RequestID?
+    private let tell: AnswerService.Watch
+    /// When the response is delivered even if some receipts are missing.
+    let deadline = SystemClock.now() + ServiceSettings.receiptTime
+
+    /// - Parameter request: nil if the response was canceled, in which case no receipts arrive.
+    init(_ answer: Answer, request: RequestID?, tell: @escaping AnswerService.Watch) {
+        (self.answer, self.request, self.tell) = (answer, request, tell)
+    }
+
+    /// Records the receipts and link measurements among a node's events. Returns true once it has
+    /// delivered the response.
+    mutating func take(_ events: [NodeEvent]) -> Bool {
+        for event in events {
+            switch event {
+            case .receiptArrived(let receipt) where receipt.request == request:
+                answer.stats.receiptCount += 1
+            case .hopMeasured(let hop) where hop.request == request:
+                if !answer.stats.hops.contains(where: { $0.from == hop.from }) {
+                    answer.stats.hops.append(hop)
+                }
+            default: break
+            }
+        }
+        let isComplete = request == nil || answer.stats.receiptCount >= answer.chain.count
+        guard isComplete || deadline <= SystemClock.now() else { return false }
+        deliver()
+        return true
+    }
+
+    /// Reports the response with the receipts that have arrived.
+    mutating func deliver() {
+        let order = answer.chain.map(\.node)
+        answer.stats.hops.sort {
+            order.firstIndex(of: $0.from) ?? -1 < order.firstIndex(of: $1.from) ?? -1
+        }
+        tell(.finished(answer))
+    }
+}

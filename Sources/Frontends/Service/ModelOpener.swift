@@ -1,0 +1,100 @@
+import Identity
+import MeshNode
+import Platform
+import Primitives
+import Runtime
+import Store
+import TextGeneration
+import Transformers
+import Wire
+
+/// How many layers at each end of a model a client keeps away from untrusted nodes.
+public enum PrivateLayerCount: Hashable, Sendable {
+    case none
+    /// This many layers at each end run in the client's process.
+    case local(Int)
+    /// As many layers as fit in half of the machine's memory run in the client's process.
+    case fitting
+    /// This many layers at each end run on nodes that the user trusts.
+    case trusted(Int)
+}
+
+/// Opens stored models for a service, together with their draft source and the layers that run in
+/// this process. It reads from disk, so it runs on a worker thread.
+struct ModelOpener: Sendable {
+    let settings: ServiceSettings
+    let pool: ThreadPool
+
+    func open(_ name: String) throws(OpenFailure) -> OpenedModel {
+        if settings.isAlone, EmbeddedModel.isMeant(by: name) {
+            // No peer can supply a missing piece, but the program contains them all.
+            try usable { try EmbeddedModel.add(to: settings.store, keys: settings.storeKeys) }
+        }
+        var model = try settings.store.open(name, keys: settings.storeKeys)
+        model.draft = try draft(for: model.text)
+        model.localLayers = try localLayers(of: model)
+        return model
+    }
+
+    private func draft(for model: TextModel) throws(OpenFailure) -> DraftSource {
+        guard case .model(let small) = settings.draft, !small.text.hasVocabulary(of: model) else {
+            return settings.draft
+        }
+        let problem =
+            "\(small.text.manifest.name) cannot draft for \(model.manifest.name) because their "
+            + "vocabularies differ"
+        guard !small.isRequired else { throw .unusable(problem + ". Choose another --draft.") }
+        settings.loop.warn(problem + "; using --draft auto for that model")
+        return .automatic
+    }
+
+    /// Loads or verifies the layers that must run in this process. Throws if some have to be
+    /// downloaded first.
+    private func localLayers(of model: OpenedModel) throws(OpenFailure) -> LocalLayers {
+        let manifest = model.text.manifest
+        let (count, all) = (try localLayerCount(of: model.text), manifest.layerCount)
+        guard count > 0 else { return .none }
+        let missing = (0..<all).filter { $0 < count || $0 >= all - count }.map { $0 + 1 }
+            .filter { model.pieces[$0] != .complete }
+        guard missing.isEmpty else {
+            throw settings.isAlone
+                ? .notStored(others: settings.store.textModelNames)
+                : .layersMissing(model.signed, model.pieces, indices: missing)
+        }
+        return try usable {
+            guard 2 * count < all else {
+                // The node loads them again, but would not say why a piece is unusable.
+                _ = try LocalGeneration.load(model.text, store: settings.store)
+                return .all
+            }
+            return .ends(
+                try PrivateLayers(
+                    count: count, of: manifest, in: settings.store, kernels: settings.loop.kernels,
+                    pool: pool, cacheByteLimit: settings.loop.cacheByteLimit))
+        }
+    }
+
+    /// The number of layers at each end of a model that run in this process.
+    private func localLayerCount(of model: TextModel) throws(OpenFailure) -> Int {
+        let all = model.manifest.layerCount
+        guard !settings.isAlone else { return all }
+        let count: Int
+        switch settings.privateLayerCount {
+        case .none: return 0
+        case .local(let wanted), .trusted(let wanted): count = wanted
+        case .fitting:
+            let largest = model.manifest.layerPieces.map(\.byteCount).max() ?? 1
+            count = min(all, max(1, Int(MachineMemory.byteCount / 4 / max(1, largest))))
+        }
+        guard 2 * count >= all || model.shape.rowSize == model.shape.hiddenSize else {
+            throw .unusable(
+                "Every layer of \(model.manifest.name) receives the tokens, so all layers must be "
+                    + "private. Use --private-layers \(all).")
+        }
+        return settings.privateLayerCount == .trusted(count) ? 0 : count
+    }
+
+    private func usable<Value>(_ body: () throws -> Value) throws(OpenFailure) -> Value {
+        do { return try body() } catch { throw .unusable("\(error)") }
+    }
+}

@@ -1,0 +1,96 @@
+public import Gateway
+import MeshNode
+public import TextGeneration
+import Transformers
+
+/// The reason why a request to an `AnswerService` failed. Its description is for the user of a
+/// command, and `GatewayError` words it for API clients.
+public enum RequestError: Error, Hashable, Sendable, CustomStringConvertible {
+    /// Neither the store nor, unless the service runs without a mesh, any peer has the model.
+    case unknownModel(String, available: [String], isAlone: Bool)
+    /// The model is not on this computer, and no peer responds.
+    case noPeers
+    /// A download of model pieces from peers failed, or has not finished in time.
+    case download(String)
+    /// The named model only produces embeddings.
+    case encoder(model: String)
+    /// The model is damaged, or can't be used with the service's settings.
+    case unusable(String)
+    /// Generation failed. `hasPeers` is false if no peer was connected at that time.
+    case generation(AnswerError, model: String, hasPeers: Bool)
+    /// The request is invalid, or the service is overloaded or shutting down.
+    case rejected(GatewayError)
+
+    public var description: String {
+        switch self {
+        case .unknownModel(let name, let available, let isAlone):
+            let names = Set(available).sorted()
+            let shown = names.prefix(10).joined(separator: ", ")
+            let rest = names.count > 10 ? " and \(names.count - 10) more" : ""
+            return "Model '\(name)' was not found locally\(isAlone ? "" : " or on the mesh"). "
+                + (names.isEmpty
+                    ? "Download one with bored model get."
+                    : "Available: \(shown)\(rest). Download others with bored model get.")
+        case .noPeers: return "No node in the mesh is responding. Start one with bored node."
+        case .download(let sentence), .unusable(let sentence): return sentence
+        case .encoder(let model):
+            return "\(model) is an embedding model and cannot generate text. Use bored embed "
+                + "\(model)."
+        case .generation(.generation(let error), _, _): return "\(error)"
+        case .generation(.promptTooLongForNodes(let tokenCount, let limit), _, _):
+            return "The prompt has \(tokenCount) tokens, but the limit is \(limit), including the "
+                + "response. Shorten it, or use bored model generate."
+        case .generation(.system(let error), _, _): return "\(error)"
+        case .generation(.cancelled, _, _): return "Interrupted before the first token."
+        case .generation(.request(let end), let model, _):
+            return FailureText.sentence(for: end, model: model)
+        case .rejected(let error): return error.message
+        }
+    }
+
+    /// Whether the request failed because no peer responded.
+    public var isForLackOfPeers: Bool {
+        switch self {
+        case .noPeers, .generation(.request(.layersMissing), _, hasPeers: false): true
+        default: false
+        }
+    }
+}
+
+extension GatewayError {
+    static let tooManyRequests = GatewayError(
+        .busy(retryAfter: 5), "Too many requests are queued. Try again shortly.")
+
+    init(_ error: RequestError) {
+        switch error {
+        case .unknownModel(let name, let available, _):
+            self = .modelNotFound(name: name, available: Set(available).sorted())
+        case .noPeers:
+            self.init(
+                .unavailable,
+                "No node in the mesh is responding. Start one with bored node, or run this server "
+                    + "with --peer ADDR:PORT or --alone.")
+        case .download(let sentence): self.init(.unavailable, sentence)
+        case .encoder(let model): self = .makesNoText(model: model)
+        case .unusable(let sentence): self.init(.failed, sentence)
+        case .generation(let error, let model, _): self.init(error, model: model)
+        case .rejected(let error): self = error
+        }
+    }
+
+    private init(_ error: AnswerError, model: String) {
+        switch error {
+        case .generation(.promptTooLong(let tokenCount, let limit)),
+            .promptTooLongForNodes(let tokenCount, let limit):
+            self = .contextLengthExceeded(tokenCount: tokenCount, limit: limit)
+        case .generation(let error): self.init(.invalidRequest, "\(error)")
+        case .system(let error): self.init(.failed, "\(error)")
+        case .cancelled: self.init(.failed, "The request was canceled.")
+        case .request(.tooMany):
+            self.init(.busy(retryAfter: 5), "Too many requests are running. Try again shortly.")
+        case .request(let end):
+            self.init(.unavailable, FailureText.sentence(for: end, model: model, patience: .later))
+            isDisputed = end == .disputed
+        }
+    }
+}

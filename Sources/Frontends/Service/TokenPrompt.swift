@@ -1,0 +1,119 @@
+import Gateway
+import JSON
+public import Primitives
+import Templates
+import TextGeneration
+import Tokenizers
+public import Transformers
+
+/// A tokenized prompt and its generation settings.
+public struct TokenPrompt: Sendable {
+    var ids: [Int]
+    var settings: GenerationSettings
+    /// The minimum time between the tokens of the response, for demos.
+    public var pace = Interval.zero
+
+    public init(ids: [Int], settings: GenerationSettings) {
+        self.ids = ids
+        self.settings = settings
+    }
+}
+
+extension OpenedModel {
+    /// Tokenizes a request, producing one prompt per response.
+    func prompts(of request: AnswerRequest) throws(GatewayError) -> [TokenPrompt] {
+        let prepared = try grammars.prepare(request, for: traits)
+        let matcher = prepared.grammar.map { grammars.matcher(for: $0) }
+        var prompts: [TokenPrompt] = []
+        for prompt in prepared.prompts {
+            let ids = try ids(of: prompt, tools: prepared.tools)
+            for number in 0..<request.answerCount {
+                // Responses to the same prompt use consecutive seeds.
+                var sampling = request.sampling(for: traits)
+                sampling.seed &+= UInt64(number)
+                var settings = GenerationSettings(
+                    sampling: sampling,
+                    // At least one token is generated. It is withheld if the client wanted none.
+                    maximumTokenCount: max(1, request.maximumTokenCount ?? Limits.positionCount),
+                    stopIDs: text.stopIDs, stopStrings: request.stopStrings,
+                    likelihoodCount: request.likelihoodCount)
+                settings.grammar = matcher
+                settings.activations = request.activations ?? .f32
+                settings.keepsPromptLikelihoods = request.wantsPromptLikelihoods
+                prompts.append(TokenPrompt(ids: ids, settings: settings))
+            }
+        }
+        return prompts
+    }
+
+    private func ids(
+        of prompt: AnswerRequest.Prompt, tools: JSONValue
+    ) throws(GatewayError) -> [Int] {
+        switch prompt {
+        case .tokens(let ids): return ids
+        case .text(let words):
+            // Parse control tokens, which editors use for fill-in-the-middle.
+            return text.tokenizer.encode(words, addSpecial: true, parseSpecial: true)
+        case .chat(let chat):
+            do throws(TemplateError) {
+                return try text.promptIDs(
+                    forChat: chat.messages, tools: tools, others: chat.variables)
+            } catch {
+                throw GatewayError(
+                    .invalidRequest, "The model's chat template rejected the messages: \(error)",
+                    parameter: "messages")
+            }
+        }
+    }
+}
+
+extension OpenedModel {
+    /// Tokenizes a request's prompts, dropping old messages from an overlong chat if the request
+    /// allows it.
+    func readyPrompts(of request: AnswerRequest) throws(GatewayError) -> [TokenPrompt] {
+        guard request.cutsLongChats, case .chat(var chat) = request.prompts.first else {
+            return try continuedPrompts(of: request)
+        }
+        // Reserve a quarter of the context for the response, or its token limit if that is less.
+        let quarter = traits.contextLength / 4
+        let limit = traits.contextLength - min(request.maximumTokenCount ?? quarter, quarter)
+        let excess = chat.textByteCount - limit * Limits.meanTokenByteCount
+        if excess > 0 { chat = chat.withoutOldest(byteCount: excess) ?? chat }
+        while true {
+            var request = request
+            request.prompts = [.chat(chat)]
+            let prompts = try continuedPrompts(of: request)
+            let count = prompts.first?.ids.count ?? 0
+            // Estimate the excess in bytes, assuming tokens of equal length.
+            let excess = chat.textByteCount * (count - limit) / max(1, count)
+            guard count > limit, let shorter = chat.withoutOldest(byteCount: excess) else {
+                return prompts
+            }
+            chat = shorter
+        }
+    }
+
+    /// Tokenizes the prompts. If the response continues the last message, that message's terminator
+    /// is removed.
+    private func continuedPrompts(
+        of request: AnswerRequest
+    ) throws(GatewayError) -> [TokenPrompt] {
+        var prompts = try prompts(of: request)
+        guard case .chat(var chat) = request.prompts.first, chat.continuesAnswer,
+            let answer = chat.messages.popLast()?["content"]?.string, let whole = prompts.first?.ids
+        else { return prompts }
+        chat.continuesAnswer = false
+        var request = request
+        request.prompts = [.chat(chat)]
+        let before = try self.prompts(of: request).first?.ids ?? []
+        // Both renderings match up to the start of the response, which usually ends with a stop
+        // token. If the template has none, append the text as the model would have written it.
+        let start = zip(whole, before).prefix { $0 == $1 }.count
+        let end = whole[start...].lastIndex(where: text.stopIDs.contains)
+        let ids =
+            end.map { Array(whole[..<$0]) }
+            ?? before + text.tokenizer.encode(answer, addSpecial: false, parseSpecial: false)
+        for index in prompts.indices { prompts[index].ids = ids }
+        return prompts
+    }
+}
