@@ -13,6 +13,7 @@ WORKDIR /src
 COPY Package.swift ./
 COPY Sources ./Sources
 COPY Tests ./Tests
+COPY Examples ./Examples
 RUN swift build -c release --static-swift-stdlib -Xlinker -s --product bored \
  && cp "$(swift build -c release --static-swift-stdlib -Xlinker -s --show-bin-path)/bored" /bored
 

@@ -3,7 +3,7 @@
 SWIFT ?= swift
 MODE = -c release --explicit-target-dependency-import-check error
 BIN = $(shell $(SWIFT) build -c release --show-bin-path)
-SOURCES = Package.swift Sources Tests
+SOURCES = Package.swift Sources Tests Examples/Hello/Package.swift Examples/Hello/Sources
 # What `bored --version` shows.
 export BORED_COMMIT := $(shell git describe --always --dirty --exclude '*' 2> /dev/null)
 

@@ -60,6 +60,8 @@ let commit = Context.environment["BORED_COMMIT"] ?? ""
 let package = Package(
     name: "BoredMesh",
     products: [
+        .library(name: "BoredInference", targets: ["BoredInference"]),
+        .library(name: "BoredClient", targets: ["BoredClient"]),
         .executable(name: "bored", targets: ["bored"]),
         .executable(name: "bored-bench", targets: ["bored-bench"]),
         .executable(name: "bored-tidy", targets: ["bored-tidy"]),
@@ -175,6 +177,20 @@ let package = Package(
                 "Gateway", "HTTP", "Service", "CUTF8Proc", "CEdit", "CQRCode",
             ]),
 
+        // MARK: Libraries: the API for other Swift packages
+        module(
+            "Libraries/BoredInference",
+            [
+                "Primitives", "Identity", "Wire", "JSON", "Pipelines", "Tensors", "Checkpoints",
+                "Tokenizers", "Transformers", "Platform", "Store", "TextGeneration",
+            ]),
+        module(
+            "Libraries/BoredClient",
+            [
+                "Primitives", "Identity", "Trust", "MeshNode", "Platform", "Networking", "Store",
+                "Runtime", "TextGeneration", "Service", "BoredInference",
+            ]),
+
         // MARK: Programs
         program("bored", ["Commands", "CCommit"]),
         program(
@@ -185,6 +201,10 @@ let package = Package(
                 "Mailboxes", "Platform", "Engine", "Devices", "CAllocations",
             ]),
         program("bored-tidy", []),
+        // The example package's program, built here too so that the tests can run it.
+        .executableTarget(
+            name: "bored-example", dependencies: ["BoredInference", "BoredClient"],
+            path: "Examples/Hello/Sources"),
 
         // MARK: C: kernels, shims and system libraries
         // libm supplies fma on CPUs without that instruction.
@@ -272,8 +292,8 @@ let package = Package(
             [
                 "Primitives", "Identity", "Wire", "JSON", "Discovery", "Sessions", "Pipelines",
                 "MeshNode", "Tensors", "Checkpoints", "Tokenizers", "Transformers", "Platform",
-                "Networking", "Store", "Sensors", "Engine", "Runtime", "Devices", "Gateway",
-                "Commands", "TestServer",
+                "Networking", "Store", "Sensors", "Engine", "Runtime", "Devices", "Commands",
+                "BoredInference", "BoredClient", "TestServer",
             ]),
     ]
 )
@@ -283,7 +303,7 @@ let package = Package(
 if let module = Context.environment["BORED_CHECK_MODULE"] {
     var kept: Set<String> = []
     // The tests of Commands run the program.
-    var pending = [module + "Tests"] + (module == "Commands" ? ["bored"] : [])
+    var pending = [module + "Tests"] + (module == "Commands" ? ["bored", "bored-example"] : [])
     while let name = pending.popLast() {
         guard kept.insert(name).inserted else { continue }
         let target = package.targets.first { $0.name == name }
