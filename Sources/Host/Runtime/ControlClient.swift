@@ -13,12 +13,13 @@ public import Store
 public struct ControlClient: Sendable {
     public let path: String
 
-    /// The client for the node that is installed as a system service.
+    /// The control socket client for the node that is installed as a system service.
     public static let service = ControlClient(path: "/var/lib/bored")
 
     public init(path: String) { self.path = path }
 
-    /// Sends a request to the running node and returns its response; nil if there is none.
+    /// Sends a request over the running node's control socket and returns the response, or nil if
+    /// there is none.
     func ask(_ request: ControlRequest) -> [UInt8]? {
         // The C strings are valid for the duration of the call.
         let number = unsafe bored_local_connect(path, ControlSocket.name)
@@ -65,7 +66,8 @@ public struct ControlClient: Sendable {
         reachableAddresses(of: PeerAddress(high: 0, low: 0, port: port))
     }
 
-    /// How to reach the node; nil if it is not running or this user has no access.
+    /// Asks the local node for its address and swarm. Nil if it is not running or this user has no
+    /// access.
     public func runningNode() -> RunningNode? {
         guard askPresence() != nil,
             let bytes = try? Files.read(path + "/node.json", limit: 4_096)
@@ -73,18 +75,19 @@ public struct ControlClient: Sendable {
         return RunningNode(json: bytes)
     }
 
-    /// The presence report; nil if the node is not running or this user has no access.
+    /// Asks the local node whether its computer is idle, and why. Nil if it is not running or this
+    /// user has no access.
     public func askPresence() -> PresenceReport? {
         ask(.presence).flatMap { PresenceReport(json: $0) }
     }
 
-    /// The counters; nil if the node is not running or this user has no access.
+    /// Asks the local node for its counters. Nil if it is not running or this user has no access.
     public func askCounters() -> [ModuleCounters]? {
         ask(.counters).flatMap { CounterText.modules(json: $0) }
     }
 
-    /// Asks the node to write its own pause file, as `DataDirectory.pause` does. Returns false if
-    /// it is not running.
+    /// Asks the running node to stop working for others, by writing the pause file in its own data
+    /// directory. Returns false if it is not running.
     public func pause(until end: UInt64?) throws(DataError) -> Bool {
         try isDone(.pause(until: end))
     }
@@ -102,18 +105,21 @@ public struct ControlClient: Sendable {
 extension DataDirectory {
     private var node: ControlClient { ControlClient(path: path) }
 
-    /// The presence report of the running node; nil if none runs.
+    /// Asks the node that runs in this data directory whether its computer is idle, and why. Nil if
+    /// none runs.
     public func askPresence() -> PresenceReport? { node.askPresence() }
 
-    /// The counters of the running node; nil if none runs.
+    /// Asks the node that runs in this data directory for its counters. Nil if none runs.
     public func askCounters() -> [ModuleCounters]? { node.askCounters() }
 
-    /// Makes the running node reread the pause file now. Returns false if none is running.
+    /// Makes the running node reread the file in which `bored pause` records a pause. Returns false
+    /// if none is running.
     public func nudge() -> Bool { node.ask(.look) != nil }
 }
 
 extension ModelStore {
-    /// Opens a store that also offers another local node's models, where this user can read them.
+    /// Opens a model store that also offers another local node's models, where this user can read
+    /// them.
     public convenience init(in directory: DataDirectory, beside node: ControlClient) {
         let lender = node.path == directory.path ? nil : ModelStore(path: node.path + "/models")
         self.init(path: directory.path + "/models", lender: lender)

@@ -13,17 +13,19 @@ import Store
 struct ControlSocket: ~Copyable {
     static let name = "presence.sock"
 
-    /// A client connection and its incomplete input line.
+    /// A connection to the node's control socket, and the incomplete line received on it so far.
     private final class Client {
         let descriptor: Descriptor
         var pending: [UInt8] = []
         init(_ descriptor: consuming Descriptor) { self.descriptor = descriptor }
     }
 
-    /// Nil if there is no directory to listen in. `wait` then only sleeps.
+    /// The listening control socket, or nil if the node has no data directory to listen in. Waiting
+    /// for requests then only sleeps.
     private let listener: Descriptor?
     private let listenerNumber: CInt
-    /// Whether any user can connect, because the listener is an abstract socket.
+    /// Whether any local user can connect to the control socket, because it is an abstract Unix
+    /// socket without file permissions.
     private let isOpenToAll: Bool
     private let poll: Descriptor
     private let bell: Doorbell
@@ -32,9 +34,10 @@ struct ControlSocket: ~Copyable {
     private static let listenerToken: UInt32 = 0
     private static let bellToken: UInt32 = 1
 
-    /// Listens in the directory. Ringing `bell` interrupts a wait.
+    /// Opens a node's control socket in its data directory. Ringing `bell` interrupts a wait for
+    /// requests.
     ///
-    /// - Parameter group: a group that may also connect, if the file system supports sockets.
+    /// - Parameter group: A Unix group that may also connect, if the file system supports sockets.
     init(
         in directory: DataDirectory?, group: UserGroup? = nil, bell: Doorbell
     ) throws(SystemError) {
@@ -56,8 +59,9 @@ struct ControlSocket: ~Copyable {
         self.bell = bell
     }
 
-    /// Listens on a socket in the directory, or on an abstract socket if the file system does not
-    /// support sockets. If both fail, the node still runs and detects a pause from the pause file.
+    /// Listens on a Unix socket in the node's data directory, or on an abstract socket if the file
+    /// system does not support sockets. If both fail, the node still runs and detects a pause from
+    /// the pause file.
     private static func listen(in folder: String?) -> Listener {
         guard let folder else { return Listener() }
         // The C strings are valid for the duration of the call.
@@ -71,14 +75,16 @@ struct ControlSocket: ~Copyable {
         return Listener(number: descriptor.number, descriptor: descriptor, isName: true)
     }
 
-    /// A listening socket, if one could be opened. `isName` marks an abstract socket.
+    /// The listening end of the control socket, if it could be opened. `isName` marks an abstract
+    /// Unix socket.
     private struct Listener: ~Copyable {
         var number: CInt = -1
         var descriptor: Descriptor?
         var isName = false
     }
 
-    /// Waits for lines until `deadline`; calls `body` with each, and sends back what it returns.
+    /// Waits for lines on the control socket until `deadline`, calls `body` with each, and sends
+    /// back what it returns.
     mutating func wait(until deadline: Instant, _ body: ([UInt8]) -> String?) {
         let nanoseconds = deadline.since(SystemClock.now()).nanoseconds
         var tokens = [UInt32](repeating: 0, count: 16)
@@ -108,7 +114,8 @@ struct ControlSocket: ~Copyable {
         }
     }
 
-    /// Reads and answers a client's lines; false if it is to be disconnected.
+    /// Reads and answers the lines from one client of the control socket. Returns false if the
+    /// client is to be disconnected.
     private mutating func serve(_ client: Client, _ body: ([UInt8]) -> String?) -> Bool {
         var buffer = [UInt8](repeating: 0, count: Limits.signalLineByteCount)
         // The buffer's size is passed with it.
@@ -129,13 +136,15 @@ struct ControlSocket: ~Copyable {
     }
 }
 
-/// A one-line request on the control socket. Any other line is treated as a vehicle signal.
+/// A one-line request on a node's control socket. Any other line is treated as a vehicle's signal
+/// for idle detection.
 enum ControlRequest: Hashable {
     case presence
     case counters
-    /// Rereads the pause file now.
+    /// Makes the node reread the file in which `bored pause` records a pause.
     case look
-    /// Pauses until a time in seconds since 1970, or until `resume` if nil.
+    /// Pauses the node's work for others until a time in seconds since 1970, or until it is resumed
+    /// if nil.
     case pause(until: UInt64?)
     case resume
 

@@ -8,7 +8,7 @@ import Synchronization
 
 /// A snapshot of the event loop's counters for the thread that serves the control socket.
 public final class CounterBoard: Sendable {
-    /// The most recent snapshot, and when the next one is due.
+    /// The most recent snapshot of a node's counters, and when the next one is due.
     private struct Latest {
         var node: NodeMetrics?
         var reach: Reach?
@@ -22,7 +22,8 @@ public final class CounterBoard: Sendable {
 
     public init() {}
 
-    /// Refreshes the snapshot, at most once per `RuntimeSettings.metricsInterval`.
+    /// Refreshes the snapshot of a node's counters that the control socket reports, at most once
+    /// per `RuntimeSettings.metricsInterval`.
     func update(
         _ node: borrowing Node, _ socket: DatagramSocket.Counters, _ engine: StageEngine,
         at now: Instant
@@ -45,7 +46,8 @@ public final class CounterBoard: Sendable {
     /// The number of tokens that the local layers have processed.
     var positions: UInt64 { latest.withLock { $0.engine.rowsRun } }
 
-    /// The counters of the socket, each module and the engine; empty before the loop's first turn.
+    /// The counters of the UDP socket, each protocol module and the inference engine. Empty before
+    /// the event loop's first iteration.
     var modules: [ModuleCounters] {
         let latest = latest.withLock { $0 }
         guard let node = latest.node else { return [] }
@@ -64,7 +66,8 @@ public enum CounterText {
         return "{\(members.joined(separator: ","))}"
     }
 
-    /// Parses a line produced by `json`; nil if it is malformed.
+    /// Parses the line of JSON in which a node reports its counters, or returns nil if it is
+    /// malformed.
     static func modules(json bytes: [UInt8]) -> [ModuleCounters]? {
         guard let value = try? JSONValue(parsing: bytes),
             let members = value.object

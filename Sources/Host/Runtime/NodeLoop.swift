@@ -18,7 +18,7 @@ public import Wire
 /// A node's settings, plus the machine resources that its event loop may use.
 public struct NodeLoopSettings: Sendable {
     public var node: NodeSettings
-    /// The address to listen on. Port 0 picks a free port.
+    /// The UDP address on which the node listens. Port 0 picks a free port.
     public var listen: PeerAddress
     public var threadCount: Int
     public var kernels: Kernels
@@ -26,13 +26,15 @@ public struct NodeLoopSettings: Sendable {
     public var cacheByteLimit: Int
     /// How long a finished request's pages stay in the prefix cache for the client's next request.
     public var cacheKeepTime = Limits.cacheKeepTimeDefault
-    /// When to work for others; nil for a client, which never does.
+    /// The idle detection settings, which decide when the node works for others. Nil for a client,
+    /// which never does.
     public var presence: PresenceSettings?
-    /// The data directory, which stores the pause, the day's traffic and peer reputations.
+    /// The node's data directory, which stores a pause by the owner, the day's traffic count and
+    /// peer reputations.
     public var directory: DataDirectory?
     /// Reports a warning to the user, whichever request caused it.
     public var warn: @Sendable (String) -> Void = { _ in }
-    /// Whether to compute only on cores that no other program needs.
+    /// Whether the node runs layers only on CPU cores that no other program needs.
     public var isBackground: Bool
     /// Whether to request a port mapping from the local router.
     public var asksRouter = false
@@ -59,7 +61,8 @@ public struct NodeLoop: ~Copyable {
     public let address: PeerAddress
     var socket: DatagramSocket
     private var events: EventLoop
-    /// Nil if the socket is bound to a single address, or netlink is unavailable.
+    /// Watches for changes of the machine's network addresses. Nil if the node's socket is bound to
+    /// a single address, or netlink is unavailable.
     private var interfaces: InterfaceWatch?
     var outbox = Outbox()
     var openedCaches = OpenedCaches()
@@ -69,16 +72,16 @@ public struct NodeLoop: ~Copyable {
     public let engine: StageEngine
     let store: ModelStore?
     private let directory: DataDirectory?
-    /// The last model found in the mesh. Every queried holder reports it, but the user is told only
-    /// once.
+    /// The last model whose manifest was found in the mesh. Every queried holder reports it, but
+    /// the user is told only once.
     private var lastFound: Digest?
     private let warn: @Sendable (String) -> Void
     private let watch: PresenceWatch?
     private let routerPort: PortMapper?
     private let board: CounterBoard
     private let dailyByteLimit: UInt64?
-    /// Whether the daily traffic limit silences the socket. False in `always` mode, where only a
-    /// pause stops the node.
+    /// Whether the node stops all traffic once it reaches the owner's daily limit. False in the
+    /// idle detection mode `always`, where only a pause stops the node.
     private let fallsSilent: Bool
     private var toldPieceBudget = Int.min
     /// The node's events that the event loop has yet to return to its caller.
@@ -86,7 +89,8 @@ public struct NodeLoop: ~Copyable {
     /// Whether SIGTERM or SIGINT has arrived.
     public private(set) var isSignalled = false
 
-    /// A result that another thread posts to the loop.
+    /// A result that a worker thread posts to the node's event loop, such as a computed step or a
+    /// disk read.
     enum LoopAnswer: Sendable {
         case loaded(model: Digest, LayerRange, layerMicroseconds: Int?)
         case lost(model: Digest)
@@ -96,8 +100,8 @@ public struct NodeLoop: ~Copyable {
         case routerPort(PeerAddress?)
     }
 
-    /// Binds the socket and starts the threads. Throws if the port is in use, or the machine is out
-    /// of threads or file descriptors.
+    /// Creates a node's event loop: binds its UDP socket and starts its worker threads. Throws if
+    /// the port is in use, or the machine is out of threads or file descriptors.
     public init(keys: NodeKeys, settings: NodeLoopSettings, store: ModelStore?) throws(SystemError)
     {
         let socket = try DatagramSocket(binding: settings.listen)
@@ -167,10 +171,11 @@ public struct NodeLoop: ~Copyable {
         node.setCalendar(seconds: UInt64(clamping: time(nil)), at: SystemClock.now(), into: &outbox)
     }
 
-    /// Wakes `turn` from any thread.
+    /// Lets any thread wake the node's event loop while it sleeps.
     public var doorbell: Doorbell { events.doorbell }
 
-    /// Makes SIGTERM and SIGINT stop the loop gracefully instead of killing the process.
+    /// Makes SIGTERM and SIGINT stop the node's event loop gracefully instead of killing the
+    /// process.
     public mutating func watchSignals() throws(SystemError) { try events.watchSignals() }
 
     /// Whether SIGTERM or SIGINT has arrived since the last call.
@@ -179,7 +184,8 @@ public struct NodeLoop: ~Copyable {
         return isSignalled
     }
 
-    /// Calls the node and sends what it wrote. Its effects are performed in the next turn.
+    /// Runs a closure on the sans-I/O node with the current time, and sends the resulting
+    /// datagrams. Other effects are performed in the event loop's next iteration.
     @discardableResult
     public mutating func with<Result>(
         _ body: (inout Node, Instant, inout Outbox) -> Result
@@ -241,8 +247,8 @@ public struct NodeLoop: ~Copyable {
         socket.send(&outbox)
     }
 
-    /// Receives at most a few batches in a row, so that timers and other threads' results are not
-    /// delayed.
+    /// Passes incoming datagrams to the node. It reads at most a few batches in a row, so that
+    /// timers and other threads' results are not delayed.
     private mutating func receive() throws(SystemError) {
         var batchCount = 0
         while batchCount < RuntimeSettings.datagramBatchesPerTurn || socket.isHolding {
@@ -267,13 +273,14 @@ public struct NodeLoop: ~Copyable {
         return pendingEvents
     }
 
-    /// Drains the outbox and the node's effects if the next input could overflow them.
+    /// Sends the queued datagrams and performs the node's queued effects if the next input could
+    /// overflow either queue.
     mutating func makeRoom() {
         if outbox.room < outbox.capacity / 2 { socket.send(&outbox) }
         if node.isCrowded { perform() }
     }
 
-    /// Posts a result into the loop; never blocks.
+    /// Posts the result of a job to the node's event loop, without blocking.
     func post(_ answer: LoopAnswer) { answers.post(answer) }
 
     /// Leaves the mesh: migrates stages to other nodes, notifies the peers, and waits briefly for
@@ -291,7 +298,8 @@ public struct NodeLoop: ~Copyable {
         while SystemClock.now() < end { _ = try turn(until: end) }
     }
 
-    /// Stops the other threads.
+    /// Stops the helper threads of a node's event loop: port mapping, idle detection, compute and
+    /// disk.
     public consuming func finish() {
         routerPort?.finish()
         watch?.finish()
@@ -309,7 +317,7 @@ enum DiskAnswer: Sendable {
     case pieceStored(Digest, Int, isWhole: Bool)
 }
 
-/// Performing effects: starting jobs of the disk and compute threads.
+/// Performs a node's effects by starting jobs on the disk and compute threads.
 extension NodeLoop {
     /// Starts the I/O that a node's effect asks for, or queues an event for the loop's caller.
     mutating func start(_ effect: NodeEffect) {
@@ -423,8 +431,8 @@ extension NodeLoop {
         }
     }
 
-    /// Submits a job to a thread. If the queue is full, the node immediately gets `answer` as the
-    /// job's failure result.
+    /// Submits a job to the disk or compute thread. If that thread's queue is full, the node
+    /// immediately gets `answer` as the job's failure result.
     private mutating func submit(
         _ thread: WorkerThread, otherwise answer: LoopAnswer,
         _ job: @escaping @Sendable (Mailbox<LoopAnswer>) -> Void
@@ -489,8 +497,8 @@ extension ModelStore {
 
 /// Passing the results of other threads to the node.
 extension NodeLoop {
-    /// Passes all pending results to the node and sends its output in one go, so that the steps of
-    /// a batch reach the next stage together.
+    /// Passes all pending results of worker threads to the node and sends its datagrams in one go,
+    /// so that the steps of a batch reach the next stage together.
     mutating func takeAnswers() {
         guard let first = answers.next() else { return }
         give(first)
@@ -501,7 +509,8 @@ extension NodeLoop {
         socket.send(&outbox)
     }
 
-    /// Passes one result to the node. Its output stays in the outbox.
+    /// Passes one result of a worker thread to the node. The datagrams that it causes are queued,
+    /// but not yet sent.
     mutating func give(_ answer: LoopAnswer) {
         let now = SystemClock.now()
         switch answer {
@@ -556,19 +565,21 @@ extension NodeLoop {
 /// Tracks the requests for which the engine has, or is about to have, a KV cache to free.
 public struct OpenedCaches {
     private var ids: Set<RequestID> = []
-    /// The pending opens per request. A request may be reopened before the first open completes.
+    /// For each request, how many calls to open its KV cache the engine has yet to answer. A
+    /// request may be reopened before the first open completes.
     private var pending: [RequestID: Int] = [:]
 
     public init() {}
 
-    /// Records that the engine was asked to open a request's cache.
+    /// Records that the inference engine was asked to open a request's KV cache.
     public mutating func ask(_ id: RequestID) {
         ids.insert(id)
         pending[id, default: 0] += 1
     }
 
-    /// Records the result of an open. Returns false if a later open is still pending: this cache is
-    /// then about to be closed, and any steps submitted to it would be lost.
+    /// Records whether the engine could open a request's KV cache. Returns false if a later open is
+    /// still pending: this cache is then about to be closed, and any steps submitted to it would be
+    /// lost.
     @discardableResult
     public mutating func answer(_ id: RequestID, isOpen: Bool) -> Bool {
         let count = (pending[id] ?? 1) - 1
@@ -577,14 +588,14 @@ public struct OpenedCaches {
         return count == 0
     }
 
-    /// Forgets a request, and returns whether it had a cache to free.
+    /// Stops tracking a request, and returns whether the engine has a KV cache of it to free.
     public mutating func close(_ id: RequestID) -> Bool { ids.remove(id) != nil }
 
-    /// The number of requests, open or being opened.
+    /// The number of requests whose KV cache is open or being opened.
     public var count: Int { max(ids.count, pending.count) }
 }
 
 extension NodeLoop {
-    /// Bytes sent and received, IP and UDP headers included.
+    /// The bytes that the node's socket has sent and received, including IP and UDP headers.
     public var trafficByteCount: UInt64 { socket.trafficByteCount }
 }

@@ -20,15 +20,16 @@ public import Wire
 public final class PresenceWatch: Sendable {
     private let shared: Shared
     private let thread: PlainThread
-    /// The initial state, read before the thread started.
+    /// Whether the computer is idle and its connection metered at startup, as read before the idle
+    /// detection thread started.
     public let first: [PresenceChange]
 
-    /// Reads the sensors once and starts the thread.
+    /// Reads the idle sensors once and starts the idle detection thread.
     ///
     /// - Parameters:
-    ///   - directory: holds the pause file, the day's traffic and the control socket.
-    ///   - board: the loop's counters, for `bored counters`.
-    ///   - tell: called with every change, on the presence thread.
+    ///   - directory: Holds the pause file, the day's traffic count and the control socket.
+    ///   - board: The event loop's counters, for `bored counters`.
+    ///   - tell: Called with every change of presence, on the idle detection thread.
     public init(
         settings: PresenceSettings, directory: DataDirectory?, board: CounterBoard,
         tell: @escaping @Sendable (PresenceChange) -> Void
@@ -39,26 +40,30 @@ public final class PresenceWatch: Sendable {
         thread = try PlainThread(name: "bored-presence") { shared.serve(tell) }
     }
 
-    /// Called by the loop. While the node works for others, the sensors are read more often.
+    /// Tells the idle detection thread the node's traffic so far, and whether it is working for
+    /// others. While it is, the sensors are read more often.
     public func note(isWorking: Bool, trafficByteCount: UInt64) {
         shared.isWorking.store(isWorking, ordering: .relaxed)
         shared.trafficByteCount.store(trafficByteCount, ordering: .relaxed)
     }
 
-    /// The bytes that the node has sent and received today, as of the last reading.
+    /// The bytes that the node has sent and received today, as of the last time that the idle
+    /// sensors were read.
     public var todayByteCount: UInt64 { shared.todayByteCount.load(ordering: .relaxed) }
 
-    /// `todayByteCount` minus the socket's own count at that reading. It changes only at midnight.
+    /// The number to add to the socket's own byte count to get the node's traffic today. It changes
+    /// only at midnight.
     public var trafficOffset: Int { shared.trafficOffset.load(ordering: .relaxed) }
 
-    /// Ends the thread and saves the day's traffic. Called at most once.
+    /// Ends the idle detection thread and saves the day's traffic count. Call this at most once.
     public func finish() {
         shared.isEnding.store(true, ordering: .releasing)
         shared.bell.ring()
         thread.join()
     }
 
-    /// The thread's state, and the values that other threads exchange with it without blocking.
+    /// The idle detection thread's state, and the values that other threads exchange with it
+    /// without blocking.
     private final class Shared: Sendable {
         let isWorking = Atomic(false)
         let trafficByteCount = Atomic<UInt64>(0)
@@ -66,7 +71,8 @@ public final class PresenceWatch: Sendable {
         let todayByteCount = Atomic<UInt64>(0)
         let isEnding = Atomic(false)
         let bell: Doorbell
-        /// Used only by the presence thread. The lock is there to satisfy the compiler.
+        /// The sensors and idle policy, which only the idle detection thread uses. The lock is
+        /// there to satisfy the compiler.
         private let monitor: Mutex<PresenceMonitor>
 
         init(
@@ -109,7 +115,8 @@ public enum PresenceChange: Hashable, Sendable {
     case line(isSpared: Bool)
 }
 
-/// The presence thread's state: sensors, policy, traffic counter and control socket.
+/// The idle detection thread's state: the sensors, the owner's policy, the daily traffic counter
+/// and the control socket.
 struct PresenceMonitor: ~Copyable {
     private var sensors: PresenceSensors
     private(set) var core: PresenceCore
@@ -132,7 +139,8 @@ struct PresenceMonitor: ~Copyable {
         socket = try ControlSocket(in: directory, group: settings.group, bell: bell)
     }
 
-    /// Reads the sensors and returns what has changed.
+    /// Reads the idle sensors, and returns any change in the node's presence or in whether it
+    /// should conserve bandwidth.
     mutating func update(trafficByteCount: UInt64) -> [PresenceChange] {
         let (now, wall) = (SystemClock.now(), WallTime.now())
         traffic.count(trafficByteCount, at: wall)
@@ -146,7 +154,8 @@ struct PresenceMonitor: ~Copyable {
         return changes
     }
 
-    /// Serves the socket until the next sensor reading is due or a line arrives.
+    /// Serves the node's control socket until the idle sensors are next due to be read, or a line
+    /// arrives.
     mutating func wait(isWorking: Bool) {
         let now = SystemClock.now()
         let pace =
@@ -176,7 +185,8 @@ struct PresenceMonitor: ~Copyable {
         }
     }
 
-    /// Runs `body` and returns `{}`, or a JSON object with the error.
+    /// Runs a command from the control socket, and returns the reply: `{}`, or a JSON object with
+    /// the error.
     private static func answer(_ body: () throws -> Void) -> String {
         do { try body() } catch { return "{\"error\":\(JSONText.quoted("\(error)"))}" }
         return "{}"
@@ -187,9 +197,10 @@ struct PresenceMonitor: ~Copyable {
 struct TrafficCounter {
     private let directory: DataDirectory?
     private var day: Int
-    /// The day's bytes before this process started; 0 after midnight.
+    /// The bytes that the node sent and received today before this process started. It is 0 after
+    /// midnight.
     private var base: UInt64
-    /// This process's count at midnight.
+    /// The bytes that this process had sent and received at the last midnight.
     private var totalAtMidnight: UInt64 = 0
     private var total: UInt64 = 0
     private var savedByteCount: UInt64
@@ -205,7 +216,8 @@ struct TrafficCounter {
 
     var todayByteCount: UInt64 { base + (total - totalAtMidnight) }
 
-    /// Takes the number of bytes that this process has sent and received since it started.
+    /// Updates today's traffic count from the number of bytes that this process has sent and
+    /// received since it started.
     mutating func count(_ total: UInt64, at wall: WallTime) {
         self.total = max(self.total, total)
         if wall.day != day {
@@ -216,7 +228,7 @@ struct TrafficCounter {
         if wall.seconds >= nextSaveSeconds { save(at: wall) }
     }
 
-    /// Saves the count if it has changed.
+    /// Saves today's traffic count in the data directory if it has changed.
     mutating func save(at wall: WallTime) {
         nextSaveSeconds = wall.seconds + RuntimeSettings.trafficKeepSeconds
         guard let directory, todayByteCount != savedByteCount else { return }
@@ -228,7 +240,8 @@ struct TrafficCounter {
 
 /// What `bored presence` shows; the running node sends it as one line of JSON.
 public struct PresenceReport: Hashable, Sendable {
-    /// One condition of the policy: the text form of a `Judgement`.
+    /// One condition of the owner's idle policy and its current result, in the text form that
+    /// `bored presence` shows.
     public struct Reason: Hashable, Sendable {
         public var name: String
         public var outcome: String
@@ -238,7 +251,7 @@ public struct PresenceReport: Hashable, Sendable {
 
     /// `idle`, or the reason the machine is not idle.
     public var presence: String
-    /// How long the node has been in this state.
+    /// How many seconds ago the node's presence last changed, for example from idle to in use.
     public var seconds: Int
     public var signals: [SignalReading]
     public var reasons: [Reason]
@@ -254,22 +267,25 @@ public struct PresenceReport: Hashable, Sendable {
         }
     }
 
-    /// The name of the signal that describes the node's reachability.
+    /// The label under which `bored presence` shows whether the node is reachable from the
+    /// internet.
     public static let reachSignal = "calls from outside"
 
-    /// Present while none of the node's bootstrap peers on the internet responds.
+    /// The line that `bored presence` shows while none of the node's bootstrap peers on the
+    /// internet responds.
     public static let cutOffSignal = SignalReading(
         name: "bootstrap peers", value: "no response", source: "peers")
 
-    /// Adds reachability as an informational signal. It never suspends the node.
+    /// Adds the node's reachability from the internet to the `bored presence` report. It is only
+    /// informational, and never suspends the node.
     mutating func add(_ reach: Reach?) {
         guard let reach, let sentence = reach.sentence else { return }
         let text = [sentence, reach.remedy].compactMap { $0 }.joined(separator: ". ")
         signals.append(SignalReading(name: Self.reachSignal, value: text, source: "peers"))
     }
 
-    /// Reads this machine's sensors without a running node. It takes a second, because load is
-    /// measured over one.
+    /// Determines whether this machine is idle by reading its sensors, without a running node. It
+    /// takes a second, because CPU load is measured over one.
     public static func measure(_ settings: PresenceSettings, _ directory: DataDirectory)
         -> PresenceReport
     {
@@ -312,7 +328,8 @@ public struct PresenceReport: Hashable, Sendable {
             .joined(separator: ",") + "}"
     }
 
-    /// Parses a line produced by `json`; nil if it is malformed.
+    /// Parses the line of JSON in which a node reports whether its computer is idle. Fails if it is
+    /// malformed.
     init?(json bytes: [UInt8]) {
         guard let value = try? JSONValue(parsing: bytes),
             let presence = value["presence"]?.string, let seconds = value["seconds"]?.integer,

@@ -2,7 +2,8 @@ public import Identity
 
 /// User-facing descriptions of a node's reachability.
 extension Reach {
-    /// Describes the reachability; nil until a peer outside the local network has revealed it.
+    /// A sentence about whether the node can be reached from the internet. Nil until a peer outside
+    /// the local network has revealed that.
     public var sentence: String? {
         if isOpen {
             return ipv4 == .open
@@ -16,7 +17,7 @@ extension Reach {
         return "behind NAT or a firewall: peers connect through a relay first"
     }
 
-    /// Suggests how to become publicly reachable; nil if no change is needed.
+    /// Advice on how to make the node publicly reachable, or nil if no change is needed.
     public var remedy: String? {
         isHidden ? "To accept direct connections, forward the node's UDP port on the router." : nil
     }

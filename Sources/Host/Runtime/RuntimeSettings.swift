@@ -1,18 +1,19 @@
 public import Primitives
 
-/// Timing constants for the event loop and the presence thread.
+/// Timing constants for a node's event loop and its idle detection thread.
 public enum RuntimeSettings {
     /// How many batches of datagrams are received before timers get a turn.
     static let datagramBatchesPerTurn = 4
     /// How long a node that is shutting down waits for its stages to migrate.
     static let leaveMigrationTime = Interval.seconds(3)
-    /// How long a running step may continue after the machine's owner returns.
+    /// How long a running forward pass may continue after the machine's owner returns.
     static let reclaimAbandonTime = Interval.milliseconds(120)
-    /// How often sensors are read while the node is working for others, and while it is not.
+    /// How often the idle sensors are read while the node is working for others, and while it is
+    /// not.
     static let presenceLookInterval = Interval.milliseconds(100)
     static let presenceLookIntervalAtRest = Interval.milliseconds(500)
     /// How often the counters reported on the control socket are refreshed.
     public static let metricsInterval = Interval.milliseconds(250)
-    /// How often the day's traffic is saved, if it has changed.
+    /// How often the count of the node's traffic today is saved to disk, if it has changed.
     static let trafficKeepSeconds: UInt64 = 10
 }

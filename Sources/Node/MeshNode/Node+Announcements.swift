@@ -52,7 +52,7 @@ extension Node {
         }
     }
 
-    /// Samples the demand for each model and reports it to placement.
+    /// Samples the number of running requests for each model, and reports it to layer placement.
     mutating func measureDemand(at now: Instant) {
         for model in catalog.digests {
             let active = pipelines.server.stageCount(of: model)

@@ -15,7 +15,8 @@ internal import Wire
 /// choose the nodes, `RequestRouter` decides what to do if there are none, and the pipeline client
 /// installs the chain.
 extension Node {
-    /// Retries every request that lacks stages.
+    /// Retries the search for stages of every request that lacks some, or has a stage that is
+    /// leaving.
     mutating func advanceRequests(at now: Instant) {
         for id in router.ids {
             for stage in pipelines.client.leavingStages(of: id, at: now) {
@@ -97,7 +98,8 @@ extension Node {
         wait(for: search.missing, id, at: now)
     }
 
-    /// Returns the silent stages, and whether this node's own connection seems to be down.
+    /// Returns the stages of a request that have gone silent, and whether this node's own
+    /// connection seems to be down.
     private mutating func assessOutage(of id: RequestID, at now: Instant)
         -> (silent: [NodeID], isOffline: Bool)
     {
@@ -117,7 +119,8 @@ extension Node {
         }
     }
 
-    /// Lets the router decide what a request does about layers without a stage.
+    /// Handles a request that has layers without a stage: it keeps searching, queues or fails, as
+    /// `RequestRouter` decides.
     private mutating func wait(for missing: [LayerRange], _ id: RequestID, at now: Instant) {
         guard let request = router[id] else { return }
         var stall = RequestRouter.Stall()
@@ -139,7 +142,7 @@ extension Node {
         }
     }
 
-    /// Fails a request with its current obstacle.
+    /// Fails a request that found no stages for some layers, and reports why.
     private mutating func giveUp(_ id: RequestID, _ missing: [LayerRange], at now: Instant) {
         guard let request = router.remove(id) else { return }
         pipelines.client.cancel(id, into: &outgoing)
@@ -193,7 +196,8 @@ extension Node {
         }
     }
 
-    /// Asks one more node to load each missing range, and polls the nodes asked earlier.
+    /// Asks one more idle node to load each range of layers that a request lacks, and polls the
+    /// nodes asked earlier.
     mutating func askForLayers(_ missing: [LayerRange], _ id: RequestID, at now: Instant) {
         guard pipelines.client.hasChain(id),
             let request = router.takeRecruitingTurn(of: id, at: now)

@@ -32,7 +32,8 @@ extension Node {
         }
     }
 
-    /// Starts a handshake unless there is a session, through a relay at once if one is needed.
+    /// Starts a handshake with a peer unless there is a session. If the peer is behind NAT, a relay
+    /// circuit is requested at once.
     mutating func dial(_ record: NodeRecord, at now: Instant, into outbox: inout Outbox) {
         sessions.connect(to: record, address: nil, at: now, into: &outbox)
         if record.isHidden, !sessions.isEstablished(record.id) {
@@ -40,8 +41,8 @@ extension Node {
         }
     }
 
-    /// Requests circuits from a new peer if it is the home relay of a peer that is still being
-    /// dialed.
+    /// Asks a newly connected peer for relay circuits to any nodes that are still being dialed and
+    /// use it as their home relay.
     mutating func askForWantedChannels(of record: NodeRecord, at now: Instant) {
         for peer in reachability.wantedPeers(at: now) where !sessions.hasGoodPath(to: peer) {
             guard let anchors = knownRecord(of: peer)?.reach?.anchors,
@@ -69,8 +70,8 @@ extension Node {
         }
     }
 
-    /// Opens a circuit between two peers. The circuit is brief unless this node volunteers as a
-    /// relay or the requester is on this computer or the local network.
+    /// Opens a relay circuit through this node between two peers. The circuit is short-lived unless
+    /// this node volunteers as a relay or the requester is on this computer or the local network.
     private mutating func openChannel(from asker: NodeID, to target: NodeID, at now: Instant) {
         guard !isTransient, reachability.allows(asker, at: now),
             let asking = sessions.record(of: asker), let asked = sessions.record(of: target),

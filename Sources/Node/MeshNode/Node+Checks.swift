@@ -4,9 +4,11 @@ internal import Primitives
 internal import Sessions
 internal import Trust
 
-/// Connects the `Verifier` to request routing, the pipeline client and the driver.
+/// Connects the verification of a node's own requests to request routing, the pipeline client and
+/// the driver.
 extension Node {
-    /// Whether fault attribution is still in progress for any request.
+    /// Whether the node is still working out which stage returned a wrong result, for any of its
+    /// requests.
     public var hasInquests: Bool { verifier.isAttributingFaults }
 
     /// How far a request's results were verified. Call this before closing the request.
@@ -14,12 +16,14 @@ extension Node {
         verifier.outcome(of: id) ?? router[id]?.outcome ?? .unchecked
     }
 
-    /// Delivers an update to whoever opened the request: the verifier or the driver.
+    /// Reports a request's progress to whoever opened the request: the driver, or the verifier if
+    /// it runs to check results.
     mutating func report(_ update: RequestUpdate, of id: RequestID) {
         if !verifier.intercept(update, of: id) { emit(event: update.event(for: id)) }
     }
 
-    /// Lets the verifier process one queued update. Returns false if there was none.
+    /// Lets the verifier process one queued progress update of a request that runs to check
+    /// results. Returns false if there was none.
     mutating func advanceVerifier(at now: Instant) -> Bool {
         guard let (id, update) = verifier.nextUpdate() else { return false }
         let strangers = strangers(in: id)
@@ -30,7 +34,8 @@ extension Node {
         return true
     }
 
-    /// Decides whether to check a request that has its chain but no steps yet.
+    /// Decides whether to verify a request by running it on a second chain too. The request has its
+    /// first chain, but no steps yet.
     mutating func considerCheck(of id: RequestID, at now: Instant) {
         guard let request = router[id], !request.isAuxiliary else { return }
         let strangers = strangers(in: id)
@@ -49,7 +54,8 @@ extension Node {
         }
     }
 
-    /// Ends any check of a request, and returns the requests to close.
+    /// Ends any verification of a request on other chains, and returns the requests to close: its
+    /// replicas, or just the request itself.
     mutating func endCheck(of id: RequestID, at now: Instant) -> [RequestID] {
         let (ended, events) = verifier.endCheck(of: id)
         apply(events, at: now)
@@ -82,7 +88,8 @@ extension Node {
         }
     }
 
-    /// Sends as many of the verifier's steps as each chain accepts.
+    /// Sends the queued steps of a request under verification to each chain that runs it, as many
+    /// as that chain accepts.
     mutating func sendUnsentSteps(of id: RequestID, at now: Instant) {
         for batch in verifier.unsentSteps(of: id) {
             let sent = batch.steps.indices.prefix { index in

@@ -8,7 +8,7 @@ internal import Wire
 
 /// Fleet membership: propagates revocations and keeps requests within a region.
 extension Node {
-    /// Sends the revocation list to a peer. Every new peer receives it.
+    /// Sends the fleet's list of revoked certificates to a peer. Every new peer receives it.
     mutating func tellRevocations(to peer: NodeID, at now: Instant, into outbox: inout Outbox) {
         guard let list = sessions.revocations else { return }
         let bytes = [MessageKind.revocations.rawValue] + list.encoded
@@ -27,14 +27,15 @@ extension Node {
         }
     }
 
-    /// Whether a peer is in the required region, judging only by the fleet certificate from its
-    /// handshake.
+    /// Whether a peer is in the region to which the owner restricts requests, judging only by the
+    /// fleet certificate from its handshake.
     func isInRegion(_ peer: NodeID) -> Bool {
         guard let region = settings.trust.region, peer != id else { return true }
         return sessions.certificate(of: peer)?.region == region
     }
 
-    /// Contacts holders that claim to be in the region, to obtain their certificates.
+    /// Contacts the holders that claim to be in the region to which requests are restricted, to
+    /// obtain the fleet certificates that prove it.
     mutating func meetRegion(for request: RoutedRequest, at now: Instant) {
         guard let region = settings.trust.region else { return }
         let unmet = holders(of: request.model, at: now).candidates.map(\.id).filter {

@@ -7,7 +7,8 @@ public import Primitives
 internal import Sessions
 public import Wire
 
-/// The driver's interface to the `ModelCatalog`.
+/// The methods with which a driver adds, finds and removes a node's models, and reports the results
+/// of disk I/O and of loading layers.
 extension Node {
     /// Registers a model from the store, so that peers can download its pieces.
     ///
@@ -32,7 +33,7 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
-    /// Cancels a search started by `findModel`.
+    /// Cancels a search of the mesh for a model's manifest.
     public mutating func stopFinding(_ query: ManifestQuery) { catalog.searches.cancel(query) }
 
     /// Removes a model that is no longer used, and unloads its layers.
@@ -46,7 +47,8 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
-    /// Completes a `storeManifest` effect with the status of the model's pieces on disk.
+    /// Tells the node that the driver has stored a model's manifest, and how much of each piece is
+    /// on disk. This completes a `storeManifest` effect.
     public mutating func manifestStored(
         _ model: Digest, pieces: [PieceStatus], at now: Instant, into outbox: inout Outbox
     ) {
@@ -75,17 +77,20 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
-    /// The number of chunks left to download, or nil if the piece is not being downloaded.
+    /// The number of chunks of a model piece left to download, or nil if the piece is not being
+    /// downloaded.
     public func missingChunkCount(ofPiece piece: PieceEntry) -> Int? {
         pieceCore.missingChunkCount(of: piece.root)
     }
 
-    /// Whether a piece is still needed, either for chosen layers or by the driver.
+    /// Whether a model piece has yet to be downloaded, either for layers that the node chose to
+    /// hold or because the driver requested it.
     public func awaits(pieceIndex: Int, of model: Digest) -> Bool {
         catalog.awaits(pieceIndex: pieceIndex, of: model)
     }
 
-    /// Completes a `completePiece` effect. `isWhole` is false if some chunks could not be written.
+    /// Tells the node that the driver has finalized a downloaded piece on disk, which completes a
+    /// `completePiece` effect. `isWhole` is false if some chunks could not be written.
     public mutating func pieceStored(
         model: Digest, pieceIndex: Int, isWhole: Bool, at now: Instant, into outbox: inout Outbox
     ) {
@@ -96,7 +101,8 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
-    /// Completes a `load` effect.
+    /// Tells the node that the driver has finished loading layers into memory, which completes a
+    /// `load` effect.
     ///
     /// - Parameter layerMicroseconds: The time per layer and token, or nil if loading failed.
     public mutating func layersLoaded(
@@ -124,8 +130,8 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
-    /// Reports the pieces on disk after a failed load. Pieces that turn out to be incomplete will
-    /// be downloaded again.
+    /// Reports which of a model's pieces are on disk after its layers failed to load. Pieces that
+    /// turn out to be incomplete will be downloaded again.
     public mutating func piecesFound(
         of model: Digest, _ pieces: [PieceStatus], at now: Instant, into outbox: inout Outbox
     ) {
@@ -143,7 +149,8 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
-    /// Completes a `readChunk` effect.
+    /// Gives the node a chunk of a model piece that the driver read from disk for a peer, or nil if
+    /// reading failed. This completes a `readChunk` effect.
     public mutating func chunkRead(
         _ token: ReadToken, bytes: [UInt8]?, at now: Instant, into outbox: inout Outbox
     ) {
@@ -151,7 +158,8 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
-    /// Completes a `readChunkList` effect.
+    /// Gives the node the chunk hashes of a model piece that the driver read from disk, or nil if
+    /// reading failed. This completes a `readChunkList` effect.
     public mutating func chunkListRead(
         _ token: ReadToken, digests: [Digest]?, at now: Instant, into outbox: inout Outbox
     ) {
@@ -160,7 +168,7 @@ extension Node {
     }
 }
 
-/// Connects the `ModelCatalog` to piece transfer, placement, the DHT and the driver.
+/// Connects a node's catalog of models to piece transfer, layer placement, the DHT and the driver.
 extension Node {
     mutating func apply(_ events: [CatalogEvent], at now: Instant) {
         for event in events { apply(event, at: now) }
@@ -246,7 +254,8 @@ extension Node {
 
     // MARK: manifests
 
-    /// Sends the manifest searches that are due to neighbors and to holders named by the DHT.
+    /// Asks gossip neighbors and holders named by the DHT for each wanted model manifest whose next
+    /// attempt is due.
     mutating func searchManifests(at now: Instant) {
         for attempt in catalog.searches.takeDue(at: now) {
             if let known = pieceCore.manifest(matching: attempt.query) {
@@ -265,7 +274,8 @@ extension Node {
         }
     }
 
-    /// Tells the driver which searches came up empty, provided that some peer has any model at all.
+    /// Tells the driver which searches for a model's manifest came up empty, provided that some
+    /// peer has any model at all.
     mutating func reportMissingManifests() {
         guard gossip.known.values.contains(where: { !$0.signed.state.holdings.isEmpty }) else {
             return
@@ -279,7 +289,7 @@ extension Node {
         PieceSources(own: id, states: gossip.known.values, adHolders: directory.adHolders, now: now)
     }
 
-    /// Adds newly discovered holders to the downloads in progress.
+    /// Adds newly discovered holders as sources for the model pieces that are being downloaded.
     mutating func offerSources(at now: Instant) {
         for (model, index, piece) in catalog.awaitedPieces {
             pieceCore.addSources(
@@ -326,7 +336,7 @@ extension WantedModel {
 }
 
 extension PieceCore {
-    /// Looks up a manifest that is already in memory.
+    /// Looks up a model's manifest by name or digest among those that are already in memory.
     fileprivate func manifest(matching query: ManifestQuery) -> SignedManifest? {
         switch query {
         case .digest(let digest): manifest(digest)

@@ -34,8 +34,8 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
-    /// Increases whenever peers' observations suggest that the router has lost or moved the port
-    /// mapping. The driver then renews the mapping.
+    /// A counter that increases whenever peers' observations suggest that the local router has lost
+    /// or moved the node's port mapping. The driver then renews the mapping.
     public var portMappingDoubtCount: Int { reachability.portMappingDoubtCount }
 
     /// Whether the node has bootstrap peers on the internet, but hears from nobody there. A
@@ -73,7 +73,8 @@ extension Node {
         changeRecord(addresses: told, at: now)
     }
 
-    /// Probes the uplink if that is due, and puts what sessions have measured into the record.
+    /// Uploads a probe to measure the node's uplink if that is due, and publishes the measured rate
+    /// and packet loss in the node's record.
     mutating func tendUplink(at now: Instant) {
         guard !isTransient, !isLeaving, catalog.hasLoadedLayers else { return }
         if uplink.wantsProbe(at: now), !record.isMetered, presence == .idle, stageCount == 0,

@@ -10,8 +10,8 @@ internal import Sessions
 internal import Trust
 public import Wire
 
-/// Connects the `PeerDirectory` to sessions, gossip and the DHT, and routes messages between the
-/// cores and the sessions.
+/// Handles a node's peers: bootstrapping, events from sessions, gossip and the DHT, and passing
+/// messages between the protocol cores and the sessions.
 extension Node {
     // MARK: driver interface
 
@@ -40,7 +40,8 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
-    /// Leaves gracefully: notifies peers, ends stages with a reason, and closes sessions.
+    /// Leaves the mesh gracefully: notifies peers, ends this node's stages with a reason, and
+    /// closes its sessions.
     public mutating func leave(at now: Instant, into outbox: inout Outbox) {
         isLeaving = true
         directory.stopBootstrapping()
@@ -163,7 +164,8 @@ extension Node {
         }
     }
 
-    /// Polls one peer for node states, if a client with open requests is due to.
+    /// Polls one peer for the node states that it knows, if this node is a client with open
+    /// requests and its next poll is due.
     mutating func refreshVisitor(at now: Instant) {
         let peer = directory.takeRefreshPeer(
             among: sessions.establishedPeers, hasRequests: !router.isEmpty, at: now)
@@ -312,7 +314,8 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
-    /// Dispatches a message to the module that its first byte selects.
+    /// Dispatches a message from a peer to the protocol that its first byte selects, subject to the
+    /// peer's rate limit.
     private mutating func route(
         _ bytes: [UInt8], from peer: NodeID, at now: Instant, into outbox: inout Outbox
     ) {

@@ -7,9 +7,11 @@ internal import Placement
 public import Primitives
 public import Wire
 
-/// Feeds placement with the state of the neighborhood, and applies its choices.
+/// Tells layer placement which layers the nearby nodes hold, and applies its choice of layers for
+/// this node.
 extension Node {
-    /// Schedules a batched update for placement. Downloads and waiting requests react at once.
+    /// Reacts to a change in the states of nearby nodes. Downloads and waiting requests react at
+    /// once, and layer placement gets a batched update.
     mutating func neighborhoodChanged(at now: Instant) {
         deadlines.placement = min(deadlines.placement, now + NodeSettings.placementGatherTime)
         offerSources(at: now)
@@ -79,7 +81,7 @@ extension Node {
     }
 }
 
-/// Handles changes of presence.
+/// Handles a node's computer becoming idle or ceasing to be, and its connection becoming metered.
 extension Node {
     /// Applies a new presence from the idle sensors. A node that stops being idle migrates or ends
     /// its stages, releases its layers and stops downloading for others. When it is idle again, it
@@ -127,7 +129,8 @@ extension Node {
         releaseLayers(at: now)
     }
 
-    /// Releases all served layers once no stage needs them.
+    /// Unloads all layers that a node serves, once it has stopped being idle and no stage needs
+    /// them.
     mutating func releaseLayers(at now: Instant) {
         guard deadlines.release <= now else { return }
         deadlines.release = .never

@@ -44,6 +44,8 @@ extension Node {
         return id
     }
 
+    /// Starts routing a request, and tries to choose its chain.
+    ///
     /// - Parameter loadsHere: Whether this node may load layers that no peer holds.
     mutating func open(_ request: RoutedRequest, loadsHere: Bool = true, at now: Instant) {
         router.add(request, loadsHere: loadsHere, at: now)
@@ -55,12 +57,14 @@ extension Node {
         pipelines.client.cancel(id, into: &outgoing)
     }
 
-    /// Sends activations through the chain. Returns false if too many steps are in flight.
+    /// Sends the activations of new tokens through a request's chain, as one step. Returns false if
+    /// too many steps are in flight.
     ///
     /// - Parameters:
-    ///   - resultCount: The number of trailing rows whose results are wanted.
-    ///   - embeddings: The same rows in the model's storage format, if they are embeddings.
-    ///   - mayBeCached: Whether an earlier request may share the prefix that ends with these rows.
+    ///   - resultCount: The number of trailing tokens whose results are wanted.
+    ///   - embeddings: The same activations in the model's storage format, if they are embeddings.
+    ///   - mayBeCached: Whether an earlier request may share the prefix that ends with these
+    ///     tokens.
     public mutating func step(
         _ id: RequestID, position: Int, rowCount: Int, resultCount: Int, rows: [UInt8],
         embeddings: [PackedRow] = [], mayBeCached: Bool = false, at now: Instant,
@@ -132,7 +136,8 @@ extension Node {
 
     // MARK: driver interface, as a stage
 
-    /// Completes a `stage` effect.
+    /// Gives the node the result of its work as a stage, such as a computed step or an opened KV
+    /// cache. This completes a `stage` effect.
     ///
     /// - Returns: Whether the request is still open. If not, its KV cache is no longer needed.
     @discardableResult

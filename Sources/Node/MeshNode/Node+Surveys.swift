@@ -22,7 +22,8 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
-    /// Starts a census. Call this before the client meets any peer.
+    /// Starts a census, which estimates a swarm's size and health from a sample. Call this before
+    /// the client meets any peer.
     public mutating func beginCensus(
         _ settings: CensusSettings = CensusSettings(), at now: Instant
     ) -> Census {
@@ -31,8 +32,8 @@ extension Node {
         return Census(settings: settings, seed: random.next())
     }
 
-    /// Passes new replies to the census and sends its next queries. Call this frequently until the
-    /// census is done.
+    /// Passes new replies to a census, which estimates a swarm from a sample, and sends its next
+    /// queries. Call this frequently until the census is done.
     ///
     /// - Parameter byteCount: The bytes that this client has sent and received so far.
     public mutating func advance(
@@ -71,8 +72,8 @@ extension Node {
         }
     }
 
-    /// Suspends gossip. A client normally asks each new peer for all its states, up to 60 kB each,
-    /// and a census meets hundreds of peers.
+    /// Suspends gossip while a client samples a swarm. A client normally asks each new peer for all
+    /// its node states, up to 60 kB each, and sampling meets hundreds of peers.
     private mutating func restGossip(at now: Instant) { gossip.leave(at: now, into: &outgoing) }
 
     private mutating func resumeGossip() {
@@ -84,8 +85,8 @@ extension Node {
 }
 
 extension NodeSettings {
-    /// The settings for a client that takes a census. Background DHT maintenance is all but
-    /// disabled, because the census's own lookups do that work.
+    /// The settings for a client that estimates a swarm from a sample. Background DHT maintenance
+    /// is all but disabled, because the sampling lookups do that work.
     public static func visitor(swarm: SwarmKey, firstSequence: UInt64) -> NodeSettings {
         var settings = NodeSettings(swarm: swarm, firstSequence: firstSequence)
         settings.flags = [.transient]

@@ -4,7 +4,8 @@ public import Primitives
 internal import Sessions
 internal import Wire
 
-/// Supplies the `TrustPolicy` with what the sessions know about peers.
+/// Gives the policy that decides which peers to trust its inputs: the peers' addresses and the
+/// wall-clock time.
 extension Node {
     /// Sets the wall-clock time, in seconds since 1970, for state that outlives the process.
     public mutating func setCalendar(seconds: UInt64, at now: Instant, into outbox: inout Outbox) {
@@ -14,7 +15,8 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
-    /// Whether a peer is subject to checks and is chosen by its reputation.
+    /// Whether a peer's results are subject to checks on a second chain, and its reputation affects
+    /// chain selection.
     func isStranger(_ peer: NodeID) -> Bool {
         verifier.policy.isStranger(
             peer, at: sessions.directAddress(of: peer), ownAddresses: record.addresses,
@@ -27,7 +29,8 @@ extension Node {
             .map { party(of: $0, knownRecord(of: $0)) }
     }
 
-    /// A peer and its network. Until there is a session, the network comes from the peer's record.
+    /// Identifies a peer together with its IP network. Until there is a session, the address comes
+    /// from the peer's record.
     func party(of peer: NodeID, _ record: NodeRecord?) -> Party {
         Party(peer, at: sessions.address(of: peer) ?? record?.addresses.first)
     }

@@ -41,13 +41,16 @@ public struct Node: ~Copyable, Core {
     var neighborsChanged = false
     var stateChanged = true
     var isLeaving = false
-    /// The state reported by the idle sensors. The node serves others only while it is idle.
+    /// Whether the node's computer is idle, and if not, why. The node serves others only while it
+    /// is idle.
     public internal(set) var presence = Presence.idle
     var isLineSpared = false
     var random: SeededRandom
     var deadlines: NodeDeadlines
     public internal(set) var counters = NodeCounters()
 
+    /// Creates a sans-I/O node that has no peers or models yet.
+    ///
     /// - Parameters:
     ///   - addresses: The node's own known addresses, most likely reachable first.
     ///   - entropy: 32 secret random bytes, from which ephemeral keys are derived.
@@ -139,7 +142,7 @@ public struct Node: ~Copyable, Core {
         return min(earliest, min(searchDeadline, deadlines.earliest))
     }
 
-    /// Processes messages and events until every core is quiet.
+    /// Passes messages and events between a node's protocol cores until none has any left.
     mutating func settle(at now: Instant, into outbox: inout Outbox) {
         pieceCore.isYielding =
             stageCount > 0 || pipelines.client.requestCount > 0
@@ -177,7 +180,8 @@ public struct Node: ~Copyable, Core {
         return hadWork
     }
 
-    /// Dispatches the events of the message cores. Returns whether there were any.
+    /// Dispatches the events of the DHT, gossip, placement, piece transfer, pipelines and
+    /// verification. Returns whether there were any.
     private mutating func drainCores(at now: Instant, into outbox: inout Outbox) -> Bool {
         var hadEvent = false
         while let event = kademlia.nextEvent() {
@@ -204,8 +208,8 @@ public struct Node: ~Copyable, Core {
         return hadEvent
     }
 
-    /// Whether the driver must drain the effects before the next input. While this is false, the
-    /// queue has room for everything that one datagram can cause.
+    /// Whether a node's effect queue is so full that the driver must drain it before the next
+    /// input. While this is false, the queue has room for everything that one datagram can cause.
     public var isCrowded: Bool { effects.count > effects.capacity / 2 }
 
     mutating func emit(_ effect: NodeEffect) {
@@ -237,7 +241,7 @@ public struct NodeCounters: NamedCounters, Hashable {
     /// Messages dropped by the per-peer rate limiter.
     public var overdrawn: UInt64 = 0
     public var notesLeftOut: UInt64 = 0
-    /// The message bytes handed to sessions.
+    /// The message bytes that each protocol has handed to the transport for sending.
     public var sent = ModuleTraffic()
 
     public init() {}
@@ -259,7 +263,7 @@ struct NodeDeadlines: Sendable {
     var measure: Instant
     var publish: Instant
     var seeds: Instant
-    /// When placement receives the batched neighborhood changes.
+    /// When layer placement next receives the batched changes in the states of nearby nodes.
     var placement = Instant.never
     var far: Instant
     /// When the node releases its layers after it stops being idle.
@@ -314,7 +318,8 @@ extension Node {
         }
     }
 
-    /// When a manifest search, a chain search or a fault attribution next needs attention.
+    /// When the node next has to retry a search for a manifest or for stages, or stop waiting for
+    /// the attestations of a chain that returned a wrong result.
     var searchDeadline: Instant {
         min(catalog.searches.nextDeadline, min(verifier.nextDeadline, router.nextDeadline))
     }

@@ -10,16 +10,17 @@ public import Wire
 public enum NodeEffect: Sendable {
     // Disk.
 
-    /// Store a manifest, then call `Node.manifestStored`.
+    /// Store a model's manifest on disk, then call `Node.manifestStored`.
     case storeManifest(SignedManifest)
     case readChunk(ReadToken, PieceEntry, index: Int)
     case readChunkList(ReadToken, PieceEntry)
     case storeChunkList(PieceEntry, [Digest])
-    /// Store a chunk that was verified against its piece's chunk list.
+    /// Write a downloaded chunk of a model piece to disk. It has been verified against the piece's
+    /// chunk hashes.
     case storeChunk(PieceEntry, index: Int, bytes: [UInt8])
     /// All chunks of a piece have been delivered. Finalize it, then call `Node.pieceStored`.
     case completePiece(model: Digest, pieceIndex: Int, PieceEntry)
-    /// Evict a piece that is unused here and that peers hold.
+    /// Delete a model piece from disk that this node doesn't use and that peers hold.
     case removePiece(PieceEntry)
     /// Persist the peers' reputation for later runs.
     case keepReputation(Reputation)
@@ -33,12 +34,13 @@ public enum NodeEffect: Sendable {
     case load(model: Digest, layers: LayerRange)
     case unload(model: Digest)
 
-    /// Do a stage's work for a request, then call `Node.finish`.
+    /// Do this node's work as a stage of a request, such as opening a KV cache or computing a step,
+    /// then call `Node.finish`.
     case stage(StageWork)
 
     // Results.
 
-    /// Pass an event on to the driver's caller. Events share the queue of the I/O commands, so that
-    /// the order of both is kept.
+    /// Pass a result or a log entry on to the program that runs the node. These events share the
+    /// queue of the I/O commands, so that the order of both is kept.
     case event(NodeEvent)
 }

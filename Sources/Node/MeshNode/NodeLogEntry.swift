@@ -2,7 +2,7 @@ public import Pipelines
 public import Primitives
 public import Wire
 
-/// An event for the node's log.
+/// Something that a node reports in its log, such as meeting a peer or loading layers.
 public enum NodeLogEntry: Hashable, Sendable {
     case met(NodeID, PeerAddress)
     case lost(NodeID)
@@ -10,21 +10,23 @@ public enum NodeLogEntry: Hashable, Sendable {
     case chosen(model: String, LayerRange)
     case fetching(model: String, pieceCount: Int)
     case ready(model: String, LayerRange)
-    /// The pieces were unreadable or held no valid layer. Loading will be retried.
+    /// A model's layers could not be loaded, because their pieces were unreadable or held no valid
+    /// layer. Loading will be retried.
     case loadFailed(model: String, LayerRange)
     /// A disk failure affected loaded layers, which will be chosen and verified again.
     case layersLost(model: String)
     case released(model: String)
-    /// The request is omitted so that the log never identifies a client.
+    /// The node has started running layers for a request. The log omits the request's ID, so that
+    /// it never identifies a client.
     case stageOpened(LayerRange)
     case stageClosed
     case addressLearned(PeerAddress)
     case chunkRefused(root: Digest)
     case evicted(model: String, pieceCount: Int)
-    /// The chosen layers don't fit in the disk space for pieces.
+    /// The layers that the node chose to hold don't fit in its disk space for model pieces.
     case diskFull(model: String)
     /// A stage of one of this node's requests moved its KV cache to another node.
     case migrated(RequestID, from: NodeID, to: NodeID)
-    /// The node's presence changed.
+    /// The node's computer has become idle or stopped being idle, or the reason has changed.
     case presence(Presence)
 }

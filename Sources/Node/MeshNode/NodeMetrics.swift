@@ -15,7 +15,7 @@ public struct NodeMetrics: Sendable {
     let pieces: PieceCounters
     let pipelines: PipelineCounters
 
-    /// The counters of each module: for people to read.
+    /// A node's counters as names and values, grouped by module for display.
     public var modules: [ModuleCounters] {
         [
             ModuleCounters("sessions", sessions), ModuleCounters("kademlia", kademlia),
@@ -27,7 +27,7 @@ public struct NodeMetrics: Sendable {
 }
 
 extension Node {
-    /// What has been counted until now.
+    /// A snapshot of all counters of the node and its protocol cores.
     public var metrics: NodeMetrics {
         NodeMetrics(
             node: counters, sessions: sessions.counters, kademlia: kademlia.counters,
@@ -35,7 +35,7 @@ extension Node {
     }
 }
 
-/// Bytes of messages by the module that reads them, packets around them not counted.
+/// The message bytes of each protocol, such as gossip or the DHT, excluding packet overhead.
 public struct ModuleTraffic: NamedCounters, Hashable {
     public private(set) var kademlia: UInt64 = 0
     public private(set) var gossip: UInt64 = 0

@@ -4,33 +4,36 @@ public import Primitives
 extension NodeSettings {
     /// The maximum backoff for a bootstrap peer that doesn't respond.
     static let bootstrapIntervalMaximum = Interval.seconds(30)
-    /// The same maximum for a client.
+    /// The maximum backoff of a client for a bootstrap peer that doesn't respond.
     static let visitorContactInterval = Interval.seconds(2)
     /// How often a node that already has peers contacts each bootstrap peer.
     static let bootstrapRestInterval = Interval.minutes(30)
     /// How often peer records are persisted for the next start.
     static let seedInterval = Interval.seconds(30)
-    /// The delay before they are first persisted. A restarted node may have no other way to rejoin.
+    /// The delay after startup before a node first saves its peers' records. A restarted node may
+    /// have no other way to rejoin.
     static let seedWait = Interval.seconds(5)
-    /// How long neighborhood changes are batched for placement, unless it is about to choose.
+    /// How long changes in the states of nearby nodes are batched for layer placement, unless it is
+    /// about to choose layers.
     static let placementGatherTime = Interval.milliseconds(100)
-    /// How often the network coordinate is updated with the sessions' round trips.
+    /// How often a node updates its network coordinate, which predicts latency, from measured
+    /// round-trip times.
     static let roundTripSampleInterval = Interval.seconds(2)
     /// How often provider records are republished. The DHT drops them after their lifetime.
     static let adPublishInterval = Interval.minutes(25)
     static let adLifetimeSeconds: UInt32 = 3_600
-    /// The interval when nearby nodes can't hold a whole model, and so rely on the DHT to learn
-    /// what distant nodes currently hold.
+    /// How often provider records are republished when nearby nodes can't hold a whole model, and
+    /// so rely on the DHT to learn what distant nodes currently hold.
     static let farAdPublishInterval = Interval.minutes(2)
     static let farAdLifetimeSeconds: UInt32 = 600
-    /// The delay before new layers are first advertised, in which a new node learns its
-    /// neighborhood.
+    /// The delay before newly loaded layers are first advertised in the DHT, during which a new
+    /// node learns its neighborhood.
     static let adGatherTime = Interval.seconds(3)
     /// How many holders of a layer, across the swarm, publish provider records in each round.
     static let advertisersPerLayer = 16
-    /// How long a holder from a provider record is remembered.
+    /// How long a node remembers a holder that it learned of from a provider record in the DHT.
     static let adHolderSeconds: UInt32 = 600
-    /// Peers asked for one piece at a time.
+    /// The maximum number of peers from which one model piece is downloaded at a time.
     static let pieceSourceCount = 8
     /// How many peers are asked for a manifest at once, and the retry interval.
     static let manifestAskCount = 16
@@ -54,8 +57,8 @@ extension NodeSettings {
     static let spareAskCountOfAll = 16
     static let spareAskInterval = Interval.seconds(2)
     static let spareAnswerTime = Interval.milliseconds(300)
-    /// How long a node that missed such a probe stays suspected, unless it is heard from. Gossip
-    /// detects a real failure within this time.
+    /// How long a node that missed a liveness probe is suspected of being down, unless it is heard
+    /// from. Gossip detects a real failure within this time.
     static let suspicionTime = Interval.seconds(10)
     /// When nearby nodes can't hold a whole model: how often the DHT is asked for holders of the
     /// missing layers, and the maximum age of their provider records.
@@ -68,8 +71,8 @@ extension NodeSettings {
     /// How long a request excludes a node that was lost, or that refused it.
     static let lostNodeRest = Interval.seconds(5)
     static let refusedNodeRest = Interval.milliseconds(500)
-    /// After this node was offline for at least `offlineTime`, its stages get `reconnectTime` to
-    /// respond again.
+    /// After a node's own connection was down for at least `offlineTime`, the stages of its
+    /// requests get `reconnectTime` to respond again before they are replaced.
     static let offlineTime = Interval.seconds(1)
     static let reconnectTime = Interval.seconds(2)
     /// A peer that has been silent this long will probably stay silent during a NAT timeout probe.
@@ -77,18 +80,21 @@ extension NodeSettings {
     /// The number of unanswered handshake attempts after which a supposedly reachable peer is
     /// dialed through a relay. The second attempt goes to all of its addresses.
     static let directTryCount = 2
-    /// The number of home relays on a metered connection.
+    /// The number of home relays that a node behind NAT stays connected to while its connection is
+    /// metered.
     static let meteredAnchorCount = 2
-    /// The round trip that is assumed before one was measured.
+    /// The round-trip time that is assumed for a peer before one has been measured.
     static let unknownRoundTripMicroseconds = 50_000
-    /// The uplink of a node that has not measured it, in bytes per second; half if it is metered.
+    /// The upload rate assumed for a node that has not measured its own, in bytes per second. It is
+    /// halved on a metered connection.
     static let assumedUplinkRate = 1_250_000
     /// The size of an uplink probe, the minimum interval between probes, and the minimum interval
     /// between changes of the rate in the node's record.
     static let uplinkProbeByteCount = 128 * 1_024
     static let uplinkProbeInterval = Interval.minutes(10)
     static let uplinkClaimInterval = Interval.seconds(30)
-    /// Sending this much between two samples is more than background traffic.
+    /// A node that sends this many bytes between two samples of its upload rate is sending more
+    /// than background traffic.
     static let uplinkBusyByteCount: UInt64 = 24 * 1_024
     /// The time that a step of a prompt should take on the slowest link of its chain.
     static let stepUploadTime = Interval.milliseconds(250)
@@ -98,8 +104,8 @@ extension NodeSettings {
     static let traversalTime = Interval.milliseconds(600)
     static let staleStateTime = Interval.milliseconds(1_500)
     static let setupStepCount = 4
-    /// With this many known states or more, gossip keeps only those within two hops current,
-    /// refreshing them within `freshStateAge`.
+    /// With this many known node states or more, gossip keeps only those of nodes within two hops
+    /// current, refreshing them within `freshStateAge`.
     static let largeNeighbourhoodCount = 64
     static let freshStateAge = Interval.seconds(30)
     /// For choosing a chain: the cap on the assumed response length, and the number of prompt
@@ -117,11 +123,12 @@ extension NodeSettings {
     static let turnTimes = Interval.milliseconds(500)...Interval.seconds(2)
     /// How long a client waits to hear of holders before it loads missing layers itself.
     static let ownLayersWait = Interval.milliseconds(600)
-    /// How long an opened request keeps its other stages while it is queued.
+    /// How long a running request keeps its remaining stages while it queues for a replacement
+    /// stage that is at capacity.
     static let lineKeepTime = Interval.seconds(2)
-    /// How long a request waits before the driver is notified.
+    /// How long a request waits for stages before the driver is told that it is waiting.
     static let lineTellTime = Interval.seconds(2)
-    /// How long a leaving node waits for the acknowledgements of its last messages.
+    /// How long a leaving node waits for the acknowledgments of its last messages.
     public static let leaveTime = Interval.milliseconds(150)
     /// Once a node stops being idle, it starts no step after `reclaimServeTime` and keeps no KV
     /// cache after `reclaimKeepTime`.

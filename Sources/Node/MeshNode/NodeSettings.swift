@@ -9,7 +9,8 @@ public import Trust
 /// A node's configuration. It consists of plain values, so that simulated nodes use it too.
 public struct NodeSettings: Sendable {
     public var swarm: SwarmKey
-    /// `.simulated` only in the simulator.
+    /// The cryptography for signatures and key exchange. Only the simulator uses the fast, insecure
+    /// `.simulated` suite.
     public var suite: CryptoSuite
     public var puzzleBitCount: Int
     public var flags: RecordFlags
@@ -20,12 +21,13 @@ public struct NodeSettings: Sendable {
     /// Addresses configured by the owner, such as a published or forwarded port. If empty, the node
     /// discovers its addresses.
     public var advertisedAddresses: [PeerAddress]
-    /// The memory available for weights.
+    /// The memory that the node offers for model weights.
     public var memoryByteCount: UInt64
     /// The disk quota for pieces downloaded from peers, or nil for no limit. Manually imported
     /// models don't count.
     public var diskByteLimit: UInt64?
-    /// The maximum number of layers per model. If nil, only memory limits it.
+    /// The maximum number of layers that the node holds of each model. If nil, only memory limits
+    /// it.
     public var layerLimit: Int?
     /// Whether a client runs layers that no peer can, for its own requests only. The layers must be
     /// on its disk and fit in `memoryByteCount`.
@@ -33,8 +35,8 @@ public struct NodeSettings: Sendable {
     /// Whether the node relays packets between peers that can't reach each other. It does so only
     /// while it is publicly reachable and its connection is not metered.
     public var isRelay = true
-    /// Whether this identity may send more prompts, so that stages should keep a prefix cache for
-    /// it.
+    /// Whether this client may send more prompts under the same key, so that stages should keep a
+    /// prefix cache for it.
     public var allowsPrefixCache: Bool
     /// The minimum time that a request waits for a silent stage with no replacement, as in a tunnel
     /// or a cell handover. It must expire before the stages give up on an offline entry.
@@ -48,13 +50,15 @@ public struct NodeSettings: Sendable {
     /// wall-clock time at startup, in milliseconds.
     public var firstSequence: UInt64
 
-    /// The maximum number of node states kept. An observer of a whole swarm needs more than a node.
+    /// The maximum number of peers whose gossiped state is kept. A client that surveys a whole
+    /// swarm needs more than an ordinary node.
     public var neighbourhoodLimit: Int {
         get { gossip.neighbourhoodLimit }
         set { gossip.neighbourhoodLimit = newValue }
     }
 
-    /// Whether a client keeps every state that its peers still hold, to report on the mesh.
+    /// Whether a client keeps every gossiped node state that its peers still hold, in order to
+    /// report on the mesh.
     public var isObserver: Bool {
         get { gossip.isObserver }
         set { gossip.isObserver = newValue }

@@ -7,9 +7,9 @@ struct AccessLink {
     private(set) var down: SimulatedBottleneck
     let isMobile: Bool
 
-    /// Picks a link type at random. A third of all computers are on mobile networks, and the rest
-    /// use fiber, cable, Wi-Fi over cable, or DSL. A computer with a public address is a server on
-    /// fiber.
+    /// Creates a simulated internet connection of a random type. A third of all computers are on
+    /// mobile networks, and the rest use fiber, cable, Wi-Fi over cable, or DSL. A computer with a
+    /// public address is a server on fiber.
     init(isServer: Bool, random: inout SeededRandom) {
         // Nine in ten computers are behind a router, so 10 of 27 here is a third of the total.
         let draw = isServer ? 26 : random.below(27)
@@ -29,21 +29,24 @@ struct AccessLink {
         down.bytesPerSecond = downRate * 125
     }
 
-    /// Returns the time at which a datagram leaves the uplink, or nil if it is dropped.
+    /// Returns the time at which an outgoing datagram has passed a simulated computer's uplink, or
+    /// nil if it is dropped.
     mutating func send(_ byteCount: Int, at now: Instant, random: inout SeededRandom) -> Instant? {
         up.pass(byteCount, at: now, random: &random)
     }
 
-    /// Returns the time at which a datagram leaves the downlink, or nil if it is dropped.
+    /// Returns the time at which an incoming datagram has passed a simulated computer's downlink,
+    /// or nil if it is dropped.
     mutating func receive(_ byteCount: Int, at now: Instant, random: inout SeededRandom) -> Instant?
     {
         down.pass(byteCount, at: now, random: &random)
     }
 
-    /// Starts outages at random; call it once per second. On average, a mobile link has a handover
-    /// of up to 2 s every five minutes, and passes through a tunnel for 5 to 30 s every half hour.
+    /// Starts outages of a simulated internet connection at random; call it once per second. On
+    /// average, a mobile link has a handover of up to 2 s every five minutes, and passes through a
+    /// tunnel for 5 to 30 s every half hour.
     ///
-    /// - Returns: whether an outage has started.
+    /// - Returns: Whether an outage has started.
     mutating func drawOutage(at now: Instant, random: inout SeededRandom) -> Bool {
         guard isMobile, up.downUntil <= now else { return false }
         switch random.below(1_800) {

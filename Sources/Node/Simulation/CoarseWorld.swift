@@ -9,14 +9,14 @@ internal import Primitives
 /// Sessions are modeled as a delay, and there is no gossip. A node's exchanges with its neighbors
 /// don't depend on the swarm's size, and `Internet` covers them.
 public final class CoarseWorld {
-    /// The size, seed and workload of a `CoarseWorld`.
+    /// The node count, seed and workload of a simulation that models only DHT lookups.
     public struct Settings: Sendable {
         public var nodeCount: Int
         public var seed: UInt64
         public var lookupCount = 2_000
         /// The share of nodes that are offline but still listed in routing tables.
         public var gonePerMillion = 100_000
-        /// The number of nodes offered to each bucket of a routing table.
+        /// The number of nodes offered to each bucket of a simulated node's DHT routing table.
         public var bucketEntryCount = Limits.bucketEntryCount
 
         public init(nodeCount: Int, seed: UInt64) {
@@ -39,10 +39,11 @@ public final class CoarseWorld {
     }
 
     private let settings: Settings
-    /// All node IDs, sorted. A node's index in this array is its "place".
+    /// The IDs of all nodes in a simulated DHT, sorted. A node's index in this array is called its
+    /// place.
     private let ids: [(id: NodeID, keySeed: UInt64)]
     private var records: [NodeRecord?]
-    /// The nodes that the current lookup has contacted.
+    /// The simulated nodes that the current DHT lookup has contacted.
     private var members = OrderedTable<Int, Member>()
     private var queue = EventQueue<Message>()
     private var outgoing = MessageQueue()
@@ -74,7 +75,7 @@ public final class CoarseWorld {
         return figures
     }
 
-    /// Runs one lookup and returns its hop count, or nil if the target was not found.
+    /// Runs one simulated DHT lookup and returns its hop count, or nil if the target was not found.
     private func lookUp(_ target: Int, from place: Int) -> Int? {
         (members, queue) = (OrderedTable(), EventQueue())
         let asker = member(place)
@@ -102,8 +103,9 @@ public final class CoarseWorld {
         }
     }
 
-    /// Schedules the delivery of all outgoing messages. A request waits for a handshake first, and
-    /// for three more round trips through the home relay if the receiver is behind NAT.
+    /// Schedules the delivery of a simulated node's outgoing DHT messages. A request waits for a
+    /// handshake first, and for three more round trips through the home relay if the receiver is
+    /// behind NAT.
     private func send(from sender: Int, isCall: Bool) {
         while let message = outgoing.next() {
             let receiver = firstPlace { $0 >= message.recipient }
@@ -141,8 +143,8 @@ public final class CoarseWorld {
         return record
     }
 
-    /// Binary-searches for the first node whose ID satisfies `holds`. All later IDs must satisfy it
-    /// too.
+    /// Binary-searches the sorted node IDs for the first one that satisfies a predicate. All later
+    /// IDs must satisfy it too.
     private func firstPlace(where holds: (NodeID) -> Bool) -> Int {
         var (low, high) = (0, ids.count)
         while low < high {
@@ -158,8 +160,8 @@ public final class CoarseWorld {
             record, address: record.addresses[0], roundTrip: nil, at: now, into: &outgoing)
     }
 
-    /// Returns the node at `place`, creating it if needed. A node always gets the same routing
-    /// table.
+    /// Returns the simulated DHT node at an index in the sorted IDs, creating it if needed. A node
+    /// always gets the same routing table.
     private func member(_ place: Int) -> Member {
         if let known = members[place] { return known }
         var random = random(for: place, purpose: 3)

@@ -9,12 +9,14 @@ internal import Wire
 /// all day.
 public struct CommuteSettings: Sendable {
     public var world: WorldSettings
-    /// The virtual duration of one timetable hour. Protocol timers are not scaled, so a shorter
-    /// hour makes the test harder.
+    /// How much virtual time one hour of a simulated day of commuting takes. Protocol timers are
+    /// not scaled, so a shorter hour makes the test harder.
     public var hour: Interval
-    /// The percentage of nodes that commute.
+    /// The percentage of simulated nodes that leave in the morning and the evening, and return
+    /// later.
     public var commuterPercent: Int
-    /// The percentage of departures that happen without notice.
+    /// The percentage of simulated commuters' departures in which the node stops without notifying
+    /// its peers.
     public var suddenPercent: Int
     /// The mean time between requests, across the whole swarm.
     public var promptInterval: Interval
@@ -32,16 +34,17 @@ public struct CommuteSettings: Sendable {
         lossPerMillion = 20_000
     }
 
-    /// The hours of the day during which commuters leave.
+    /// The hours of a simulated day during which commuting nodes leave the swarm.
     static let waves = [7, 17]
     static let hoursOfDay = 24
-    /// The number of hours that nodes get to start up before the first request.
+    /// The number of hours of a simulated day that nodes get to start up before the first request.
     static let startHours = 1
 }
 
 /// The results of a simulated day of commuting.
 public struct CommuteReport: Hashable, Sendable {
-    /// A description of the first invariant violation, or nil if there was none.
+    /// A description of the first invariant violation in a simulated day of commuting, or nil if
+    /// there was none.
     public var fault: String?
     public var digest: UInt64
     public var nodeCount: Int
@@ -50,19 +53,22 @@ public struct CommuteReport: Hashable, Sendable {
     public var suddenDepartures: Int
     public var promptsAsked: Int
     public var promptsFinished: Int
-    /// Requests that ended because their entry left.
+    /// The number of simulated requests that ended because the node that had sent them left.
     public var promptsGoneWithEntry: Int
-    /// Requests that failed while one of their layers had no holder.
+    /// The number of simulated requests that failed while one of their layers had no holder.
     public var promptsUncovered: Int
-    /// Requests that failed although every layer had a holder. Must be zero.
+    /// The number of simulated requests that failed although every layer had a holder. Must be
+    /// zero.
     public var promptsFailedCovered: Int
-    /// Requests that were still running long after the day ended. Must be zero.
+    /// The number of requests that were still running long after the simulated day ended. Must be
+    /// zero.
     public var promptsHung: Int
-    /// Stages and KV caches that remained after the day ended. Must be zero.
+    /// The number of stages and KV caches that remained after the simulated day ended. Must be
+    /// zero.
     public var stagesLeaked: Int
     /// The total time after startup during which some layer had no holder.
     public var uncoveredSeconds: Double
-    /// The number of layer selections by all nodes, including each node's first.
+    /// How many times simulated nodes chose layers to hold, including each node's first choice.
     public var placementMoves: Int
     /// Message bytes sent per node per 3,600 s, by protocol.
     public var gossipBytesPerNodeHour: Int
@@ -98,20 +104,22 @@ public struct Commute: ~Copyable {
     private var uncovered = Interval.zero
     private let start: Instant
 
-    /// An event in a commuter's timetable, with the node's index.
+    /// An event in the timetable of a simulated commuting node, with the index of the node.
     enum Move: Hashable, Sendable {
         case leave(Int)
-        /// The node's process exits, shortly after it announced its departure.
+        /// A commuting node's process exits, shortly after the node announced its departure.
         case end(Int)
         case comeBack(Int)
     }
 
-    /// The interval at which layer coverage is sampled and timetable events are applied.
+    /// How often a simulated day of commuting checks that every layer has a holder, and applies
+    /// departures and returns.
     private static let slice = Interval.milliseconds(250)
-    /// A request is allowed to fail if a layer had no holder this recently, because news of a new
-    /// holder takes time to spread.
+    /// A simulated request is allowed to fail if a layer had no holder this recently, because news
+    /// of a new holder takes time to spread.
     private static let excuse = Interval.seconds(10)
-    /// A request that is still running this long after the day ends counts as hung.
+    /// A request that is still running this long after a simulated day of commuting ends counts as
+    /// hung.
     private static let endLimit = Interval.minutes(3)
 
     public init(_ settings: CommuteSettings) {
@@ -138,7 +146,7 @@ public struct Commute: ~Copyable {
         }
     }
 
-    /// Runs the day, then waits until every request and stage has ended.
+    /// Simulates a day of commuting, then waits until every request and stage has ended.
     public consuming func run() -> CommuteReport {
         let evening = start + settings.hour * CommuteSettings.hoursOfDay
         while world.now < evening, world.verdict == nil { step() }
@@ -153,8 +161,8 @@ public struct Commute: ~Copyable {
 
     private var promptsUnderWay: Int { world.nodes.reduce(0) { $0 + $1.prompts.count } }
 
-    /// Advances by one slice: applies departures and returns, starts requests and samples layer
-    /// coverage.
+    /// Advances a simulated day of commuting by one time slice: applies departures and returns,
+    /// starts requests, and checks that every layer has a holder.
     private mutating func step() {
         world.advance(to: world.now + Self.slice)
         while let (_, move) = plan.next(before: world.now) { make(move) }
@@ -223,7 +231,8 @@ public struct Commute: ~Copyable {
     }
 }
 
-/// The request failures, traffic and layer coverage accumulated during a `Commute`.
+/// The request failures, traffic and times without a holder of some layer, accumulated during a
+/// simulated day of commuting.
 final class CommuteStatistics {
     private(set) var failedCovered = 0
     private(set) var uncovered = 0
@@ -243,7 +252,8 @@ final class CommuteStatistics {
         }
     }
 
-    /// Records a failed request. The failure is excused if some layer recently had no holder.
+    /// Records a request that failed in a simulation. The failure is excused if some layer recently
+    /// had no holder.
     func failed(_ end: RequestEnd, at now: Instant) {
         let isExcused = lastUncovered.contains { last in
             last.map { now.since($0) < .seconds(10) } ?? false
@@ -263,7 +273,7 @@ final class CommuteStatistics {
     }
 }
 
-/// The operations that `Commute` performs on a world.
+/// The operations on a simulated swarm that the commuting scenario needs.
 extension World {
     /// Counts the available holders of each layer, and returns true if some layer has none.
     func noteCoverage(in statistics: CommuteStatistics) -> Bool {
@@ -293,7 +303,7 @@ extension World {
             moves: nodes[index].machine?.placementMoveCount ?? 0)
     }
 
-    /// The number of stages that are still open across all nodes.
+    /// The number of stages that are still open across all simulated nodes.
     var leftOver: Int { nodes.reduce(0) { $0 + ($1.machine?.stageCount ?? 0) } }
 }
 

@@ -4,8 +4,8 @@ internal import Pipelines
 internal import Primitives
 internal import Wire
 
-/// The invariants that always hold, and the conditions that a world must reach after its faults
-/// end.
+/// The invariants that always hold in a simulated swarm, and the conditions that it must reach
+/// after its injected faults end.
 extension World {
     func check() {
         queue.add(.check, at: now + .seconds(1))
@@ -60,7 +60,8 @@ extension World {
         return nil
     }
 
-    /// Describes the first unmet convergence condition, or returns nil if the world has converged.
+    /// Describes the first condition that a simulated swarm must still meet to count as recovered
+    /// from its faults, or returns nil if it has converged.
     func whatIsMissing() -> String? {
         for (index, node) in nodes.enumerated() {
             guard node.isAlive else { return "node \(index) is not up" }
@@ -77,7 +78,8 @@ extension World {
         return nil
     }
 
-    /// Returns the first node that can't be reached from node 0 by following known states.
+    /// Returns the first simulated node that can't be reached from node 0 by following the node
+    /// states that each node knows from gossip.
     private func firstUnreached() -> Int? {
         var indexOfID = OrderedTable<NodeID, Int>()
         for (index, node) in nodes.enumerated() { indexOfID[node.keys.id] = index }

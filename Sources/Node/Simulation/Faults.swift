@@ -5,12 +5,13 @@ public import Primitives
 internal import Sessions
 internal import Wire
 
-/// The network faults, crashes and partitions to inject into a world. They are drawn from the
-/// world's seed, in ranges modeled on TigerBeetle's simulator.
+/// The network faults, crashes and partitions to inject into a simulated swarm. They are drawn from
+/// the simulation's seed, in ranges modeled on TigerBeetle's simulator.
 public struct FaultPlan: Sendable, Equatable {
-    /// The link between opposite edges of the map. Closer nodes have lower latency.
+    /// The simulated network link between the two most distant nodes possible. Closer nodes have
+    /// lower latency.
     public var link: SimulatedLink
-    /// The mean time between crashes across the whole world, or nil for no crashes.
+    /// The mean time between node crashes across the whole simulated swarm, or nil for no crashes.
     public var crashInterval: Interval?
     /// The maximum downtime of a crashed node, which then restarts at a new address.
     public var downtimeMaximum: Interval
@@ -18,18 +19,18 @@ public struct FaultPlan: Sendable, Equatable {
     public var partitionInterval: Interval?
     public var partitionDurationMaximum: Interval
 
-    /// A plan with latency but no faults.
+    /// A fault injection plan with network latency but no faults.
     public static let calm = FaultPlan(
         link: SimulatedLink(latency: .milliseconds(40), jitter: .milliseconds(2)),
         crashInterval: nil,
         downtimeMaximum: .zero, partitionInterval: nil, partitionDurationMaximum: .zero)
 
-    /// A plan for a home network, with negligible latency and no faults.
+    /// A fault injection plan that models a home network, with negligible latency and no faults.
     public static let home = FaultPlan(
         link: SimulatedLink(latency: .zero, jitter: .microseconds(300)), crashInterval: nil,
         downtimeMaximum: .zero, partitionInterval: nil, partitionDurationMaximum: .zero)
 
-    /// Draws a random plan. Only the packet loss rate is fixed by the caller.
+    /// Draws a random fault injection plan. Only the packet loss rate is fixed by the caller.
     public static func drawn(
         from random: inout SeededRandom, nodeCount: Int, lossPerMillion: Int
     ) -> FaultPlan {
@@ -47,7 +48,8 @@ public struct FaultPlan: Sendable, Equatable {
             partitionDurationMaximum: .seconds(5 + random.below(20)))
     }
 
-    /// This plan with the same latency but no faults, for use after the fault phase.
+    /// A copy of a fault injection plan with the same latency but no faults, for the phase in which
+    /// the simulated swarm must recover.
     public var healed: FaultPlan {
         var plan = self
         plan.link = SimulatedLink(latency: link.latency, jitter: link.jitter)
@@ -57,7 +59,8 @@ public struct FaultPlan: Sendable, Equatable {
     }
 }
 
-/// Starting and crashing nodes, partitioning the network, and ending the fault phase.
+/// Fault injection in a simulated swarm: starting and crashing nodes, partitioning the network, and
+/// ending all faults.
 extension World {
     func start(_ index: Int) {
         let simulated = nodes[index]
@@ -154,15 +157,16 @@ extension World {
         noteCoverage()
     }
 
-    /// Sets a node's presence, unless the node has stopped or restarted since `life`.
+    /// Sets whether a simulated node's computer is idle, unless the node has stopped or restarted
+    /// since the change was scheduled.
     func setPresence(_ presence: Presence, of index: Int, life: Int) {
         guard nodes[index].life == life, nodes[index].isAlive else { return }
         nodes[index].machine?.node.setPresence(presence, at: now, into: &outbox)
         performEffects(of: index)
     }
 
-    /// If an event targets a frozen node, reschedules it for when the node resumes and returns
-    /// true.
+    /// If a simulation event targets a frozen node, reschedules it for when the node resumes and
+    /// returns true.
     func isPostponed(_ event: Event) -> Bool {
         let index: Int
         switch event {
@@ -198,7 +202,7 @@ extension World {
         if let interval = plan.partitionInterval { schedule(.partition, about: interval) }
     }
 
-    /// Ends all faults and restarts every node that is down.
+    /// Ends all injected faults and restarts every simulated node that is down.
     func heal() {
         isHealed = true
         healedAt = now

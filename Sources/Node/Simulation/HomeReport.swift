@@ -12,27 +12,29 @@ public struct HomeShare: Hashable, Sendable {
 
 /// The results of simulating a home network that loads a large model, up to its first response.
 public struct HomeReport: Hashable, Sendable {
-    /// A description of an invariant violation, or nil if there was none.
+    /// A description of an invariant violation in a simulated home network, or nil if there was
+    /// none.
     public var fault: String?
     /// The memory shortage that the nodes report if the model doesn't fit.
     public var shortage: ModelShortage?
-    /// The time from the start until every layer had a holder, and until the first response.
+    /// The time from the start of a simulated home network until every layer had a holder, and
+    /// until the first response.
     public var coveredAfter: Interval?
     public var answeredAfter: Interval?
     public var shares: [HomeShare]
-    /// The number of layer selections by all nodes, and the total bytes of pieces that they
-    /// downloaded.
+    /// How many times the nodes of a simulated home network chose layers to hold, and the total
+    /// bytes of model pieces that they downloaded.
     public var moveCount: Int
     public var fetchedByteCount: UInt64
 
-    /// The exit code: 0 after a response, 2 after a timeout or a memory shortage, 3 after a wrong
-    /// result.
+    /// The exit code of `bored simulate --like`: 0 after a response, 2 after a timeout or a memory
+    /// shortage, 3 after a wrong result.
     public var exitCode: Int32 { fault != nil ? 3 : answeredAfter == nil ? 2 : 0 }
 }
 
 extension World {
-    /// Runs a home network until the first response, or until its nodes report that the model is
-    /// too large. The time limit is long enough for every node to download the whole model.
+    /// Simulates a home network until the first response, or until its nodes report that the model
+    /// is too large. The time limit is long enough for every node to download the whole model.
     public func runHome() -> HomeReport {
         let start = now
         let bytes = Int(model.size?.byteCount ?? 0) * nodes.count
@@ -49,7 +51,8 @@ extension World {
             moveCount: moveCount, fetchedByteCount: fetchedByteCount)
     }
 
-    /// The memory shortage as seen by node 0.
+    /// How much memory a simulated home network lacks for its model according to node 0, or nil if
+    /// it sees no shortage.
     private var shortageSeen: ModelShortage? {
         nodes[0].machine?.shortage(of: model.digest, at: now)
     }

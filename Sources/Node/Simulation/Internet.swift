@@ -8,8 +8,8 @@ internal import Wire
 public struct LookupFigures: Hashable, Sendable {
     public var count = 0
     public var foundCount = 0
-    /// The hops from the searching node's routing table to the target, for each lookup whose hops
-    /// could be measured.
+    /// The hops from the searching node's routing table to the target, for each simulated DHT
+    /// lookup whose hops could be measured.
     var hopCounts: [Int] = []
 
     public var meanHopCount: Double {
@@ -17,15 +17,18 @@ public struct LookupFigures: Hashable, Sendable {
     }
 }
 
-/// The results of an `Internet` scenario: lookups, request outcomes, traffic and layer coverage.
+/// The results of simulating a swarm on the internet: DHT lookups, request outcomes, traffic, and
+/// the time in which some layer had no holder.
 public struct InternetReport: Hashable, Sendable {
-    /// A description of an invariant violation, or nil if there was none.
+    /// A description of an invariant violation in a simulated internet swarm, or nil if there was
+    /// none.
     public var wrong: String?
     public var lookups = LookupFigures()
     /// The time that each request took to open its chain, in ascending order.
     public var chainTimes: [Interval] = []
     public var promptsFinished = 0
-    /// Failed requests, excluding those whose entry was switched off.
+    /// The number of simulated requests that failed, excluding those whose sending node was
+    /// switched off.
     public var promptsFailed = 0
     /// The number of mobile link outages (handovers and tunnels).
     public var outageCount = 0
@@ -34,10 +37,11 @@ public struct InternetReport: Hashable, Sendable {
     /// The mean rates per node of gossip sent, and of all traffic sent and received.
     public var gossipBytesPerSecond = 0.0
     public var bytesPerSecond = 0.0
-    /// The seconds during and after the city's power outage in which some layer had no holder.
+    /// The seconds during and after a simulated city-wide power outage in which some layer had no
+    /// holder.
     public var uncoveredSeconds = 0
 
-    /// Returns the given percentile of the times to open a chain.
+    /// Returns a percentile of the times that simulated requests took to open their chains.
     public func chainTime(percent: Int) -> Interval {
         chainTimes.isEmpty ? .zero : chainTimes[(chainTimes.count - 1) * percent / 100]
     }
@@ -47,11 +51,11 @@ public struct InternetReport: Hashable, Sendable {
 /// with the time of day, and computers are switched off and on. At the end, a whole city loses
 /// power for a minute.
 public final class Internet {
-    /// The mean time for which a computer stays on, and the mean time between redraws of its
-    /// presence.
+    /// The mean time for which a simulated computer stays on, and the mean time between random
+    /// choices of whether it is idle.
     private static let uptimeSeconds = 2 * 3_600
     private static let presenceSeconds = 1_800
-    /// The uptime after which a node takes part in measured lookups and requests.
+    /// The uptime after which a simulated node takes part in measured DHT lookups and requests.
     private static let settleTime = Interval.seconds(60)
     private static let lookupsPerSecond = 10
     private static let darkCity = 1
@@ -71,7 +75,9 @@ public final class Internet {
     private var searches: [Search] = []
     private var report = InternetReport()
 
-    /// - Parameter settings: the world to simulate. `roughFor` is the length of the measurement,
+    /// Creates a simulation of a swarm that is spread over the internet.
+    ///
+    /// - Parameter settings: The swarm to simulate. `roughFor` is the length of the measurement,
     ///   which starts after all nodes have joined.
     public init(_ settings: WorldSettings) {
         var settings = settings

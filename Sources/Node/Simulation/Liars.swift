@@ -11,12 +11,15 @@ public struct LiarReport: Hashable, Sendable {
     public var textCount = 0
     public var wrongTextCount = 0
     public var failedCount = 0
-    /// The pieces of evidence recorded against dishonest nodes, and against honest ones.
+    /// How many proofs of a wrong result were recorded in a simulation against dishonest nodes, and
+    /// against honest ones.
     public var convictionCount = 0
     public var falseConvictionCount = 0
-    /// The tokens computed per token of completed steps. Checks raise this ratio.
+    /// How many times each token of a completed step was computed on average. Verifying results on
+    /// a second chain raises this above 1.
     public var workPerRow = 0.0
-    /// A description of a hung request, leaked state or other violation, or nil if there was none.
+    /// A description of a hung request, leaked state or other violation in a simulation with
+    /// dishonest nodes, or nil if there was none.
     public var fault: String?
 }
 

@@ -8,7 +8,8 @@ public struct ModelSize: Hashable, Sendable {
     /// The size of the embedding, final norm and output head, which the entry needs.
     public let endsByteCount: UInt64
 
-    /// Creates a size from megabytes. `layers` lists runs of equally sized layers, in order.
+    /// Describes a model's layer sizes in megabytes. `layers` lists runs of equally sized layers,
+    /// in order.
     public init(_ name: String, layers: [(count: Int, megabytes: Int)], endsMegabytes: Int) {
         self.name = name
         layerByteCounts = layers.flatMap { run in
@@ -17,10 +18,11 @@ public struct ModelSize: Hashable, Sendable {
         endsByteCount = UInt64(endsMegabytes) * 1_000_000
     }
 
-    /// The total size of all layers.
+    /// The total size of the weights of a model's layers, in bytes.
     public var byteCount: UInt64 { layerByteCounts.reduce(0, +) }
 
-    /// Large models in 4-bit quantization, at about 4.5 bits per weight including block scales.
+    /// The layer sizes of the large models that can be simulated, in 4-bit quantization at about
+    /// 4.5 bits per weight including block scales.
     public static let known = [
         ModelSize("glm-4.5-air", layers: [(1, 137), (45, 1_317)], endsMegabytes: 698),
         ModelSize("gpt-oss-120b", layers: [(36, 1_720)], endsMegabytes: 1_230),

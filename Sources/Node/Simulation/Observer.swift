@@ -4,7 +4,8 @@ public import Primitives
 internal import Sessions
 internal import Wire
 
-/// A census's estimates for a simulated world, together with the true values.
+/// The size and health of a simulated swarm as estimated from a sample, together with the true
+/// values.
 public struct CensusOutcome: Sendable {
     public var report: SwarmReport?
     public var time: Interval
@@ -16,7 +17,7 @@ public struct CensusOutcome: Sendable {
 }
 
 extension World {
-    /// Marks a random share of the computers as in use by their owners.
+    /// Marks a random share of the simulated computers as in use by their owners.
     public func occupy(perMillion: Int) {
         for index in nodes.indices where random.chance(perMillion: perMillion) {
             setPresence(.userActive, of: index, life: nodes[index].life)

@@ -7,7 +7,8 @@ public struct IdleSettings: Sendable {
     public var world: WorldSettings
     /// The percentage of nodes on metered connections, such as parked cars.
     public var meteredPercent = 25
-    /// The time that nodes get to join before the measurement starts.
+    /// The time that simulated nodes get to join the swarm before their background traffic is
+    /// measured.
     public var settleFor = Interval.minutes(10)
     public var measureFor = Interval.hours(1)
 
@@ -21,9 +22,10 @@ public struct IdleSettings: Sendable {
 /// The mean background traffic of one class of nodes, either metered or unmetered.
 public struct IdleFigures: Hashable, Sendable {
     public var nodeCount = 0
-    /// The bytes sent and received per second, including IPv4 and UDP headers.
+    /// The mean background traffic of a simulated node in bytes sent and received per second,
+    /// including IPv4 and UDP headers.
     public var bytesPerSecond = 0.0
-    /// The bytes per second of the busiest node.
+    /// The background traffic of the busiest simulated node, in bytes per second.
     public var mostBytesPerSecond = 0.0
     public var packetsPerSecond = 0.0
     /// The handshakes that a node initiates per hour, including rekeying.
@@ -42,9 +44,9 @@ public struct ModuleShare: Hashable, Sendable {
 public struct IdleReport: Hashable, Sendable {
     public var unmetered: IdleFigures
     public var metered: IdleFigures
-    /// The number of live nodes' states that unmetered nodes dropped, which should be zero in a
-    /// small idle swarm. Metered nodes are excluded, because they drop peers that they stop hearing
-    /// about.
+    /// How many times unmetered nodes forgot the gossiped state of a node that was still running,
+    /// which should be zero in a small idle swarm. Metered nodes are excluded, because they drop
+    /// peers that they stop hearing about.
     public var statesLost: Int
 }
 

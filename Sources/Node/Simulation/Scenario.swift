@@ -4,11 +4,13 @@ public import MeshNode
 public import Primitives
 internal import Wire
 
-/// Controls for tests that drive a world step by step and choose which nodes leave, crash or sleep.
+/// Controls for tests that drive a simulated swarm step by step and choose which nodes leave, crash
+/// or sleep.
 extension World {
     public func run(for time: Interval) { advance(to: now + time) }
 
-    /// Runs until `isDone` returns true. Returns the elapsed time, or nil if `time` ran out.
+    /// Advances a simulation until `isDone` returns true. Returns the elapsed virtual time, or nil
+    /// if `time` ran out.
     public func run(atMost time: Interval, until isDone: () -> Bool) -> Interval? {
         let start = now
         while now.since(start) < time, verdict == nil {
@@ -48,8 +50,8 @@ extension World {
         scheduleWake(index)
     }
 
-    /// Returns the number of other running nodes that have a state of the given node, even an
-    /// outdated one.
+    /// Returns the number of other running nodes that know a gossiped state of the given simulated
+    /// node, even an outdated one.
     public func knowerCount(of index: Int) -> Int {
         let id = nodes[index].keys.id
         return nodes.indices.count { other in
@@ -58,7 +60,7 @@ extension World {
         }
     }
 
-    /// Returns the number of running nodes whose state the given node has.
+    /// Returns the number of running nodes whose gossiped state the given simulated node knows.
     public func knownCount(by index: Int) -> Int {
         let living = nodes.filter(\.isAlive).map(\.keys.id)
         return nodes[index].machine?.knownStates.count { living.contains($0.state.id) } ?? 0
@@ -83,7 +85,7 @@ extension World {
         }
     }
 
-    /// A description of the invariant violation that ended the run, or nil if there was none.
+    /// A description of the invariant violation that ended a simulation, or nil if there was none.
     public var wrong: String? {
         if case .wrong(let what)? = verdict { return what }
         return nil
@@ -104,12 +106,13 @@ extension World {
         }
     }
 
-    /// The number of layer selections by running nodes, including each node's first.
+    /// How many times the running simulated nodes chose layers to hold, including each node's first
+    /// choice.
     public var moveCount: Int {
         nodes.reduce(0) { $0 + ($1.machine?.placementMoveCount ?? 0) }
     }
 
-    /// The current totals of the running nodes' counters.
+    /// The counters of all running nodes in a simulation, summed.
     public var figures: WorldFigures {
         var figures = WorldFigures()
         for simulated in nodes {
@@ -125,18 +128,19 @@ extension World {
         return figures
     }
 
-    /// The numbers of requests that have completed and failed so far.
+    /// The numbers of simulated requests that have completed and failed so far.
     public var promptCounts: (finished: Int, failed: Int) { (promptsFinished, promptsFailed) }
 }
 
-/// Counters summed over all running nodes of a world, each since the node's last start.
+/// Counters summed over all running nodes of a simulated swarm, each since the node's last start.
 public struct WorldFigures: Sendable {
     public var nodeCount = 0
     public var handshakeCount = 0
     public var peerCount = 0
     public var knownCount = 0
     public var sent = ModuleTraffic()
-    /// Totals for the whole world since the start of the simulation.
+    /// Totals for the whole simulated swarm since the simulation started, which a node's restart
+    /// doesn't reset.
     public var eventCount: UInt64 = 0
     public var datagramByteCount: UInt64 = 0
 }

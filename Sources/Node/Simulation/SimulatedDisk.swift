@@ -17,12 +17,14 @@ extension World {
         }
     }
 
-    /// Returns a piece's index in the manifest, or nil if the model has no realistic sizes.
+    /// Returns a piece's index in the simulated model's manifest, or nil if the simulation doesn't
+    /// use realistic layer sizes.
     func pieceIndex(_ piece: PieceEntry) -> Int? {
         model.size == nil ? nil : model.manifest.manifest.pieces.firstIndex(of: piece)
     }
 
-    /// Returns the time needed to load those of `layers` that are not yet in memory.
+    /// Returns the time that a simulated node needs to load a range of layers from disk, skipping
+    /// those already in memory.
     func loadTime(_ layers: LayerRange, of simulated: SimulatedNode) -> Interval {
         guard let size = model.size else { return .milliseconds(20 + random.below(50)) }
         let held = simulated.machine?.ownState.holding(of: model.digest)?.layers
@@ -35,14 +37,15 @@ extension World {
         .milliseconds(Int(byteCount) / (perSecond / 1_000))
     }
 
-    /// Queues a piece behind the node's earlier downloads.
+    /// Queues the download of a model piece behind a simulated node's earlier downloads.
     func download(_ pieceIndex: Int, index: Int) {
         nodes[index].downloads.append(pieceIndex)
         if nodes[index].downloads.count == 1 { beginDownload(index) }
     }
 
-    /// Starts the next download, from the source whose uplink is free first. A link carries one
-    /// piece at a time, which takes as long in total as carrying them concurrently.
+    /// Starts a simulated node's next download of a model piece, from the source whose uplink is
+    /// free first. A link carries one piece at a time, which takes as long in total as carrying
+    /// them concurrently.
     private func beginDownload(_ index: Int) {
         let simulated = nodes[index]
         simulated.downloads.removeAll { piece in

@@ -9,10 +9,11 @@ internal import Wire
 struct SimulatedModel: Sendable {
     let manifest: SignedManifest
     let hiddenSize: Int
-    /// The realistic layer sizes, or nil if the layers have negligible size.
+    /// The layer sizes of the real model that a simulated model stands for, or nil if its layers
+    /// have negligible size.
     let size: ModelSize?
-    /// The on-disk status of each piece for a node that lacks it: all chunks but the last are
-    /// present.
+    /// The disk status of each model piece at a simulated node that has yet to download it: all
+    /// chunks but the last count as present.
     let lackingPieces: [PieceStatus]
 
     init(layerCount: Int, hiddenSize: Int, name: String, keys: NodeKeys) {
@@ -29,8 +30,8 @@ struct SimulatedModel: Sendable {
         lackingPieces = []
     }
 
-    /// Creates a model with realistic layer sizes. Only the last few bytes of each piece actually
-    /// exist.
+    /// Creates a simulated model with realistic layer sizes. Only the last few bytes of each piece
+    /// actually exist.
     init(_ size: ModelSize, hiddenSize: Int, keys: NodeKeys) {
         var (pieces, statuses) = ([PieceEntry](), [PieceStatus]())
         for (index, bytes) in ([size.endsByteCount] + size.layerByteCounts).enumerated() {
@@ -67,8 +68,8 @@ struct SimulatedModel: Sendable {
     var digest: Digest { manifest.manifest.digest }
     var layerCount: Int { manifest.manifest.layerCount }
 
-    /// Runs `layers` over the activations in `rows`, continuing from `cache`, and returns the
-    /// output.
+    /// Runs a range of a simulated model's layers over some activations, continuing from a KV
+    /// cache, and returns the output.
     static func run(
         _ layers: LayerRange, over rows: [UInt8], rowByteCount: Int, cache: inout SimulatedCache
     ) -> [UInt8] {
@@ -98,13 +99,15 @@ struct SimulatedCache: Sendable {
     let layers: LayerRange
     private(set) var position = 0
     private var states: [UInt64]
-    /// Snapshots of the cache before each of the last step's first tokens. They allow a rewind when
-    /// a step is canceled or rerun, or when draft tokens are rejected.
+    /// Snapshots of a simulated KV cache before each of the last step's first tokens. They allow a
+    /// rewind when a step is canceled or rerun, or when draft tokens are rejected.
     private var marks: [(position: Int, states: [UInt64])] = []
 
-    /// The running step, followed by the steps queued behind it.
+    /// The step that a simulated stage is computing for a request, followed by the steps queued
+    /// behind it.
     private var steps: [Step] = []
-    /// The prefix hashes of all tokens so far, or nil once they are unknown.
+    /// The hashes that identify a request's tokens so far in the prefix cache, or nil once they are
+    /// unknown.
     private var hashes: PrefixHashes?
 
     static let markCount = 8
@@ -122,8 +125,8 @@ struct SimulatedCache: Sendable {
         if marks.count < Self.markCount { marks.append((position, states)) }
     }
 
-    /// Rewinds to a position near the start of the last step. Returns false if there is no snapshot
-    /// for that position.
+    /// Rewinds a simulated KV cache to a position near the start of the last step. Returns false if
+    /// there is no snapshot for that position.
     mutating func rewind(to position: Int) -> Bool {
         guard position != self.position else { return true }
         guard let mark = marks.first(where: { $0.position == position }) else { return false }
@@ -131,21 +134,22 @@ struct SimulatedCache: Sendable {
         return true
     }
 
-    /// Queues a step, and returns true if it can start immediately.
+    /// Queues a request's step at a simulated stage, and returns true if it can start immediately.
     mutating func queue(_ step: Step) -> Bool {
         steps.append(step)
         return steps.count == 1
     }
 
-    /// Removes a finished step from the queue, and returns the next step to run.
+    /// Removes a finished step from a simulated stage's queue, and returns the request's next step
+    /// to run.
     mutating func next(after step: Step) -> Step? {
         guard steps.first == step else { return nil }
         steps.removeFirst()
         return steps.first
     }
 
-    /// Serializes the cache as of position `end`. Returns nil unless `end` is the current position
-    /// or has a snapshot.
+    /// Serializes a simulated KV cache as of position `end`, for migration. Returns nil unless
+    /// `end` is the current position or has a snapshot.
     func bytes(at end: Int) -> [UInt8]? {
         var copy = self
         guard copy.rewind(to: end) else { return nil }
@@ -154,8 +158,8 @@ struct SimulatedCache: Sendable {
         }
     }
 
-    /// Replaces the cache with one serialized by `bytes(at:)`. Returns the new position, or nil if
-    /// the bytes are malformed.
+    /// Replaces a simulated KV cache with a serialized one from another node. Returns the new
+    /// position, or nil if the bytes are malformed.
     mutating func take(_ bytes: [UInt8]) -> Int? {
         guard bytes.count == 8 * (layers.count + 1) else { return nil }
         var numbers = stride(from: 0, to: bytes.count, by: 8).map { first in
@@ -170,8 +174,8 @@ struct SimulatedCache: Sendable {
 
     // MARK: prefix cache
 
-    /// Adds a step to the prefix hashes and returns its prefix cache key, or nil if earlier hashes
-    /// are unknown.
+    /// Adds a step to a simulated request's prefix hashes and returns the step's key in the prefix
+    /// cache, or nil if earlier hashes are unknown.
     mutating func key(of step: Step) -> Digest? {
         guard let count = hashes?.digests.count, count >= step.position else { return nil }
         hashes?.truncate(to: step.position)
@@ -184,7 +188,8 @@ struct SimulatedCache: Sendable {
         KeptStep(rowCount: step.rowCount, output: output, states: states)
     }
 
-    /// Advances past a step by using an entry from the prefix cache.
+    /// Advances a simulated KV cache past a step without computing it, by using an entry from the
+    /// prefix cache.
     mutating func take(_ kept: KeptStep) {
         beginStep()
         position += kept.rowCount
@@ -203,7 +208,7 @@ struct SimulatedCache: Sendable {
 /// step.
 struct KeptStep: Sendable {
     var rowCount: Int
-    /// The output activations for every token of the step.
+    /// The output activations for every token of a step in a simulated prefix cache.
     var output: [UInt8]
     var states: [UInt64]
 }

@@ -10,29 +10,33 @@ final class SimulatedNode {
     let keys: NodeKeys
     var machine: Machine?
     var address: PeerAddress
-    /// The position on the unit square, in thousandths. Distance determines latency.
+    /// A simulated computer's position on a unit square, in thousandths. The distance between two
+    /// computers determines their latency.
     let place: (x: Int, y: Int)
-    /// The location and router of the computer in an internet scenario.
+    /// A simulated computer's city and kind of NAT, if the simulation models the internet.
     var site: Site?
     var router: SimulatedRouter?
-    /// The access link, or nil if only distance delays packets.
+    /// A simulated computer's internet connection with its rate limits and losses, or nil if only
+    /// distance delays packets.
     var link: AccessLink?
     /// The side of a network partition that the computer is on.
     var side = 0
-    /// Events for this computer are postponed until this time.
+    /// Until when a simulated computer is frozen, so that its events are postponed.
     var pausedUntil = Instant.origin
-    /// The number of starts so far. Events scheduled before the latest start are ignored.
+    /// How many times a simulated computer's node has started. Events scheduled before the latest
+    /// start are ignored.
     var life = 0
-    /// The time of the scheduled wakeup, which prevents scheduling a deadline twice.
+    /// When a simulated node's timer is scheduled to fire, which prevents scheduling the same
+    /// deadline twice.
     var nextWake = Instant.never
-    /// The time of the latest wakeup, and the number of wakeups at that instant.
+    /// When a simulated node's timer last fired, and how many times it fired at that instant.
     var lastWake = (at: Instant.origin, count: 0)
     var startedAt = Instant.origin
     /// Whether the computer is on a metered connection, and therefore does no work for others.
     var isMetered = false
-    /// The share of steps whose result this node falsifies.
+    /// The share of steps whose result a dishonest simulated node falsifies, per million.
     var liesPerMillion = 0
-    /// The traffic sent and received so far.
+    /// The traffic that a simulated computer has sent and received so far.
     var traffic = LinkTraffic()
     /// Whether the computer is frozen. Nothing runs, and incoming datagrams wait in `inbox`.
     var isPaused = false
@@ -45,8 +49,8 @@ final class SimulatedNode {
     let layerLimit: Int?
     /// Whether each piece of the model is on disk.
     var hasPiece: [Bool] = []
-    /// The queue of pieces to download, and the time until which the uplink is busy serving pieces
-    /// to peers.
+    /// The model pieces that a simulated computer has queued for download, and the time until which
+    /// its uplink is busy serving pieces to peers.
     var downloads: [Int] = []
     var sendsUntil = Instant.origin
     /// The running requests for which this node is the entry.
@@ -55,7 +59,8 @@ final class SimulatedNode {
     var caches = OrderedTable<RequestID, SimulatedCache>()
     /// The prefix cache: results of earlier steps, keyed by prefix hash and layer range.
     var kept = OrderedTable<Digest, KeptStep>()
-    /// The input activations of this node's previous prompt, one element per step.
+    /// The input activations of a simulated node's previous prompt, one element per step. The next
+    /// prompt may repeat them to hit the prefix cache.
     var lastPrompt: [[UInt8]] = []
 
     init(
@@ -99,7 +104,8 @@ final class Machine {
 
     init(_ node: consuming Node) { self.node = node }
 
-    /// Reads the node through an `inout` argument, because a plain read would copy its tables.
+    /// Reads a value from a simulated node through an `inout` argument, because a plain read would
+    /// copy the node's tables.
     private func read<Value>(_ body: (inout Node) -> Value) -> Value { body(&node) }
 
     var nextDeadline: Instant { read { $0.nextDeadline } }
@@ -114,7 +120,7 @@ final class Machine {
     var record: NodeRecord { read { $0.record } }
     func hasPeer(_ id: NodeID) -> Bool { read { $0.hasPeer(id) } }
     func isLookingUp(_ id: NodeID) -> Bool { read { $0.isLookingUp(id) } }
-    /// Returns the value of a counter, given its public name and module.
+    /// Returns the value of one of a simulated node's counters, given its public name and module.
     func count(_ name: String, of module: String) -> Int {
         let counts = metrics.modules.first { $0.name == module }?.counts
         return Int(counts?.first { $0.name == name }?.value ?? 0)

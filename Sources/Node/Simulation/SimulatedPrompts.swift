@@ -10,30 +10,32 @@ struct SimulatedPrompt: Sendable {
     struct Step: Sendable {
         var position: Int
         var rowCount: Int
-        /// The number of trailing draft tokens, which may be rejected.
+        /// The number of draft tokens for speculative decoding at the end of a simulated step,
+        /// which may be rejected.
         var draftCount: Int
         var resultCount: Int
         var rows: [UInt8]
         var expected: ArraySlice<UInt8>
     }
 
-    /// All steps so far, starting with the prefill steps.
+    /// All forward passes of a simulated request so far, starting with the prefill steps.
     var steps: [Step] = []
-    /// The number of decode steps that remain to be generated.
+    /// The number of decode steps that a simulated request has yet to generate.
     var stepsLeft: Int
     var sentCount = 0
     var returnedCount = 0
-    /// The number of prefill steps. Only these can hit the prefix cache.
+    /// The number of prefill steps in a simulated request. Only these can hit the prefix cache.
     var promptStepCount = 0
-    /// The KV cache of a reference run on a single machine.
+    /// The KV cache of a single-machine reference run, which gives the expected results of a
+    /// simulated request.
     var cache: SimulatedCache
     var startedAt: Instant
     var progressedAt: Instant
     let patience: Interval
 }
 
-/// The workload: starts requests and compares every result with a reference run on a single
-/// machine.
+/// The simulation's workload: starts requests and compares every result with a reference run on a
+/// single machine.
 extension World {
     func prompt() {
         guard !isClosing else { return }
@@ -94,8 +96,8 @@ extension World {
                 expected: expected.suffix(resultCount * model.hiddenSize * 4)))
     }
 
-    /// Adds a decode step of one token, sometimes followed by draft tokens. A random number of the
-    /// previous step's draft tokens are treated as accepted.
+    /// Adds a decode step of one token to a simulated request, sometimes followed by draft tokens.
+    /// A random number of the previous step's draft tokens are treated as accepted.
     private func addDraftedStep(to prompt: inout SimulatedPrompt) {
         if let last = prompt.steps.last, last.draftCount > 0 {
             let held = random.below(last.draftCount + 1)
@@ -107,8 +109,8 @@ extension World {
         addStep(to: &prompt, rows: rows, resultCount: 1 + draftCount, draftCount: draftCount)
     }
 
-    /// Sends as many pending steps as the chain accepts. After a rewind, this starts again from the
-    /// first step.
+    /// Sends as many of a simulated request's pending steps as its chain accepts. If the chain has
+    /// lost its KV caches, this starts again from the first step.
     func sendSteps(_ ticket: RequestID, index: Int) {
         let simulated = nodes[index]
         while let prompt = simulated.prompts[ticket], prompt.sentCount < prompt.steps.count {

@@ -19,18 +19,19 @@ public final class SimulatedRouter {
     /// A NAT table entry that maps an internal address to an external one.
     private struct Mapping {
         let inner: PeerAddress
-        /// The only peer that this mapping is for, or nil if one mapping serves all peers.
+        /// The only peer that a NAT mapping is for, or nil if one mapping serves all peers.
         let peer: PeerAddress?
         let outer: PeerAddress
-        /// The time of the last packet exchanged with each contacted peer.
+        /// When a packet was last exchanged with each peer that was contacted through a NAT
+        /// mapping.
         var called: [PeerAddress: Instant] = [:]
         var usedAt: Instant
     }
 
     public let kind: Kind
-    /// The router's external address, which `move(to:)` changes.
+    /// A simulated router's external IP address, which can change during a run.
     public private(set) var host: PeerAddress
-    /// The time after which an unused mapping expires.
+    /// The time after which an unused NAT mapping expires.
     public var lifetime = Interval.seconds(30)
     /// Whether the router admits every port of a contacted host (an address-restricted cone).
     public var filtersByHostOnly = false
@@ -39,19 +40,21 @@ public final class SimulatedRouter {
     private var mappings: [Mapping] = []
     private var nextPort: UInt16 = 20_000
 
-    /// - Parameter host: the external address. Its port is ignored.
+    /// Creates a simulated NAT or firewall.
+    ///
+    /// - Parameter host: The router's external address. Its port is ignored.
     public init(_ kind: Kind, host: PeerAddress) {
         self.kind = kind
         self.host = host
     }
 
-    /// Changes the external address and drops all mappings.
+    /// Changes a simulated router's external address and drops all its NAT mappings.
     public func move(to host: PeerAddress) {
         self.host = host
         mappings = []
     }
 
-    /// Returns the external source address for an outgoing packet, creating a mapping if needed.
+    /// Returns the source address of an outgoing packet after NAT, creating a mapping if needed.
     public func translate(_ inner: PeerAddress, to peer: PeerAddress, at now: Instant)
         -> PeerAddress
     {

@@ -4,7 +4,8 @@ internal import Pipelines
 internal import Primitives
 internal import Wire
 
-/// The simulated shell, which performs the disk, memory and compute effects that nodes request.
+/// The simulator's side of a node's I/O: performs the disk, memory and compute effects that nodes
+/// request.
 extension World {
     /// Performs all of a node's pending effects, then sends its datagrams.
     func performEffects(of index: Int) {
@@ -139,7 +140,7 @@ extension World {
 
     // MARK: caches
 
-    /// The capacity of a node's prefix cache, in steps. A full cache is cleared.
+    /// The capacity of a simulated node's prefix cache, in steps. A full cache is cleared.
     private static let keptCount = 256
 
     func openCache(_ offer: StageOffer, of simulated: SimulatedNode) {
@@ -153,8 +154,8 @@ extension World {
             at: now, into: &outbox)
     }
 
-    /// Returns the output for every token of a step, or nil if the step was sent as hashes and is
-    /// not in the prefix cache.
+    /// Computes a step at a simulated stage and returns the output for every token. Returns nil if
+    /// the step was sent as prefix hashes and is not in the prefix cache.
     func outcome(
         of step: Step, cache: inout SimulatedCache, at simulated: SimulatedNode
     ) -> [UInt8]? {

@@ -5,13 +5,13 @@ internal import Primitives
 struct Site {
     /// A city's position and time zone, which determine latency and when owners are active.
     struct City {
-        /// The position relative to the center of the earth, in kilometers.
+        /// A simulated city's position relative to the center of the earth, in kilometers.
         let place: (x: Double, y: Double, z: Double)
         let hoursAfterGreenwich: Int
     }
 
-    /// Frankfurt, London, New York, Chicago, San Francisco, São Paulo, Mumbai, Singapore, Tokyo and
-    /// Sydney. Each city has a tenth of all computers.
+    /// The cities of the simulated internet: Frankfurt, London, New York, Chicago, San Francisco,
+    /// São Paulo, Mumbai, Singapore, Tokyo and Sydney. Each has a tenth of all computers.
     static let cities = [
         City(place: (4_039, 617, 4_888), hoursAfterGreenwich: 1),
         City(place: (3_965, -9, 4_987), hoursAfterGreenwich: 0),
@@ -37,7 +37,8 @@ struct Site {
     /// The one-way latency from the computer to its city's internet exchange.
     private let lastMile: Interval
 
-    /// Picks a site at random. Computer 0 never has a router, because it is the bootstrap peer.
+    /// Picks a simulated computer's city and kind of NAT at random. Computer 0 never has a router,
+    /// because it is the bootstrap peer.
     init(number: Int, random: inout SeededRandom) {
         city = number % Self.cities.count
         routerKind = number == 0 ? nil : Self.kinds[random.below(Self.kinds.count)]
@@ -51,14 +52,15 @@ struct Site {
             UInt8(11 + number >> 16), UInt8(number >> 8 & 255), UInt8(number & 255), 1, port: port)
     }
 
-    /// Returns the number of the computer that has a public address, or nil for a private address.
+    /// Returns the number of the simulated computer that has a given public address, or nil for a
+    /// private address.
     static func number(at address: PeerAddress) -> Int? {
         address.isPrivate || !address.isIPv4 ? nil : Int(address.low >> 8 & 0xFF_FFFF) - 11 << 16
     }
 
-    /// Returns the one-way latency to another site. Light takes 5 µs per kilometer of fiber, and
-    /// cables are 1.5 times as long as the straight line. This gives a round trip of 89 ms between
-    /// Frankfurt and New York.
+    /// Returns the one-way latency between two computers on the simulated internet. Light takes 5
+    /// µs per kilometer of fiber, and cables are 1.5 times as long as the straight line. This gives
+    /// a round trip of 89 ms between Frankfurt and New York.
     func latency(to other: Site) -> Interval {
         let (here, there) = (Self.cities[city].place, Self.cities[other.city].place)
         let (x, y, z) = (here.x - there.x, here.y - there.y, here.z - there.z)
@@ -66,8 +68,8 @@ struct Site {
         return lastMile + other.lastMile + .microseconds(Int(kilometres * 7.5))
     }
 
-    /// Returns the probability that the computer is idle at its local time of day. A world starts
-    /// at midnight UTC.
+    /// Returns the probability that a simulated computer is idle at its local time of day. A
+    /// simulation starts at midnight UTC.
     func idlePerMillion(at now: Instant) -> Int {
         let hours = Int(now.since(.origin).seconds / 3_600)
         let hour = (hours + Self.cities[city].hoursAfterGreenwich + 24) % 24

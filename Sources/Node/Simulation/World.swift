@@ -14,12 +14,14 @@ public final class World {
     /// An entry in the simulation's event queue: a delivery, a timer, a fault or a request.
     enum Event {
         case datagram([UInt8], from: PeerAddress, to: PeerAddress)
-        /// A datagram reaches a router, which may forward or drop it.
+        /// A simulated datagram reaches a NAT or firewall, which may forward or drop it.
         case knock([UInt8], from: PeerAddress, to: PeerAddress)
-        /// A datagram reaches the access link of node `index`.
+        /// A simulated datagram reaches the receiving computer's internet connection, which may
+        /// delay or drop it.
         case downlink([UInt8], from: PeerAddress, to: PeerAddress, index: Int32)
         case wake(index: Int, life: Int)
-        /// This case is large and rare, so it is indirect to keep the enum small.
+        /// A simulated node's disk or compute job finishes. This case is large and rare, so it is
+        /// indirect to keep the enum small.
         indirect case task(ShellAnswer, index: Int, life: Int)
         case crash
         case loseStage
@@ -32,7 +34,8 @@ public final class World {
         case check
     }
 
-    /// The completion of an asynchronous operation in a node's simulated shell.
+    /// The completion of a simulated node's asynchronous job: loading layers, a download or a
+    /// stage's work.
     enum ShellAnswer {
         case loaded(model: Digest, LayerRange)
         case downloaded(pieceIndex: Int)
@@ -60,27 +63,31 @@ public final class World {
     var promptsFailed = 0
     var promptsFailedCovered = 0
     var stagesLostCount = 0
-    /// The number of steps that were sent as hashes and served from a prefix cache.
+    /// The number of simulated steps that were sent as hashes instead of activations, and served
+    /// from a stage's prefix cache.
     var keptStepCount = 0
     var longestStall = Interval.zero
     /// The last time at which some layer had no holder.
     var uncoveredAt = Instant.origin
-    /// Whether the run is winding down: no new requests start, and running ones must end without
-    /// leaking state.
+    /// Whether a simulation is winding down: no new requests start, and running ones must end
+    /// without leaking state.
     var isClosing = false
     var fetchedByteCount: UInt64 = 0
     var crashCount = 0
     var partitionCount = 0
-    /// Restricts requests to this many of the first nodes. If nil, any node can send one.
+    /// How many simulated nodes, starting with node 0, send requests. If nil, any node can send
+    /// one.
     var prompterCount: Int?
-    /// The number of requests with a wrong result. If nil, the first wrong result ends the run.
+    /// The number of simulated requests with a wrong result. If nil, the first wrong result ends
+    /// the simulation.
     var wrongTextCount: Int?
     /// The total work done by all nodes, in tokens times layers.
     var layerRowCount = 0
     /// An observer that is called with each effect and its node's index, before the effect is
     /// performed.
     var watch: ((NodeEffect, Int) -> Void)?
-    /// The outcomes of the requests that started after the fault phase.
+    /// How many simulated requests completed and failed, of those that started after the injected
+    /// faults ended.
     var healedPrompts = (finished: 0, failed: 0)
 
     public init(_ settings: WorldSettings) {
@@ -159,7 +166,8 @@ public final class World {
         queue.add(event, at: now + random.interval(interval / 2, interval + interval / 2))
     }
 
-    /// Runs both phases and returns the report.
+    /// Runs a simulation, first with injected faults and then without them until the swarm has
+    /// recovered, and returns the report.
     public func run() -> WorldReport {
         let start = now
         let end = now + settings.roughFor
@@ -221,7 +229,7 @@ public final class World {
         }
     }
 
-    /// Mixes a value into the run's digest (FNV-1a).
+    /// Mixes a value into the FNV-1a hash that identifies the course of a simulation.
     func addToDigest(_ value: UInt64) {
         digest = (digest ^ value) &* 0x0000_0100_0000_01B3
     }
@@ -289,8 +297,8 @@ extension World {
             ? .datagram(bytes, from: from, to: to) : .knock(bytes, from: from, to: to)
     }
 
-    /// Returns the link between two nodes. On the map, the one-way latency is 0.5 ms plus a part
-    /// proportional to distance.
+    /// Returns the simulated network link between two nodes. Unless the internet is modeled, the
+    /// one-way latency is 0.5 ms plus a part proportional to their distance.
     private func link(from source: Int, to target: Int) -> SimulatedLink {
         let (one, other) = (nodes[source].place, nodes[target].place)
         let distance = max(abs(one.x - other.x), abs(one.y - other.y))

@@ -5,18 +5,20 @@ public import Trust
 public struct WorldSettings: Sendable {
     public var nodeCount: Int
     public var seed: UInt64
-    /// The length of the fault phase, after which the world must converge.
+    /// How long a simulation injects faults, after which the swarm must recover.
     public var roughFor: Interval
-    /// The time limit for converging after the fault phase.
+    /// The time limit for a simulated swarm to recover after its injected faults end.
     public var healWithin: Interval
     public var lossPerMillion: Int
     public var layerCount: Int
     /// The maximum number of layers that one node holds.
     public var layersPerNode: Int
-    /// Realistic layer sizes, which select a fault-free home network: node 0 has the model on disk,
-    /// and the others download their layers. If set, `layerCount` and `layersPerNode` are ignored.
+    /// The layer sizes of a real model. Setting them simulates a fault-free home network: node 0
+    /// has the model on disk, and the others download their layers. `layerCount` and
+    /// `layersPerNode` are then ignored.
     public var size: ModelSize?
-    /// The memory that each node offers. Nodes cycle through the list.
+    /// The memory that each simulated node offers for weights. Nodes take the values of the list in
+    /// rotation.
     public var memoryByteCounts: [UInt64]
     public var lineBytesPerSecond: Int
     public var diskBytesPerSecond: Int
@@ -27,21 +29,22 @@ public struct WorldSettings: Sendable {
     /// The mean time between disruptions of a node that is serving a request, or nil for none. The
     /// node is killed, frozen or reclaimed by its owner, with equal probability.
     public var stageLossInterval: Interval?
-    /// Whether to disable all faults except those of `stageLossInterval`.
+    /// Whether a simulation injects no faults, except the loss of serving nodes that
+    /// `stageLossInterval` asks for.
     public var isCalm: Bool
     /// The maximum numbers of gossip links and neighbors per node, or nil for the defaults.
     public var activeViewCount: Int?
     public var neighbourhoodCount: Int?
-    /// Whether to use libsodium's curves instead of the simulated suite. This is slow beyond a
-    /// hundred nodes.
+    /// Whether simulated nodes use libsodium's real signatures and key exchange instead of a fast
+    /// keyed hash. This is slow beyond a hundred nodes.
     public var usesRealCurves: Bool
     /// Whether nodes are spread over cities around the globe, mostly behind NAT, and join one at a
     /// time.
     public var isInternet = false
-    /// Whether access links have rate limits, queues, packet loss and outages. Applies only with
-    /// `isInternet`.
+    /// Whether the computers' connections to the simulated internet have rate limits, queues,
+    /// packet loss and outages. Applies only with `isInternet`.
     public var hasAccessLinks = true
-    /// The settings with which entries verify their results.
+    /// The settings with which simulated nodes verify the results of their own requests.
     public var trust = TrustSettings()
 
     public init(nodeCount: Int, seed: UInt64) {
@@ -69,9 +72,9 @@ public struct WorldSettings: Sendable {
 /// The outcome of a simulation run: convergence, a safety violation or a liveness failure.
 public enum WorldVerdict: Hashable, Sendable {
     case converged
-    /// An invariant was violated.
+    /// A simulation violated a safety invariant, for example by returning a wrong result.
     case wrong(String)
-    /// The world did not converge in time after its faults ended.
+    /// The simulated swarm did not recover in time after its injected faults ended.
     case stuck(String)
 
     /// The exit code of `bored simulate`: 0 if converged, 2 if stuck, 3 if wrong.
@@ -87,7 +90,7 @@ public enum WorldVerdict: Hashable, Sendable {
 /// The verdict and statistics of a simulation run, for display and for comparing runs.
 public struct WorldReport: Hashable, Sendable {
     public var verdict: WorldVerdict
-    /// A hash of the run's events. Two runs with the same seed have the same digest.
+    /// A hash of a simulation's events. Two runs with the same seed have the same digest.
     public var digest: UInt64
     public var eventCount: UInt64
     public var datagramCount: UInt64
@@ -100,11 +103,12 @@ public struct WorldReport: Hashable, Sendable {
     /// The longest time that a request waited between two step results.
     public var longestStallSeconds: Double
     public var stagesLostCount: Int
-    /// The number of steps that were sent as hashes and served from a prefix cache.
+    /// The number of simulated steps that were sent as hashes instead of activations, and served
+    /// from a stage's prefix cache.
     public var keptStepCount: Int
     public var crashCount: Int
     public var partitionCount: Int
-    /// The virtual time from the end of the fault phase to convergence.
+    /// The virtual time that a simulated swarm took to recover after its injected faults ended.
     public var healSeconds: Double
     public var virtualSeconds: Double
     /// The mean bytes sent per node per second.

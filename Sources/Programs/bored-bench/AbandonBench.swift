@@ -6,8 +6,8 @@ import Transformers
 /// Measures how quickly a running step stops after it is canceled because the machine's owner has
 /// returned.
 enum AbandonBench {
-    /// Returns two layers of a 1B model. Two are enough, because every layer checks for
-    /// cancellation equally often.
+    /// Returns the shape of two layers of a 1B model, for timing how fast a step is canceled. Two
+    /// are enough, because every layer checks for cancellation equally often.
     private static func shape() throws -> ModelShape {
         try ModelShape(
             .init(

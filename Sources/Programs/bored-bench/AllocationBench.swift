@@ -7,12 +7,12 @@ import Wire
 /// Counts heap allocations on the messaging hot path, while two session cores exchange messages.
 /// Only allocations inside the cores are counted.
 struct AllocationBench: ~Copyable {
-    /// One endpoint of the benchmarked session.
+    /// One endpoint of the encrypted session whose heap allocations are counted.
     private final class Side {
         var core: SessionCore
         let record: NodeRecord
         let address: PeerAddress
-        /// Reusable buffers for the datagrams in flight to this side.
+        /// Reusable buffers for the datagrams in flight to one endpoint of a benchmarked session.
         var arriving: [[UInt8]] = []
         var arrivingCount = 0
 
@@ -23,7 +23,7 @@ struct AllocationBench: ~Copyable {
         }
     }
 
-    /// A tally of calls and of the allocations that they made.
+    /// A tally of calls into the transport and of the heap allocations that they made.
     private struct Count {
         var calls = 0
         var allocations: UInt64 = 0
@@ -91,8 +91,8 @@ struct AllocationBench: ~Copyable {
         precondition(sides[0].core.isEstablished(sides[1].record.id))
     }
 
-    /// Sends one message from the first side to the second, and runs until it is fully
-    /// acknowledged.
+    /// Sends one message between the two endpoints of a benchmarked session, and runs until it is
+    /// fully acknowledged.
     private mutating func exchange(_ message: [UInt8], _ priority: Priority) {
         let before = bored_allocation_count()
         let verdict = sides[0].core.send(
@@ -103,8 +103,8 @@ struct AllocationBench: ~Copyable {
         carry()
     }
 
-    /// Delivers datagrams with a one-way delay of 0.1 ms and fires timers, until both sides are
-    /// quiet.
+    /// Delivers datagrams between the two endpoints of a benchmarked session with a one-way delay
+    /// of 0.1 ms, and fires timers, until both are quiet.
     private mutating func carry() {
         relay(from: 0)
         for _ in 0..<20_000 {

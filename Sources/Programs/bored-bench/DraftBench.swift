@@ -44,7 +44,8 @@ enum DraftBench {
                 + (plain.ids == drafted.ids ? "same output" : "DIFFERENT OUTPUT"))
     }
 
-    /// Lets the model generate its own response to an arbitrary prompt.
+    /// Benchmarks speculative decoding on an arbitrary prompt, for which the model generates its
+    /// own response.
     private static func answer(
         _ model: LocalModel, _ drafter: (any Drafter)?, _ roundTrip: UInt64, _ temperature: Float
     ) throws -> Outcome {
@@ -59,8 +60,8 @@ enum DraftBench {
         return outcome(of: generation, at: way.microseconds())
     }
 
-    /// Generates a scripted response. The model computes every token, but the next ID always comes
-    /// from `answer`.
+    /// Benchmarks speculative decoding on a scripted response. The model computes every token, but
+    /// the next token ID always comes from the script.
     private static func follow(
         _ prompt: [Int], _ answer: [Int], _ model: LocalModel, _ drafter: (any Drafter)?,
         _ roundTrip: UInt64
@@ -130,7 +131,7 @@ private struct Way {
     }
 }
 
-/// A drafter that proposes no tokens, used as the baseline.
+/// A speculative decoding drafter that proposes no tokens, used as the benchmark's baseline.
 private final class NoDrafter: Drafter {
     func draft(after ids: [Int], count: Int) -> [Int] { [] }
 }

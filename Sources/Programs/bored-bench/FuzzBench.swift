@@ -15,8 +15,8 @@ import Wire
 /// and mutated structures to individual decoders. A trap ends the program, and the same case count
 /// and seed reproduce it.
 struct FuzzBench {
-    /// The number of cases after which the target node is replaced, because a node soon ignores
-    /// peers that send garbage.
+    /// The number of fuzzing cases after which the node under test is replaced, because a node soon
+    /// ignores peers that send garbage.
     private static let casesPerTarget = 2_000
 
     private var messages: Mutator
@@ -190,7 +190,7 @@ enum FuzzCorpus {
 
 /// A few nodes on an in-memory network in virtual time. The first node is the fuzzing target.
 final class FuzzRig {
-    /// A node in the rig, with its address.
+    /// A node on the fuzzer's in-memory network, with its address.
     final class Machine {
         var node: Node
         let address: PeerAddress
@@ -206,7 +206,8 @@ final class FuzzRig {
     private(set) var now = Instant.origin + .seconds(1_000)
     private var outbox = Outbox()
     private var flights: [(bytes: [UInt8], from: PeerAddress, to: PeerAddress)] = []
-    /// Datagrams that reached the target, used as seed inputs for packet mutation.
+    /// Datagrams that reached the node under test, which the fuzzer uses as seed inputs for packet
+    /// mutation.
     private(set) var captured: [[UInt8]] = []
     private let model: SignedManifest
 
@@ -256,7 +257,8 @@ final class FuzzRig {
         settle(machine)
     }
 
-    /// Delivers datagrams and fires timers for `interval`.
+    /// Runs the fuzzer's in-memory network for some virtual time, delivering datagrams and firing
+    /// timers.
     func run(for interval: Interval) {
         let end = now + interval
         while now < end {
@@ -278,20 +280,20 @@ final class FuzzRig {
         }
     }
 
-    /// Delivers a datagram to the target, and returns the number of bytes that it sends back to
-    /// `address`.
+    /// Delivers a fuzzed datagram to the node under test, and returns the number of bytes that it
+    /// sends back to `address`.
     func throwPacket(_ bytes: [UInt8], from address: PeerAddress) -> Int {
         target.node.receive(bytes.span, from: address, at: now, into: &outbox)
         return discard(to: address)
     }
 
-    /// Delivers a message to the target as if it had arrived over a peer's session.
+    /// Delivers a fuzzed message to the node under test as if it had arrived over a peer's session.
     func throwMessage(_ bytes: [UInt8], from peer: NodeID) {
         target.node.receive(message: bytes, from: peer, at: now, into: &outbox)
         _ = discard(to: target.address)
     }
 
-    /// Advances time and fires only the target's timers.
+    /// Advances the fuzzer's virtual time, and fires only the timers of the node under test.
     func tick() {
         now = now + .microseconds(500)
         guard target.node.nextDeadline <= now else { return }
@@ -348,7 +350,7 @@ final class FuzzRig {
 
 /// Generates fuzzing inputs by randomly mutating a corpus.
 struct Mutator {
-    /// The well-formed inputs to start from.
+    /// The well-formed inputs that the fuzzer mutates.
     var corpus: [[UInt8]]
     var random: SeededRandom
 
@@ -365,8 +367,8 @@ struct Mutator {
 
     private mutating func sample() -> [UInt8] { corpus[random.below(corpus.count)] }
 
-    /// Returns one case: random bytes, or a corpus input that has been truncated, corrupted,
-    /// spliced with another, or given an extreme length.
+    /// Returns one fuzzing input: random bytes, or a corpus input that has been truncated,
+    /// corrupted, spliced with another, or given an extreme length.
     mutating func next() -> [UInt8] {
         var bytes = sample()
         for _ in 0...random.below(3) { bytes = changed(bytes) }

@@ -36,8 +36,8 @@ enum KernelBench {
         compareThreads()
     }
 
-    /// Alternates between one and two threads. Two must never be slower, whatever else runs on the
-    /// machine.
+    /// Times a matmul alternately on one and on two threads. Two must never be slower, whatever
+    /// else runs on the machine.
     static func compareThreads() {
         let kernels = Kernels(level: .detected)
         let bytes = WeightBytes(byteCount: 64 << 20) { (span: inout MutableRawSpan) in

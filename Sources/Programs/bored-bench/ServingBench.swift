@@ -126,10 +126,11 @@ enum ServingBench {
     }
 }
 
-/// One stage of a `BenchChain`: an engine on its own thread that runs each request's steps in
-/// order.
+/// One stage of an in-process benchmark chain: an inference engine on its own thread that runs each
+/// request's steps in order.
 private final class BenchStage: Sendable {
-    /// The requests that have a running step, and the steps queued behind them.
+    /// The requests for which a benchmark stage is computing a step, and the steps queued behind
+    /// each.
     private struct Waiting {
         var busy: Set<RequestID> = []
         var steps: [Step] = []
@@ -140,7 +141,9 @@ private final class BenchStage: Sendable {
     private let thread: WorkerThread
     private let waiting = Mutex(Waiting())
 
-    /// - Parameter pass: receives each step after the stage has computed it.
+    /// Starts one stage of an in-process benchmark chain on its own thread.
+    ///
+    /// - Parameter pass: Receives each step after the stage has computed it.
     init(
         _ engine: StageEngine, isLast: Bool, pass: @escaping @Sendable (Step) -> Void
     ) throws {
@@ -160,8 +163,8 @@ private final class BenchStage: Sendable {
         later.stage = self
     }
 
-    /// A late-bound reference to the stage, for the worker closure that is created before the stage
-    /// is initialized.
+    /// A late-bound reference to a benchmark stage, for the worker thread's closure, which is
+    /// created before the stage is initialized.
     private final class Later: @unchecked Sendable {
         // Written before the first step arrives.
         weak var stage: BenchStage?

@@ -39,7 +39,8 @@ struct SessionPair: ~Copyable {
         }
     }
 
-    /// Delivers datagrams until none is in flight, for at most `limit` rounds.
+    /// Delivers datagrams between two in-process session endpoints until none is in flight, for at
+    /// most `limit` rounds.
     mutating func carry(limit: Int = 1_000) {
         for _ in 0..<limit {
             var moved = 0

@@ -2,8 +2,8 @@ import Glibc
 import Primitives
 import Simulation
 
-/// Measures the CPU time and memory that simulated worlds take. It also prints each world's verdict
-/// and digest, as `bored simulate` does.
+/// Measures the CPU time and memory that simulating a swarm takes. It also prints each simulation's
+/// verdict and digest, as `bored simulate` does.
 enum WorldBench {
     static func run(nodeCount: Int, seeds: ClosedRange<UInt64>, roughFor: Interval) -> Int32 {
         var convergedCount = 0

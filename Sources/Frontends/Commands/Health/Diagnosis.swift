@@ -6,19 +6,19 @@ import Store
 /// The result of one `bored doctor` check. Its text contains no names, addresses, keys or paths, so
 /// it is safe to share.
 struct Finding: Hashable, Sendable {
-    /// The severity of a finding.
+    /// The severity of the result of a `bored doctor` check.
     enum Outcome: String, Sendable {
         case good
-        /// Worth knowing, but needs no action.
+        /// A diagnostic result that is worth knowing, but needs no action.
         case hint
-        /// A problem that needs fixing.
+        /// A diagnosed problem that the user needs to fix.
         case fault
     }
 
     var subject: String
     var outcome: Outcome
     var sentence: String
-    /// The suggested fix, or empty if none is needed.
+    /// The fix that `bored doctor` suggests for a problem, or empty if none is needed.
     var remedy: String
 
     init(_ subject: String, _ outcome: Outcome, _ sentence: String, _ remedy: String = "") {
@@ -31,27 +31,28 @@ struct Finding: Hashable, Sendable {
 
 /// The state of the mesh as observed from this machine.
 struct MeshCondition: Hashable, Sendable {
-    /// How the local node was found.
+    /// How `bored doctor` found the node that runs on this machine.
     enum Place: Hashable, Sendable {
-        /// Through its data directory.
+        /// The local node was found through its data directory.
         case folder
-        /// The default port is in use, presumably by the service's node, whose directory is
-        /// unreadable.
+        /// The default node port is in use, presumably by the system service's node, whose data
+        /// directory this user can't read.
         case port
         case none
     }
 
     var place = Place.folder
-    /// Whether `--peer` was given.
+    /// Whether the user named bootstrap peers with `--peer`.
     var hasPeers = false
     var answers = true
-    /// The number of other known nodes. `reachedCount` is how many of them responded.
+    /// The number of other nodes that `bored doctor` learned of. `reachedCount` is how many of them
+    /// responded.
     var otherCount = 0
     var reachedCount = 0
     /// The addresses that the local node advertises.
     var addresses: [PeerAddress] = []
     var reach: Reach?
-    /// Whether none of its bootstrap peers on the internet responds.
+    /// Whether none of the local node's bootstrap peers on the internet responds.
     var isCutOff = false
     /// The number of known models. `incompleteModelCount` is how many have layers with no idle
     /// holder.
@@ -66,7 +67,7 @@ struct MeshCondition: Hashable, Sendable {
 /// What is listening on the default port of `bored serve`.
 enum GatewayCondition: Hashable, Sendable {
     case answers
-    /// Another program.
+    /// A program other than the BoredMesh API server is listening on the API server's default port.
     case other
     case none
 }
@@ -122,6 +123,9 @@ enum Diagnosis {
             "disk", .fault, sentence, "Free up disk space to download or import models.")
     }
 
+    /// Checks whether this machine's clock has been set back, or lags behind the clocks of other
+    /// nodes.
+    ///
     /// - Parameters:
     ///   - wall: Unix time in milliseconds.
     ///   - noted: The lowest sequence number that the node may sign next, which is a past time.
@@ -187,7 +191,7 @@ enum Diagnosis {
         return findings
     }
 
-    /// The finding for when no node responds.
+    /// The diagnosis that `bored doctor` prints when no node responds.
     private static func silence(_ mesh: MeshCondition) -> Finding {
         if mesh.hasPeers {
             return Finding(
@@ -206,6 +210,8 @@ enum Diagnosis {
         )
     }
 
+    /// Diagnoses whether the API server is listening on its default port.
+    ///
     /// - Parameter isInstalled: Whether the service is installed and so should be running.
     static func gateway(_ gateway: GatewayCondition, isInstalled: Bool) -> Finding {
         switch gateway {
@@ -293,7 +299,8 @@ enum Diagnosis {
         return Finding("stored models", .good, sentence)
     }
 
-    /// Lists the options set in the environment, typically by a service manager or a container.
+    /// Lists the command-line options that are set through environment variables, typically by a
+    /// service manager or a container.
     static func environment(_ names: [String]) -> [Finding] {
         names.isEmpty
             ? [] : [Finding("environment", .hint, "Sets \(names.joined(separator: ", ")).")]

@@ -57,11 +57,11 @@ enum DoctorCommand: Command {
         return findings.contains { $0.outcome == .fault } ? 1 : 0
     }
 
-    /// The subjects of the checks: this user's data directory and the local node, which may be the
-    /// installed service's.
+    /// What `bored doctor` examines: this user's data directory and the local node, which may be
+    /// the installed service's.
     private struct Surroundings {
         var directory: DataDirectory?
-        /// The control client of the running node.
+        /// The client for the control socket of the node that runs on this machine.
         var node: ControlClient?
         var running: RunningNode?
         /// The running node's model directory, or the service's, which is readable even by users
@@ -89,7 +89,7 @@ enum DoctorCommand: Command {
         }
     }
 
-    /// The findings for this user's data directory.
+    /// Checks this user's data directory, and returns the results for `bored doctor` to print.
     private static func folder(_ here: Surroundings, lag: UInt64) -> [Finding] {
         let wall = wallMilliseconds()
         guard let directory = here.directory else {
@@ -110,7 +110,7 @@ enum DoctorCommand: Command {
         return here.directory.map { PresenceReport.measure(policy, $0) }
     }
 
-    /// Probes the gateway's default port.
+    /// What is listening on the API server's default port, found by probing it.
     private static var gateway: GatewayCondition {
         let address = PeerAddress(127, 0, 0, 1, port: 7777)
         let answer = HTTPProbe.get("/health", at: address, patience: .seconds(1))
@@ -131,7 +131,7 @@ enum DoctorCommand: Command {
         }
     }
 
-    /// Queries the local node, or the nodes from `--peer`.
+    /// Observes the state of the mesh by querying the local node, or the nodes given with `--peer`.
     private static func look(_ settings: Settings, _ here: Surroundings) throws -> MeshCondition {
         let names = try settings.contactNames()
         var mesh = MeshCondition()

@@ -58,7 +58,8 @@ enum HealthCommand: Command {
         return 0
     }
 
-    /// A copy of the settings that targets the local node's port and swarm.
+    /// A copy of the command's options that makes `bored health` query the node on this machine, at
+    /// its port and in its swarm.
     private static func ofOwnNode(_ settings: Settings) throws -> Settings {
         let directory = try settings.dataDirectory()
         guard let node = directory.runningNode() else {
@@ -135,7 +136,7 @@ enum HealthCommand: Command {
     }
 }
 
-/// The human-readable form of the report.
+/// Formats the nodes and models of a `bored health` report as a table for the terminal.
 extension HealthReport {
     var table: String {
         let count = max(nodeCountEstimate, nodes.count)
@@ -189,7 +190,7 @@ extension HealthReport {
         ]
     }
 
-    /// Formats both values in the unit of the total, as in `0.3 of 11.8 GiB`.
+    /// Formats a node's used and total memory in the unit of the total, as in `0.3 of 11.8 GiB`.
     private func memory(used: some BinaryInteger, of whole: some BinaryInteger) -> String {
         let isLarge = whole >= 1_024
         let (unit, digits) = isLarge ? (1_024.0, 1) : (1, 0)
@@ -197,7 +198,8 @@ extension HealthReport {
             + (isLarge ? " GiB" : " MiB")
     }
 
-    /// A holding's layers, prefixed with the model's name if there are several models.
+    /// Formats the layers that a node holds, prefixed with the model's name if there are several
+    /// models.
     private func name(_ holding: Holding) -> String {
         let layers = list(Array(holding.layers.range))
         guard models.count != 1 else { return layers }

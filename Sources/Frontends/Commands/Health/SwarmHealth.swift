@@ -67,7 +67,7 @@ enum SwarmHealth {
 /// Formats a swarm report, and the time and traffic that it took, as text or JSON.
 struct SwarmFindings {
     var report: SwarmReport
-    /// The model names, in the report's order.
+    /// The name of each model in a swarm-wide health report, in the report's order.
     var names: [String]
     var time: Interval
     var byteCount: Int
@@ -204,8 +204,8 @@ struct SwarmFindings {
 }
 
 extension ModelRisk {
-    /// The number of blocks whose rarest layer has 0, 1, 2-3 and 4 or more holders, followed by the
-    /// number not searched.
+    /// A histogram of a model's blocks of layers: how many have 0, 1, 2-3 and 4 or more holders of
+    /// their rarest layer, followed by how many were not searched.
     fileprivate var blockCounts: [Int] {
         let bounds = [0...0, 1...1, 2...3, 4...Int.max]
         return bounds.map { range in

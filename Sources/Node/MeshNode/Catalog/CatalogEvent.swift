@@ -1,39 +1,42 @@
 package import Primitives
 package import Wire
 
-/// A consequence of a `ModelCatalog` decision. `Node` applies events in the order returned.
+/// An action that follows from a decision about a node's models, such as downloading a piece or
+/// loading layers. `Node` applies these events in the order in which `ModelCatalog` returns them.
 package enum CatalogEvent: Hashable, Sendable {
-    /// The holdings or demand that this node gossips may have changed.
+    /// The layers, pieces or request load that this node gossips for its models may have changed.
     case changed
     case log(NodeLogEntry)
 
     // MARK: piece transfer
 
-    /// Peers may download this manifest.
+    /// Let peers download a model's manifest from this node.
     case offerManifest(SignedManifest)
-    /// Peers may download this piece.
+    /// Let peers download a model piece from this node.
     case offerPiece(PieceEntry)
     case withdrawPiece(PieceEntry)
-    /// Download a piece, skipping the chunks that its status lists as present.
+    /// Download a model piece from peers, skipping the chunks that are already on disk.
     case fetchPiece(model: Digest, index: Int, PieceEntry, PieceStatus)
     case cancelFetch(PieceEntry)
-    /// Cancel any downloads of these pieces, and rescan the disk if there were some.
+    /// Cancel any downloads of the given model pieces. If there were some, check again which chunks
+    /// are on disk.
     case abandonFetches([PieceEntry], SignedManifest)
 
     // MARK: placement
 
-    /// The model is now served, so placement should choose layers of it.
+    /// The node now serves a model, so layer placement should choose layers of it to hold.
     case serve(ModelManifest)
-    /// For each layer, whether its piece is on disk.
+    /// Tells layer placement, for each layer of a model, whether its piece is already on disk.
     case layersOnDisk(model: Digest, [Bool])
-    /// The pieces of the chosen layers could not be downloaded or stored.
+    /// The pieces of the layers that the node chose to hold could not be downloaded or stored.
     case layersUnavailable(model: Digest)
-    /// A load has ended. `layerMicroseconds` is nil if it failed.
+    /// Loading a model's layers into memory has ended. `layerMicroseconds` is the time per layer
+    /// and token, or nil if loading failed.
     case loadFinished(model: Digest, LayerRange, layerMicroseconds: Int?)
 
     // MARK: driver
 
-    /// Check which chunks are on disk, so that they are not downloaded again.
+    /// Check which chunks of a model's pieces are on disk, so that they are not downloaded again.
     case rescan(SignedManifest)
     case removePiece(PieceEntry)
     case load(model: Digest, LayerRange)

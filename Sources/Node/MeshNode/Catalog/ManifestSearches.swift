@@ -3,10 +3,11 @@ public import Pieces
 internal import Primitives
 public import Wire
 
-/// The searches for manifests that the driver wants. Each search is retried until it succeeds or
-/// is canceled.
+/// A node's searches of the mesh for model manifests, by name or digest. Each search is retried
+/// until it succeeds or is canceled.
 struct ManifestSearches: Sendable {
-    /// One attempt at a search. It is valid until a search is added or removed.
+    /// One attempt to find a model's manifest in the mesh. It is valid until a manifest search is
+    /// added or removed.
     struct Attempt {
         let query: ManifestQuery
         fileprivate let index: Int
@@ -14,12 +15,12 @@ struct ManifestSearches: Sendable {
 
     private struct Search: Sendable {
         var query: ManifestQuery
-        /// Whether to serve layers of the model once it is found.
+        /// Whether the node will serve layers of a model once its manifest is found.
         var isServed: Bool
         var nextTry: Instant
-        /// Whether every peer asked in this attempt lacks the manifest.
+        /// Whether every peer asked in the current attempt to find a model's manifest lacks it.
         var isDenied = false
-        /// The DHT lookup in progress.
+        /// The DHT lookup for a model's name that a manifest search is waiting for.
         var lookup: LookupID?
     }
 
@@ -38,19 +39,21 @@ struct ManifestSearches: Sendable {
 
     mutating func cancel(_ query: ManifestQuery) { searches.removeAll { $0.query == query } }
 
-    /// Ends the searches that match a manifest, and returns whether the model is to be served.
+    /// Ends the searches for a model manifest that has been found, and returns whether the node is
+    /// to serve that model.
     mutating func finish(with manifest: ModelManifest) -> Bool {
         let first = searches.first { $0.query.matches(manifest) }
         searches.removeAll { $0.query.matches(manifest) }
         return first?.isServed ?? false
     }
 
-    /// Makes every search due.
+    /// Makes every search for a model manifest retry at once.
     mutating func retryAll(at now: Instant) {
         for index in searches.indices { searches[index].nextTry = now }
     }
 
-    /// Returns the attempts that are due, and schedules the next ones.
+    /// Returns the manifest searches that are due for another attempt, and schedules their next
+    /// ones.
     mutating func takeDue(at now: Instant) -> [Attempt] {
         var attempts: [Attempt] = []
         for index in searches.indices where searches[index].nextTry <= now {
@@ -60,12 +63,13 @@ struct ManifestSearches: Sendable {
         return attempts
     }
 
-    /// Records that peers were asked, along with the DHT lookup if one was started.
+    /// Records that peers were asked for a model's manifest, along with the DHT lookup if one was
+    /// started.
     mutating func sent(_ attempt: Attempt, lookup: LookupID?) {
         (searches[attempt.index].isDenied, searches[attempt.index].lookup) = (false, lookup)
     }
 
-    /// Records that none of the peers asked has the manifest.
+    /// Records that none of the peers asked for a model's manifest has it.
     mutating func denied(_ query: ManifestQuery) {
         for index in searches.indices where searches[index].query == query {
             searches[index].isDenied = true
@@ -80,7 +84,8 @@ struct ManifestSearches: Sendable {
         }
     }
 
-    /// Returns the queries that neither peers nor the DHT could answer, once per attempt.
+    /// Returns the model names and digests for which neither peers nor the DHT had a manifest, once
+    /// per search attempt.
     mutating func takeMissing() -> [ManifestQuery] {
         var missing: [ManifestQuery] = []
         for index in searches.indices
@@ -93,7 +98,8 @@ struct ManifestSearches: Sendable {
 }
 
 extension ManifestQuery {
-    /// Parses 64 hexadecimal digits as a digest, and anything else as a name.
+    /// Parses a reference to a model: 64 hexadecimal digits are its digest, and anything else is
+    /// its name.
     public init(_ text: String) {
         if let raw = Bytes32(hexadecimal: text) {
             self = .digest(Digest(raw))

@@ -10,12 +10,14 @@ package struct ModelCatalog: Sendable {
     /// Returns the number of peers that can supply a piece.
     package typealias HolderCount = (_ model: Digest, _ pieceIndex: Int) -> Int
 
-    /// The searches for models that are not in the catalog yet.
+    /// The searches for the manifests of models that this node wants but doesn't have yet.
     var searches = ManifestSearches()
     private var models = OrderedTable<Digest, ModelEntry>()
     private var adSequence: UInt64
     private let diskByteLimit: UInt64?
 
+    /// Creates an empty catalog of a node's models.
+    ///
     /// - Parameters:
     ///   - diskByteLimit: The disk quota for downloaded pieces, or nil for no limit.
     ///   - firstSequence: Provider records are numbered upward from here.
@@ -28,20 +30,21 @@ package struct ModelCatalog: Sendable {
 
     subscript(model: Digest) -> ModelEntry? { models[model] }
     var digests: [Digest] { models.keys }
-    /// All models, ordered by digest.
+    /// The state of each of this node's models, ordered by digest.
     var entries: [ModelEntry] { models.values }
     var servedEntries: [ModelEntry] { models.values.filter(\.isServed) }
     var hasLoadedLayers: Bool { models.values.contains { $0.loaded != nil } }
     /// Whether any layers are being downloaded or loaded.
     package var isBusy: Bool { models.values.contains { $0.work != .none } }
 
-    /// Whether a piece is still needed, either for chosen layers or by the driver.
+    /// Whether a model piece has yet to be downloaded, either for layers that the node chose to
+    /// hold or because the driver requested it.
     package func awaits(pieceIndex: Int, of model: Digest) -> Bool {
         guard let entry = models[model], entry.pieces[pieceIndex] != .complete else { return false }
         return entry.isFetching(piece: pieceIndex) || entry.requestedPieces.contains(pieceIndex)
     }
 
-    /// Every piece that is still needed.
+    /// Every model piece that the node still has to download.
     var awaitedPieces: [(model: Digest, index: Int, piece: PieceEntry)] {
         var awaited: [(model: Digest, index: Int, piece: PieceEntry)] = []
         for (model, entry) in zip(models.keys, models.values) {
@@ -58,14 +61,16 @@ package struct ModelCatalog: Sendable {
         places(of: root).first.flatMap { models[$0.model]?.piece($0.index) }
     }
 
-    /// Every occurrence of a piece. Several models can share one.
+    /// The models that contain the piece with a given hash, and its index in each. Several models
+    /// can share a piece.
     func places(of root: Digest) -> [(model: Digest, index: Int)] {
         zip(models.keys, models.values).flatMap { model, entry in
             entry.pieces.indices.filter { entry.piece($0).root == root }.map { (model, $0) }
         }
     }
 
-    /// The event that tells placement which layers need no download.
+    /// The event that tells layer placement which layers of a model are on disk, and so need no
+    /// download.
     func diskReport(of model: Digest) -> [CatalogEvent] {
         guard let entry = models[model] else { return [] }
         let layers = entry.pieces[1...entry.manifest.manifest.layerCount]
@@ -74,7 +79,8 @@ package struct ModelCatalog: Sendable {
 
     // MARK: models
 
-    /// Adds a model unless the catalog is full. A known model can only become served.
+    /// Adds a model to a node's catalog, unless that is full. Adding a known model again can only
+    /// make the node start serving it.
     package mutating func add(
         _ manifest: SignedManifest, pieces: [PieceStatus], isServed: Bool, isKept: Bool
     ) -> [CatalogEvent] {
@@ -95,7 +101,8 @@ package struct ModelCatalog: Sendable {
         return events + diskReport(of: digest) + [.changed]
     }
 
-    /// Adds or refreshes a model whose manifest the driver has stored, and ends its searches.
+    /// Adds or refreshes a model whose manifest the driver has stored on disk, and ends the
+    /// searches for that manifest.
     mutating func manifestStored(_ manifest: SignedManifest, pieces: [PieceStatus])
         -> [CatalogEvent]
     {
@@ -115,7 +122,8 @@ package struct ModelCatalog: Sendable {
 
     // MARK: layers
 
-    /// Starts working toward the layers that placement chose. A load in progress finishes first.
+    /// Starts downloading and loading the layers that placement chose for this node. A load in
+    /// progress finishes first.
     package mutating func hold(_ layers: LayerRange, of model: Digest, holderCount: HolderCount)
         -> [CatalogEvent]
     {
@@ -125,7 +133,7 @@ package struct ModelCatalog: Sendable {
             + advance(model, holderCount: holderCount)
     }
 
-    /// Unloads a model's layers and drops any pending choice.
+    /// Unloads a model's layers, and forgets any layers that were chosen to be loaded next.
     mutating func release(_ model: Digest) -> [CatalogEvent] {
         guard let entry = models[model] else { return [] }
         models.update(model) { ($0.loaded, $0.chosen) = (nil, nil) }
@@ -133,7 +141,8 @@ package struct ModelCatalog: Sendable {
     }
 
     /// Loads as many layers around `layer` as are on disk and fit in memory, for a client's own
-    /// requests. Does nothing if they are already loaded or the model is busy.
+    /// requests. Does nothing if they are already loaded, or other layers of the model are being
+    /// downloaded or loaded.
     mutating func loadOwnLayers(around layer: Int, of model: Digest, memoryByteCount: UInt64)
         -> [CatalogEvent]
     {
@@ -144,14 +153,15 @@ package struct ModelCatalog: Sendable {
         return load(window, of: model)
     }
 
-    /// Reverses `loadOwnLayers`.
+    /// Unloads the layers of a model that a client loaded for its own requests.
     mutating func unloadOwnLayers(of model: Digest) -> [CatalogEvent] {
         guard models[model]?.loaded != nil else { return [] }
         models.update(model) { $0.loaded = nil }
         return [.unload(model: model)]
     }
 
-    /// Records the result of a load. `layerMicroseconds` is nil if the load failed.
+    /// Records the result of loading a model's layers into memory. `layerMicroseconds` is the time
+    /// per layer and token, or nil if loading failed.
     package mutating func layersLoaded(
         _ layers: LayerRange, of model: Digest, layerMicroseconds: Int?, holderCount: HolderCount
     ) -> [CatalogEvent] {
@@ -171,7 +181,8 @@ package struct ModelCatalog: Sendable {
         return events + advance(model, holderCount: holderCount)
     }
 
-    /// Stops the work on all served models, except downloads that the driver requested.
+    /// Stops downloading and loading layers for all models that the node serves. Downloads that the
+    /// driver requested continue.
     mutating func suspendServedModels() -> [CatalogEvent] {
         var events: [CatalogEvent] = []
         for (model, entry) in zip(models.keys, models.values) where entry.isServed {
@@ -181,7 +192,8 @@ package struct ModelCatalog: Sendable {
         return events
     }
 
-    /// Takes the next step toward the chosen layers: downloads missing pieces, or loads them.
+    /// Takes the next step toward holding the layers that placement chose: downloads their missing
+    /// pieces, or loads them.
     private mutating func advance(_ model: Digest, holderCount: HolderCount) -> [CatalogEvent] {
         if let entry = models[model], case .fetching(let layers) = entry.work {
             let chosen = entry.chosen ?? layers
@@ -216,7 +228,8 @@ package struct ModelCatalog: Sendable {
         return [.load(model: model, layers)]
     }
 
-    /// Abandons every piece that neither `layers` nor the driver needs.
+    /// Cancels the download of every piece of a model that neither the given layers nor the driver
+    /// needs.
     private func abandonFetches(of entry: ModelEntry, except layers: LayerRange) -> CatalogEvent {
         let unwanted = entry.pieces.indices.filter {
             !layers.contains($0 - 1) && !entry.requestedPieces.contains($0)
@@ -226,7 +239,8 @@ package struct ModelCatalog: Sendable {
 
     // MARK: pieces
 
-    /// Requests a piece on behalf of the driver. Returns no events if the piece is unknown.
+    /// Requests the download of a model piece on behalf of the driver. Returns no events if the
+    /// piece is unknown.
     package mutating func requestPiece(_ index: Int, of model: Digest) -> [CatalogEvent] {
         guard let entry = models[model], index < entry.pieces.count else { return [] }
         if entry.pieces[index] == .complete { return [.pieceReady(model: model, index: index)] }
@@ -253,8 +267,8 @@ package struct ModelCatalog: Sendable {
         return events + [.changed]
     }
 
-    /// Withdraws pieces that were considered complete but are missing or damaged on disk. Returns
-    /// no events if `pieces` doesn't describe a known model.
+    /// Stops offering model pieces that were considered complete but are missing or damaged on
+    /// disk. Returns no events if `pieces` doesn't describe a known model.
     mutating func piecesFound(_ pieces: [PieceStatus], of model: Digest) -> [CatalogEvent] {
         guard let entry = models[model], pieces.count == entry.pieces.count else { return [] }
         var events: [CatalogEvent] = []
@@ -266,15 +280,15 @@ package struct ModelCatalog: Sendable {
         return events + diskReport(of: model) + [.changed]
     }
 
-    /// Handles a download that failed at the peers' end.
+    /// Handles the download of a model piece that failed because peers could not supply it.
     mutating func fetchFailed(root: Digest) -> [CatalogEvent] {
         var events: [CatalogEvent] = [.log(.chunkRefused(root: root))]
         for (model, index) in places(of: root) { events += fetchFailed(index, of: model) }
         return events
     }
 
-    /// Handles a piece that the disk has no room for. Nothing more is downloaded for its layer
-    /// range until placement retries.
+    /// Handles a model piece that the disk has no room for. Nothing more is downloaded for its
+    /// layer range until placement retries.
     mutating func diskRefused(root: Digest) -> [CatalogEvent] {
         var events: [CatalogEvent] = []
         for (model, index) in places(of: root) {
@@ -305,7 +319,7 @@ package struct ModelCatalog: Sendable {
         return events + [.layersUnavailable(model: model), .changed]
     }
 
-    /// Ends the driver's request for a piece, and returns whether there was one.
+    /// Ends the driver's request to download a model piece, and returns whether there was one.
     private mutating func endRequest(for index: Int, of model: Digest) -> Bool {
         guard models[model]?.requestedPieces.contains(index) == true else { return false }
         models.update(model) { $0.requestedPieces.removeAll { $0 == index } }
@@ -316,7 +330,7 @@ package struct ModelCatalog: Sendable {
 // MARK: eviction
 
 extension ModelCatalog {
-    /// A complete piece that may be evicted.
+    /// A fully downloaded model piece that may be deleted to stay within the disk quota.
     private struct Victim {
         var model: Digest
         var index: Int
@@ -344,8 +358,9 @@ extension ModelCatalog {
         return nil
     }
 
-    /// Unused pieces that at least two peers hold, most replicated first. Requiring two leaves a
-    /// copy even if two nodes evict at the same moment.
+    /// The model pieces that may be deleted from disk: unused ones that at least two peers hold,
+    /// most replicated first. Requiring two leaves a copy even if two nodes evict at the same
+    /// moment.
     private func evictablePieces(
         except layers: LayerRange, of model: Digest, holderCount: HolderCount
     ) -> [Victim] {
@@ -385,16 +400,17 @@ extension ModelCatalog {
 // MARK: announcements
 
 extension ModelCatalog {
-    /// The holdings that deserve a provider record. On a metered connection, a model that is only
-    /// on disk is not advertised.
+    /// The models, with their loaded layers, for which this node publishes provider records in the
+    /// DHT. On a metered connection, a model that is only on disk is not advertised.
     func advertisableHoldings(isMetered: Bool) -> [Holding] {
         models.values.filter { $0.loaded != nil || ($0.hasAllPieces && !isMetered) }.map(\.holding)
     }
 
-    /// Decides whether to publish a provider record now, and returns its sequence and DHT topics.
+    /// Decides whether to publish a provider record for a model now, and returns its sequence
+    /// number and DHT keys.
     ///
-    /// A changed holding is always published. Otherwise, if the swarm has more holders than a topic
-    /// can list, a different random subset of them publishes each time.
+    /// A change in what the node holds is always published. Otherwise, if the swarm has more
+    /// holders than one DHT key can list, a different random subset of them publishes each time.
     package mutating func advertise(
         _ model: Digest, expectedHolderCount: Int, random: inout SeededRandom
     ) -> (sequence: UInt64, topics: [NodeID])? {

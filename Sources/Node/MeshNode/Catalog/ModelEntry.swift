@@ -4,26 +4,27 @@ internal import Wire
 /// How much of a piece is on disk.
 public enum PieceStatus: Hashable, Sendable {
     case absent
-    /// Some chunks are present, each verified against `chunkDigests`.
+    /// Some chunks of a model piece are on disk, each verified against its hash in `chunkDigests`.
     case partial(chunkDigests: [Digest], presentChunks: [Int])
     case complete
 }
 
-/// The state of one model in the `ModelCatalog`.
+/// A node's state for one model: which pieces are on disk, and which layers are being downloaded,
+/// being loaded or in memory.
 ///
 /// Piece 0 holds the embedding and output head; piece `n + 1` holds layer `n`.
 struct ModelEntry: Sendable {
     /// The operation in progress on a model's layers.
     enum Work: Hashable, Sendable {
         case none
-        /// The pieces are being downloaded from peers.
+        /// The pieces for a range of a model's layers are being downloaded from peers.
         case fetching(LayerRange)
-        /// The driver is loading the layers into memory.
+        /// The driver is loading a range of a model's layers into memory.
         case loading(LayerRange)
     }
 
     var manifest: SignedManifest
-    /// The status of each piece, in manifest order.
+    /// How much of each of a model's pieces is on disk, in manifest order.
     var pieces: [PieceStatus]
     /// Whether the node serves layers of the model. If not, it only needs the embedding and output
     /// head for its own prompts.
@@ -31,15 +32,18 @@ struct ModelEntry: Sendable {
     /// Whether the model was imported manually, which exempts its pieces from eviction.
     var isKept: Bool
     var work = Work.none
-    /// The layers that placement chose while other work was in progress.
+    /// The layers that placement chose for this node to hold next, which wait for a download or
+    /// load in progress.
     var chosen: LayerRange?
     var loaded: LayerRange?
     var layerMicroseconds = 0
     var demand = Demand()
-    /// The layer topics and the holding of the last provider record.
+    /// The DHT keys under which the node last advertised its layers of a model. `advertised` is
+    /// what that provider record listed.
     var adTopics: [NodeID] = []
     var advertised: Holding?
-    /// The pieces that the driver requested for its own use.
+    /// The indices of the model pieces that the driver requested for its own use, such as the
+    /// embedding and output head.
     var requestedPieces: [Int] = []
 
     var name: String { manifest.manifest.name }
@@ -49,7 +53,7 @@ struct ModelEntry: Sendable {
         if case .loading = work { true } else { false }
     }
 
-    /// The loaded layers and downloadable pieces, as announced to peers.
+    /// A model's loaded layers and downloadable pieces at this node, as announced to peers.
     var holding: Holding {
         Holding(
             model: manifest.manifest.digest, layers: loaded ?? LayerRange(0, 0),
@@ -61,7 +65,8 @@ struct ModelEntry: Sendable {
         loaded?.pieceIndices.reduce(0) { $0 + piece($1).byteCount } ?? 0
     }
 
-    /// The bytes that count toward the disk quota. A partial piece counts in full.
+    /// The bytes of a model's pieces that count toward the disk quota for downloads. A partial
+    /// piece counts in full.
     var downloadedByteCount: UInt64 {
         guard !isKept else { return 0 }
         return pieces.indices.reduce(0) { $0 + (pieces[$1] == .absent ? 0 : piece($1).byteCount) }
@@ -78,7 +83,8 @@ struct ModelEntry: Sendable {
         if case .fetching(let layers) = work { layers.contains(index - 1) } else { false }
     }
 
-    /// Whether a piece is in use or about to be.
+    /// Whether the node is using a model piece or is about to, so that it must not be evicted from
+    /// disk.
     func uses(piece index: Int) -> Bool {
         // This node's own prompts need the embedding and output head.
         guard index > 0 else { return true }
@@ -114,18 +120,21 @@ struct ModelEntry: Sendable {
 }
 
 extension LayerRange {
-    /// The indices of the pieces that hold these layers.
+    /// The indices of the model pieces that contain a range of layers.
     var pieceIndices: [Int] { range.map { $0 + 1 } }
 }
 
 /// A moving average of the number of concurrent requests for a model.
 struct Demand: Sendable {
-    /// The average over about a minute, in thousandths of a request.
+    /// The number of concurrent requests for a model, averaged over about a minute, in thousandths
+    /// of a request.
     private var thousandths = 0
-    /// The value last announced to peers, in tenths. Small changes leave it alone.
+    /// The average number of concurrent requests for a model as last announced to peers, in tenths.
+    /// Small changes leave it alone.
     private(set) var told = 0
 
-    /// Adds a sample, which is taken every two seconds. Returns whether `told` changed.
+    /// Adds a sample of a model's concurrent requests to their moving average, which happens every
+    /// two seconds. Returns whether the value announced to peers changed.
     mutating func measure(_ activeRequestCount: Int) -> Bool {
         thousandths += (activeRequestCount * 1_000 - thousandths) / 30
         let tenths = min((thousandths + 50) / 100, Limits.demandTenths)

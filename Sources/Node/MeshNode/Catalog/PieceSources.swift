@@ -43,7 +43,8 @@ struct PieceSources {
         return Array(found.map(\.id).filter { $0 != own }.prefix(NodeSettings.pieceSourceCount))
     }
 
-    /// The number of peers that `nearest` returns.
+    /// The number of peers that can supply a model piece, capped at the number that one download
+    /// uses.
     func count(of model: Digest, pieceIndex: Int) -> Int {
         nearest(of: model, pieceIndex: pieceIndex) { _ in 0 }.count
     }

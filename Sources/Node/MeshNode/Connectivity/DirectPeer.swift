@@ -8,7 +8,7 @@ package struct DirectPeer: Sendable {
     let address: PeerAddress
     /// Whether the peer is one of the few nodes with which this node exchanges gossip.
     package var isGossipLink = false
-    /// When the last packet from the peer arrived.
+    /// When the last packet from a directly connected peer arrived.
     package var heardAt: Instant?
     package var minimumRoundTrip: Interval?
 

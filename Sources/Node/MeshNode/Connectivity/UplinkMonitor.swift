@@ -2,23 +2,27 @@ internal import Identity
 package import Primitives
 internal import Wire
 
-/// Decides when a node measures its uplink, and when a measurement is worth a new record.
+/// Decides when a node measures its upload rate, and when a measurement is worth publishing in a
+/// new node record.
 ///
 /// Sessions measure whatever they send. A holder that has sent little uploads a probe, so that
 /// entries know its rate before its first long prompt.
 package struct UplinkMonitor: Sendable {
-    /// What the node's record says.
+    /// The upload rate and packet loss that the node currently publishes in its record.
     private(set) var claim: UplinkClaim?
     private var claimedAt: Instant?
     private var probedAt: Instant?
     private var probeInterval = NodeSettings.uplinkProbeInterval
     private var peakRate = 0
-    /// All bytes sent so far, and when they last rose faster than they do at rest.
+    /// The bytes that the node has sent so far. `busyAt` is when it last sent more than background
+    /// traffic.
     private var sentByteCount: UInt64 = 0
     private var busyAt: Instant?
 
-    /// A rate far below the peak was probably measured beside the owner's own traffic. Entries then
-    /// avoid the node, so nothing but a probe would ever correct it.
+    /// Whether the node should upload a probe to measure its uplink: once at first, and again if
+    /// its published rate is far below its peak. Such a rate was probably measured beside the
+    /// owner's own traffic. Entries then avoid the node, so nothing but a probe would ever correct
+    /// it.
     func wantsProbe(at now: Instant) -> Bool {
         probedAt.map { now.since($0) >= probeInterval && isDoubtful } ?? true
     }
@@ -37,7 +41,8 @@ package struct UplinkMonitor: Sendable {
         }
     }
 
-    /// - Returns: whether the claim has changed.
+    /// Adopts a new measurement of the node's upload rate and packet loss if it differs enough from
+    /// the published one. Returns whether the node's record must change.
     mutating func update(rate: Int?, lossPerMillion loss: Int?, at now: Instant) -> Bool {
         guard let rate, claimedAt.map({ now.since($0) >= NodeSettings.uplinkClaimInterval }) ?? true
         else { return false }

@@ -6,7 +6,8 @@ package import Wire
 package struct AdHolders: Sendable {
     struct Holder: Sendable {
         var ad: Ad
-        /// When this sequence number was first seen. A live holder soon publishes the next one.
+        /// When this version of a provider record was first seen. A live holder soon publishes the
+        /// next one.
         var seenAt: Instant
         var goodUntil: Instant
     }

@@ -9,21 +9,24 @@ struct Bootstrap: Sendable {
         var address: PeerAddress
         var nextTry: Instant
         var tryCount = 0
-        /// Whether its last inquiry timed out.
+        /// Whether the last attempt to contact a bootstrap peer timed out.
         var isSilent = false
     }
 
     private var contacts: [Contact] = []
     private var random: SeededRandom
-    /// The maximum backoff for a short list.
+    /// The maximum backoff for retrying a bootstrap peer, if there are only a few of them.
     private let longestWait: Interval
-    /// The earliest time for the next batch of attempts.
+    /// The earliest time at which the next batch of bootstrap peers is contacted.
     private var nextTurn = Instant.origin
     /// Whether the node has peers. Bootstrap peers are then still tried occasionally, so that two
     /// halves of a swarm that started separately can merge.
     var isSatisfied = false
 
-    /// - Parameter isImpatient: True for a client, where a user is waiting.
+    /// Creates an empty retry schedule for bootstrap peers.
+    ///
+    /// - Parameter isImpatient: Whether to retry sooner. True for a client, where a user is
+    ///   waiting.
     init(random: SeededRandom, isImpatient: Bool) {
         self.random = random
         longestWait =
@@ -61,7 +64,8 @@ struct Bootstrap: Sendable {
     mutating func remove(_ address: PeerAddress) { contacts.removeAll { $0.address == address } }
     mutating func removeAll() { contacts = [] }
 
-    /// Returns the addresses to try now, least tried first, and increases their backoff.
+    /// Returns the addresses of the bootstrap peers to try now, least tried first, and increases
+    /// their backoff.
     mutating func due(at now: Instant) -> [PeerAddress] {
         guard nextTurn <= now else { return [] }
         let waiting = contacts.indices.filter { contacts[$0].nextTry <= now }.sorted {
@@ -85,7 +89,8 @@ struct Bootstrap: Sendable {
         return min(.seconds(1 << min(tryCount, 12)), longest)
     }
 
-    /// Resets the backoff, after the last peer was lost or the network changed.
+    /// Resets the backoff of all bootstrap peers, after the node lost its last peer or the network
+    /// changed.
     mutating func restart(at now: Instant) {
         isSatisfied = false
         for index in contacts.indices {

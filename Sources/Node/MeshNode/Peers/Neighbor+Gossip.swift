@@ -16,8 +16,8 @@ extension Neighbor {
 }
 
 extension FailureDomain {
-    /// Derives the domain from a record's first address prefix and claimed region. A record doesn't
-    /// reveal the owner.
+    /// Derives a node's failure domain, which groups nodes that may fail together, from its first
+    /// address prefix and its claimed region. A node record doesn't reveal the owner.
     init(of record: NodeRecord) {
         self.init(of: record.id)
         if let address = record.addresses.first { prefix = address.prefix }

@@ -5,7 +5,7 @@ public struct NetworkFindings: Hashable, Sendable {
     /// Whether another node uses this node's key, which happens when a data directory is copied.
     /// Peers see the two as one node that keeps changing its address.
     public private(set) var isKeyUsedElsewhere = false
-    /// The address at which the other node answered.
+    /// The address of another node that answered with this node's key.
     public private(set) var otherUser: PeerAddress?
 
     mutating func keyUsedElsewhere(at address: PeerAddress) {

@@ -16,10 +16,13 @@ package struct PeerDirectory: Sendable {
     /// When a client with open requests next asks a peer for node states.
     private var nextRefresh = Instant.never
     private var refreshCount = 0
-    /// The model whose holders are being probed, and when their time to reply ends.
+    /// The model whose holders are being probed for liveness after a client reported missing
+    /// layers, and when their time to reply ends.
     private var holderProbe: (model: Digest, endsAt: Instant)?
     private var nextHolderProbe = Instant.origin
 
+    /// Creates an empty directory of a node's peers.
+    ///
     /// - Parameter isClient: A client retries bootstrap peers sooner, because a user is waiting.
     package init(random: SeededRandom, isClient: Bool) {
         bootstrap = Bootstrap(random: random, isImpatient: isClient)
@@ -33,7 +36,7 @@ package struct PeerDirectory: Sendable {
 
     package func record(of peer: NodeID) -> NodeRecord? { book[peer] }
 
-    /// Remembers a record that the caller has authenticated.
+    /// Remembers a peer's node record, which the caller has authenticated.
     package mutating func learn(_ record: NodeRecord) { book.add(record) }
 
     /// Remembers authenticated provider records and the nodes that signed them.
@@ -63,7 +66,8 @@ package struct PeerDirectory: Sendable {
 
     mutating func stopBootstrapping() { bootstrap.removeAll() }
 
-    /// Records that the node at an address has identified itself.
+    /// Records that the node at an address, such as a bootstrap peer's, has identified itself with
+    /// its node record.
     mutating func introduced(_ record: NodeRecord, at address: PeerAddress) {
         bootstrap.note(isSilent: false, at: address)
         book.add(record)
@@ -73,7 +77,7 @@ package struct PeerDirectory: Sendable {
         bootstrap.note(isSilent: true, at: address)
     }
 
-    /// Stops contacting an address that turned out to be this node's own.
+    /// Stops contacting a bootstrap address that turned out to be this node's own.
     mutating func reachedSelf(at address: PeerAddress) { bootstrap.remove(address) }
 
     /// Records that another node answered with this node's key.
@@ -98,12 +102,13 @@ package struct PeerDirectory: Sendable {
         unreachable.isResting(record, at: now)
     }
 
-    /// Restarts bootstrapping when the last session ends. Further calls leave the backoff alone.
+    /// Starts contacting bootstrap peers again when the node's last session ends. Further calls
+    /// leave the backoff alone.
     package mutating func becameIsolated(at now: Instant) {
         if bootstrap.isSatisfied { bootstrap.restart(at: now) }
     }
 
-    /// Forgets the handshake failures of the previous network.
+    /// Forgets which handshakes failed, after the machine has moved to another network.
     package mutating func networkChanged(needsPeers: Bool, at now: Instant) {
         unreachable.removeAll()
         if needsPeers { bootstrap.restart(at: now) }
@@ -129,10 +134,12 @@ package struct PeerDirectory: Sendable {
         suspects.ask(record, at: now)
     }
 
-    /// Suspects every probed peer that has had time to reply and has not.
+    /// Suspects a peer of being down if it was sent a liveness probe, has had time to reply, and
+    /// has not.
     package mutating func suspectSilentPeers(at now: Instant) { suspects.addSilent(at: now) }
 
-    /// Clears any suspicion of a peer that sent a message, and returns whether there was one.
+    /// Stops suspecting a peer of being down because it has sent a message, and returns whether it
+    /// was suspected.
     package mutating func heard(from peer: NodeID) -> Bool { suspects.clear(peer) }
 
     /// Starts probing the holders of layers that a client reports as missing, and returns the ones
@@ -148,7 +155,7 @@ package struct PeerDirectory: Sendable {
         return probed.map(\.id)
     }
 
-    /// Returns the model of the holder probe once its holders have had time to reply.
+    /// Returns the model whose holders were probed for liveness, once they have had time to reply.
     package mutating func takeProbedModel(at now: Instant) -> Digest? {
         guard let holderProbe, holderProbe.endsAt <= now else { return nil }
         self.holderProbe = nil
@@ -162,7 +169,8 @@ package struct PeerDirectory: Sendable {
         nextRefresh = min(nextRefresh, now + NodeSettings.visitorRefreshInterval)
     }
 
-    /// Returns the peer to poll now, in round-robin order. Polling stops with the last request.
+    /// Returns the peer that a client should poll for node states now, in round-robin order.
+    /// Polling stops when the client's last request ends.
     mutating func takeRefreshPeer(
         among peers: @autoclosure () -> [NodeID], hasRequests: Bool, at now: Instant
     ) -> NodeID? {

@@ -14,7 +14,8 @@ package struct PeerProfile: Sendable {
     /// When the last packet from the peer arrived, or nil without an established session.
     package var sessionHeardAt: Instant?
     package var measuredRoundTrip: Interval?
-    /// The peer together with its network, which replicas of one request must not share.
+    /// A candidate stage's node together with its IP network. Two chains that check each other's
+    /// results must not share a network.
     var party: Party
     /// Whether the peer recently failed to reply, and has not been heard of since.
     package var isSuspected = false

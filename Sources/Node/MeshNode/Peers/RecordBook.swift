@@ -7,7 +7,7 @@ struct RecordBook: Sendable {
     private var records = OrderedTable<NodeID, NodeRecord>()
     private var order: [NodeID] = []
 
-    /// Adds an authenticated record, evicting the oldest one if the cache is full.
+    /// Caches an authenticated node record, evicting the oldest one if the cache is full.
     mutating func add(_ record: NodeRecord) {
         if let known = records[record.id] {
             if known.sequence < record.sequence { records[record.id] = record }

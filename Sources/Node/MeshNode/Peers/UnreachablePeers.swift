@@ -5,8 +5,8 @@ internal import Primitives
 /// they are gone, so background traffic dials them less and less often.
 struct UnreachablePeers: Sendable {
     private struct Silence: Sendable {
-        /// The sequence number of the peer's record. A restarted peer has a higher one, and is
-        /// dialed at once.
+        /// The sequence number in a peer's record when a handshake with it failed. A restarted peer
+        /// has a higher one, and is dialed at once.
         var sequence: UInt64
         var failureCount = 0
         var restsUntil = Instant.origin
@@ -14,7 +14,8 @@ struct UnreachablePeers: Sendable {
 
     private var silences = OrderedTable<NodeID, Silence>()
 
-    /// Records a failed handshake. If the table is full, the backoff that ends first is evicted.
+    /// Records a failed handshake with a peer, which starts or extends its backoff. If too many
+    /// peers are backed off, the backoff that ends first is evicted.
     mutating func add(_ record: NodeRecord, at now: Instant) {
         var silence = silences[record.id] ?? Silence(sequence: record.sequence)
         if silence.sequence < record.sequence { silence = Silence(sequence: record.sequence) }

@@ -98,8 +98,9 @@ package struct ChainPlanner: Sendable {
         candidates(allowsSuspects: true, allowsResting: true).covers(layers)
     }
 
-    /// Explains why the holders of some layers can't serve the request: its last stage there was
-    /// lost, or they are incompatible or not allowed. Nil if the layers lack idle holders.
+    /// Explains why a request has no stage for some layers: their holder was lost, this node is
+    /// still loading them, or their holders are incompatible or not allowed. Nil if none of these
+    /// applies.
     ///
     /// - Parameter isLoadingHere: Whether this node is loading layers of the model itself.
     package func obstacle(to missing: [LayerRange], isLoadingHere: Bool) -> RequestEnd? {

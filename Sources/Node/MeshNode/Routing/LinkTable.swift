@@ -121,7 +121,8 @@ package struct LinkTable: Sendable {
             + (isStale ? NodeSettings.staleStateTime : .zero)
     }
 
-    /// The quickest chain for some of a request's layers.
+    /// Finds the fastest chain for a range of a request's layers, given the latency, upload rate
+    /// and connection setup time of each candidate node.
     func chooseChain(
         for request: RoutedRequest, layers: LayerRange, among candidates: [ChainCandidate],
         ends: ChainEnds, excluded: [NodeID], settings: ChainSettings

@@ -1,12 +1,13 @@
 /// Describes a model that exceeds the combined memory of the nodes that serve it.
 public struct ModelShortage: Hashable, Sendable {
-    /// The size of the weights of all layers.
+    /// The size of the weights of all layers of a model that is too large for the mesh.
     public var neededByteCount: UInt64
-    /// The memory available for those weights, and the number of nodes that provide it.
+    /// The memory that nodes offer for a model's weights. `nodeCount` is the number of those nodes.
     public var lentByteCount: UInt64
     public var nodeCount: Int
-    /// The size of the layers that fit nowhere, which is the additional memory needed. It can
-    /// exceed the plain difference, because a node can't use a remainder smaller than a layer.
+    /// The additional memory that the mesh needs for a model: the size of the layers that fit on no
+    /// node. It can exceed the needed minus the offered memory, because a node can't use a
+    /// remainder smaller than a layer.
     public var missingByteCount: UInt64
 
     public init(

@@ -6,7 +6,8 @@ internal import Primitives
 /// therefore replaced while this node hears from no peer at all, since its own link is probably
 /// down.
 struct Outage: Sendable {
-    /// The request does not fail before this moment while a stage is silent.
+    /// The earliest time at which a request may fail while it waits for a stage that has gone
+    /// silent.
     private(set) var until = Instant.origin
     private var offlineSince: Instant?
     private var reconnectUntil = Instant.origin
@@ -17,7 +18,8 @@ struct Outage: Sendable {
         if until == .origin { until = now + patience }
     }
 
-    /// Returns whether failover must wait for this node's own link.
+    /// Returns whether replacing a request's silent stages must wait, because this node's own
+    /// connection seems to be down or has only just come back.
     ///
     /// - Parameters:
     ///   - silentSince: When the first stage that is still silent was probed.

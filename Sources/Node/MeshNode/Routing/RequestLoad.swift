@@ -15,7 +15,8 @@ public struct RequestLoad: Hashable, Sendable {
         self.responseTokenCount = min(max(responseTokenCount, 1), NodeSettings.usualResponseCount)
     }
 
-    /// A chain is chosen by the cost of one token. This spreads the prompt over those tokens.
+    /// Increases the cost of one generated token by its share of the prompt's cost. Chains are
+    /// compared by cost per generated token, so the prompt is spread over the response.
     func withPromptShare(_ costOfRow: Int) -> Int {
         costOfRow.scaled(by: responseTokenCount + promptTokenCount, over: responseTokenCount)
     }

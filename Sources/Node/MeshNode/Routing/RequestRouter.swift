@@ -9,13 +9,15 @@ package import Primitives
 package struct RequestRouter: Sendable {
     /// The circumstances of a request for which no chain was found.
     package struct Stall: Sendable {
-        /// Whether the chain has been complete before.
+        /// Whether a request that now lacks stages has had a complete chain before.
         package var hasOpened = false
         /// Whether a stage has gone silent and may still come back.
         package var hasSilentStages = false
-        /// Whether the missing layers have holders that refused only for lack of capacity.
+        /// Whether the layers that a request lacks have holders that refused it only for lack of
+        /// capacity.
         package var areHoldersBusy = false
-        /// Whether this node is loading layers of the model itself.
+        /// Whether this node is itself loading layers of the model for which a request lacks
+        /// stages.
         package var isLoadingHere = false
 
         package init() {}
@@ -25,7 +27,8 @@ package struct RequestRouter: Sendable {
     private let runsOwnLayers: Bool
     private let outagePatience: Interval
 
-    /// The parameters are the `NodeSettings` of the same names.
+    /// Creates the router for a node's own requests. The parameters are the `NodeSettings` of the
+    /// same names.
     package init(runsOwnLayers: Bool, outagePatience: Interval) {
         self.runsOwnLayers = runsOwnLayers
         self.outagePatience = outagePatience
@@ -35,7 +38,8 @@ package struct RequestRouter: Sendable {
     func contains(_ id: RequestID) -> Bool { requests.contains(id) }
     var ids: [RequestID] { requests.keys }
     var isEmpty: Bool { requests.isEmpty }
-    /// Whether the driver has as many open requests as allowed. Replicas and reruns don't count.
+    /// Whether the driver has as many open requests as allowed. Extra requests that only verify
+    /// results don't count.
     var isFull: Bool { requests.values.count { !$0.isAuxiliary } >= Limits.entryRequestCount }
     /// Whether any request is waiting for this node's own connection to come back.
     var isOffline: Bool { requests.values.contains(where: \.outage.isOffline) }
@@ -46,6 +50,8 @@ package struct RequestRouter: Sendable {
 
     // MARK: life cycle
 
+    /// Starts tracking one of this node's own requests, which has no stages yet.
+    ///
     /// - Parameter loadsHere: Whether this node may load layers that no peer holds.
     package mutating func add(_ request: RoutedRequest, loadsHere: Bool, at now: Instant) {
         var request = request
@@ -67,12 +73,12 @@ package struct RequestRouter: Sendable {
     /// Records a completed step, which resets the request's failover state.
     mutating func stepDone(in id: RequestID) { requests.update(id) { $0.progressed() } }
 
-    /// Replaces a request's timeout and restarts it.
+    /// Sets how long a request may wait for stages, and restarts that timeout.
     mutating func setPatience(_ patience: Interval, of id: RequestID, at now: Instant) {
         requests.update(id) { $0 = $0.waiting(patience, at: now) }
     }
 
-    /// Records why a request runs without a replica.
+    /// Records why a request runs without a second chain that checks its results.
     mutating func setOutcome(_ outcome: CheckOutcome, of id: RequestID) {
         requests.update(id) { $0.outcome = outcome }
     }
@@ -84,7 +90,8 @@ package struct RequestRouter: Sendable {
 
     // MARK: failover
 
-    /// Excludes lost stages for a while, and marks the request as needing replacements.
+    /// Marks a request as needing replacements for lost stages, and excludes the nodes of those
+    /// stages for a while.
     ///
     /// - Parameter sequences: The sequence number of each lost node's record.
     package mutating func stagesLost(
@@ -158,9 +165,9 @@ package struct RequestRouter: Sendable {
         return request.isLocal ? events : events + [.searchHolders]
     }
 
-    /// Queues a request whose holders are all at capacity. It releases its other seats, because
-    /// chains that wait for each other's seats would deadlock. A chain that has opened keeps
-    /// its KV caches for a moment first.
+    /// Queues a request whose missing layers are held only by nodes at capacity. It releases its
+    /// other stages, because chains that wait for each other's stages would deadlock. A chain that
+    /// has been running keeps its KV caches for a moment first.
     private static func queue(
         _ request: inout RoutedRequest, since: Instant, _ stall: Stall, random: inout SeededRandom,
         at now: Instant
@@ -186,7 +193,8 @@ package struct RequestRouter: Sendable {
         return true
     }
 
-    /// Returns the request if its spare nodes should be probed now, and schedules the next probe.
+    /// Returns a request if the nodes that could replace its stages should be probed for liveness
+    /// now, and schedules the next probe.
     mutating func takeSpareTurn(of id: RequestID, at now: Instant) -> RoutedRequest? {
         guard let request = requests[id], request.nextSpares <= now, request.lineSince == nil
         else { return nil }
@@ -194,14 +202,16 @@ package struct RequestRouter: Sendable {
         return request
     }
 
-    /// Returns the request if it should recruit holders now, and schedules the next round.
+    /// Returns a request if it should now ask idle nodes to load its missing layers, and schedules
+    /// the next round.
     mutating func takeRecruitingTurn(of id: RequestID, at now: Instant) -> RoutedRequest? {
         guard let request = requests[id], request.nextWanted <= now else { return nil }
         requests.update(id) { $0.nextWanted = now + NodeSettings.wantedLayersInterval }
         return request
     }
 
-    /// Assigns each missing range to the best candidate that has not been asked yet.
+    /// Assigns each range of layers that a request lacks to the best node that has not yet been
+    /// asked to load any.
     ///
     /// - Parameter candidates: Nodes outside the chain, best first.
     package mutating func recruit(

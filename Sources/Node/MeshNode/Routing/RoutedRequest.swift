@@ -8,51 +8,57 @@ package struct RoutedRequest: Sendable {
     let id: RequestID
     var model: Digest
     let layerCount: Int
-    /// The layers that the chain runs.
+    /// The range of the model's layers that a request's chain runs.
     var layers: LayerRange
-    /// Whether the verifier opened the request, rather than the driver.
+    /// Whether a request exists only to verify another request's results, and was not opened by the
+    /// driver.
     var isAuxiliary = false
-    /// The verification outcome while no replica is running.
+    /// How far a request's results count as verified while no second chain is checking them.
     var outcome = CheckOutcome.unchecked
     var positionLimit: Int
     let hiddenSize: Int
     package var load = RequestLoad()
     /// Whether this node must run all layers of the request itself, so that no peer sees it.
     package var isLocal = false
-    /// Nodes that must not take part.
+    /// Nodes that must not be stages of the request.
     package var avoided: [NodeID] = []
     /// Whether the request has no chain yet, or has lost stages that were not replaced yet.
     var needsStages = true
-    /// Nodes that were lost or refused, and are excluded until the given time. A restarted node has
-    /// a record with a higher sequence number, which ends its exclusion.
+    /// Nodes that dropped out of a request's chain or refused to join it, and are excluded until
+    /// the given time. A restarted node has a record with a higher sequence number, which ends its
+    /// exclusion.
     var resting: [(node: NodeID, sequence: UInt64, until: Instant)] = []
-    /// The number of stages lost since the last completed step. Refusals for lack of capacity don't
-    /// count.
+    /// The number of stages that a request has lost since its last completed step. Refusals for
+    /// lack of capacity don't count.
     var lossCount = 0
     var lastLoss: StageLoss?
     var outage = Outage()
-    /// Whether any stage was lost or refused since the last completed step.
+    /// Whether any stage of a request was lost or refused to join since the last completed step.
     var isDisturbed = false
-    /// When stages first refused for lack of capacity. `turnCount` counts the retries since.
+    /// When nodes first refused a request for lack of capacity. `turnCount` counts the retries
+    /// since.
     var lineSince: Instant?
     var turnCount = 0
     let beganAt: Instant
     private(set) var patience: Interval
-    /// When the search for stages times out.
+    /// When a request's search for stages times out.
     var patienceEnd: Instant
-    /// The layers without a stage. `nextSearch` is the time of the next search for holders.
+    /// The layers of a request that have no stage. `nextSearch` is the time of the next search for
+    /// their holders.
     var missing: [LayerRange] = []
     var nextSearch: Instant
-    /// The nodes that were asked to load missing layers. `nextWanted` is the time of the next
-    /// round.
+    /// The nodes that were asked to load a request's missing layers. `nextWanted` is when they are
+    /// next polled and one more is asked.
     var wantedFrom: [NodeID] = []
     var nextWanted = Instant.origin
-    /// When this node tries to load the missing layers itself.
+    /// When this node stops waiting for peers and tries to load a request's missing layers itself.
     var ownLayersAt = Instant.never
     var loadsHere = false
-    /// The earliest time for the next liveness probe of spare nodes.
+    /// The earliest time for the next liveness probe of the nodes that could replace a request's
+    /// stages.
     var nextSpares = Instant.origin
-    /// Whether the current wait has been reported.
+    /// Whether the opener of a request has been told that it is waiting for stages, since its last
+    /// completed step.
     var hasToldMissing = false
 
     package init(
@@ -71,7 +77,8 @@ package struct RoutedRequest: Sendable {
         nextSearch = now
     }
 
-    /// Creates a replica of another request.
+    /// Creates a replica of another request, which runs the same layers on a different chain to
+    /// verify the results.
     init(_ id: RequestID, beside other: RoutedRequest, at now: Instant) {
         self.init(
             id, model: other.model, layerCount: other.layerCount, hiddenSize: other.hiddenSize,
@@ -82,13 +89,14 @@ package struct RoutedRequest: Sendable {
 
     /// The size of one token's activations between two stages.
     var rowByteCount: Int { load.activations.byteCount(of: hiddenSize) }
-    /// Whether the last stage returns every row, because the entry runs further layers itself.
+    /// Whether the last stage returns the activations of every prompt token, because the entry runs
+    /// further layers itself.
     var returnsPrompt: Bool { layers.upper < layerCount }
 
     /// Whether the request has lost so many stages since its last completed step that it must fail.
     var hasLostTooMany: Bool { lossCount > Limits.repairCount }
 
-    /// Returns a copy with a new timeout that starts now.
+    /// Returns a copy of a request with a new timeout for finding stages, which starts now.
     func waiting(_ patience: Interval, at now: Instant) -> RoutedRequest {
         var request = self
         (request.patience, request.patienceEnd) = (patience, now + patience)
@@ -101,13 +109,17 @@ package struct RoutedRequest: Sendable {
         }
     }
 
-    /// When the request next needs attention if no message arrives.
+    /// When a request that lacks stages next retries its search or times out, if no message
+    /// arrives.
     var nextDeadline: Instant {
         guard needsStages else { return .never }
         let next = min(patienceEnd, min(nextSearch, ownLayersAt))
         return wantedFrom.isEmpty ? next : min(next, nextWanted)
     }
 
+    /// Records that a request has lost stages and needs replacements, and excludes the nodes at
+    /// fault for a while.
+    ///
     /// - Parameter sequences: The sequence number of each lost node's record.
     package mutating func lost(
         _ losses: [StageLoss], sequences: [UInt64], hasOpened: Bool, at now: Instant
@@ -124,7 +136,8 @@ package struct RoutedRequest: Sendable {
         }
     }
 
-    /// Schedules a retry with exponential backoff and jitter.
+    /// Schedules the next attempt of a request that nodes refused for lack of capacity, with
+    /// exponential backoff and jitter.
     ///
     /// - Parameter chance: A random number from 0 to 255.
     mutating func waitForTurn(chance: Int, at now: Instant) {
@@ -135,7 +148,7 @@ package struct RoutedRequest: Sendable {
         nextSearch = now + .milliseconds(Int(time) * (256 + chance) / 256)
     }
 
-    /// Excludes a node for a while, or until it restarts.
+    /// Excludes a node from a request's chain for a while, or until the node restarts.
     mutating func rest(
         _ node: NodeID, sequence: UInt64, after cause: LossCause, at now: Instant
     ) {
@@ -156,7 +169,8 @@ package struct RoutedRequest: Sendable {
 }
 
 extension LossCause {
-    /// Whether the stage is healthy but currently out of seats or memory.
+    /// Whether a stage's node is healthy, but currently has no room for another request or is out
+    /// of memory.
     var isFull: Bool {
         switch self {
         case .refused(.busy), .refused(.memory), .failed(.memory): true
@@ -173,7 +187,8 @@ extension LossCause {
     /// Whether a stage was lost by missing a deadline, which counts against its node's reputation.
     var isTimeout: Bool { self == .silent || self == .stuck }
 
-    /// How long a request avoids the node, or nil if the node was not at fault.
+    /// How long a request avoids a node after losing its stage there, or nil if the node was not at
+    /// fault.
     var rest: Interval? {
         switch self {
         case .givenUp: nil

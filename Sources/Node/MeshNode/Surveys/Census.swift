@@ -12,16 +12,16 @@ public struct Census: Sendable {
     private enum Phase: Sendable { case places, states, holders, done }
 
     let settings: CensusSettings
-    /// The time of the first query.
+    /// When the sampling of a swarm sent its first query.
     private var startedAt: Instant?
     private var phase = Phase.places
     private var places: Places
-    /// The states received from the nodes found, and when the first one arrived.
+    /// The node states received while sampling a swarm. `statesAt` is when the first one arrived.
     private var states = OrderedTable<NodeID, NodeState>()
     private var statesAt = Instant.never
-    /// The nodes that responded, and whether each was asked for its state.
+    /// The sampled nodes that responded, and whether each has been asked for its state.
     private var met = OrderedTable<NodeID, Bool>()
-    /// The nodes being contacted, and the timeout of each.
+    /// The nodes that are being contacted to sample a swarm, and when each attempt times out.
     private var awaited = OrderedTable<NodeID, Instant>()
     private var silent = OrderedTable<NodeID, Bool>()
     private var statesEnd = Instant.never
@@ -33,12 +33,12 @@ public struct Census: Sendable {
         places = Places(count: settings.placeCount, seed: seed)
     }
 
-    /// Whether the observer has found a peer to query.
+    /// Whether the client that samples a swarm has found a first peer to query.
     public var hasBegun: Bool { startedAt != nil }
     public var isDone: Bool { phase == .done }
 
-    /// Whether gossip should be running. It is off while many new nodes are contacted, because a
-    /// client would ask each of them for all its states.
+    /// Whether a client that samples a swarm should have gossip running. It is off while many new
+    /// nodes are contacted, because the client would ask each of them for all its node states.
     var wantsStates: Bool { phase == .states }
 
     // MARK: answers
@@ -48,7 +48,8 @@ public struct Census: Sendable {
         places.see(sight, at: now)
     }
 
-    /// Records a node's state. A node that has not responded itself is known only secondhand.
+    /// Adds a node's gossiped state to the sample of a swarm. The state counts only if that node
+    /// has responded itself.
     mutating func take(_ state: NodeState, at now: Instant) {
         guard phase == .states else { return }
         if met.contains(state.id) {
@@ -60,7 +61,7 @@ public struct Census: Sendable {
         }
     }
 
-    /// The nodes with which a session is awaited.
+    /// The sampled nodes with which a handshake has yet to complete.
     var awaitedNodes: [NodeID] { awaited.keys }
 
     mutating func meet(_ id: NodeID) {
@@ -68,7 +69,7 @@ public struct Census: Sendable {
         if phase == .states { met[id] = false } else { search.end(id, isReached: true) }
     }
 
-    /// The blocks whose provider records are being looked up.
+    /// The blocks of layers whose provider records are being looked up in the DHT.
     var searchedBlocks: [LayerBlock] { search.searchedBlocks }
 
     mutating func find(_ holdings: [(holder: NodeID, holding: Holding)], of block: LayerBlock) {
@@ -77,9 +78,9 @@ public struct Census: Sendable {
 
     // MARK: questions
 
-    /// Returns the queries to send now, which is none while replies are awaited.
+    /// Returns the next queries for sampling a swarm, or none while replies are awaited.
     ///
-    /// - Parameter byteCount: The traffic of the census so far.
+    /// - Parameter byteCount: The traffic that sampling has caused so far.
     mutating func next(byteCount: Int, at now: Instant) -> [SurveyQuery] {
         let time = now.since(startedAt ?? now)
         startedAt = startedAt ?? now
@@ -130,7 +131,7 @@ public struct Census: Sendable {
         return questions
     }
 
-    /// Whether every state has arrived or timed out.
+    /// Whether every sampled node has sent its state or timed out.
     private func isHeard(at now: Instant) -> Bool {
         if now >= statesEnd { return true }
         // In a small swarm, neighbors get one second to report further nodes.
@@ -140,7 +141,8 @@ public struct Census: Sendable {
 
     // MARK: results
 
-    /// The results so far, or nil if too few lookups have finished.
+    /// The estimates of a swarm's size and health so far, or nil if too few DHT lookups have
+    /// finished.
     public func report(at now: Instant) -> SwarmReport? {
         guard let foundAt = places.firstSeenAt, !places.answered.isEmpty else { return nil }
         let isWhole = places.isWhole
@@ -174,23 +176,28 @@ public struct Census: Sendable {
     }
 }
 
-/// The results of a `Census`.
+/// The size and health of a swarm, as estimated from a sample of its nodes or counted in full.
 public struct SwarmReport: Sendable {
-    /// Whether the figures are a full count rather than a sample.
+    /// Whether the figures about a swarm come from a count of all its nodes rather than from a
+    /// sample.
     public var isCounted: Bool
-    /// The number of nodes that are reachable from here.
+    /// The number of nodes in the swarm that are reachable from this client.
     public var nodeCount: Estimate
-    /// A second estimate of the node count by another method, or nil for a full count.
+    /// A second estimate of a swarm's node count, from counting nodes in fixed-size zones of the
+    /// DHT key space. Nil if all nodes were counted.
     public var zoneNodeCount: Estimate?
-    /// Whether the two estimates differ by more than sampling error explains.
+    /// Whether the two estimates of a swarm's node count differ by more than sampling error
+    /// explains.
     public var isDisputed: Bool
-    /// The fraction of nodes named by others that did not respond.
+    /// The fraction of the nodes that peers named in DHT lookups or gossip, but that did not
+    /// respond.
     public var silentShare: Estimate?
     public var idleShare: Estimate?
     /// The combined throughput of all idle nodes.
     public var tokensPerSecond: Estimate?
     public var models: [ModelRisk] = []
-    /// The age of the oldest reply behind the node counts, and behind the figures based on states.
+    /// The age of the oldest reply behind a swarm's estimated node count. `statesAge` is the same
+    /// for the figures based on node states.
     public var nodesAge = Interval.zero
     public var statesAge = Interval.zero
 
@@ -215,18 +222,21 @@ extension NodeState {
     }
 }
 
-/// The points in the key space that a census samples, and the nodes found near them.
+/// The points in the DHT key space that are looked up to estimate a swarm's size, and the nodes
+/// found near them.
 struct Places: Sendable {
     private let count: Int
     private var random: SeededRandom
-    /// A random mask for the leading bits of all targets.
+    /// A random mask for the leading bits of all DHT keys that are looked up to sample a swarm.
     private let mask: UInt64
     private var targets: [NodeID] = []
-    /// The number of finished lookups, and the results of those that found any node.
+    /// The number of finished DHT lookups for sampling a swarm. `sights` has the results of those
+    /// that found any node.
     private var endedCount = 0
     private var sights = OrderedTable<NodeID, LookupSample>()
     private(set) var firstSeenAt: Instant?
-    /// Whether all nodes were found, because the lookups covered the entire key space.
+    /// Whether all nodes of a swarm were found, because the DHT lookups covered the entire key
+    /// space.
     private(set) var isWhole = false
     private(set) var answered: [NodeID] = []
     private var mayBegin = true
@@ -238,7 +248,7 @@ struct Places: Sendable {
         mask = random.next()
     }
 
-    /// The minimum number of lookups, even in the smallest swarm.
+    /// The minimum number of DHT lookups for sampling a swarm, however small it is.
     private static let leastCount = 4
 
     mutating func see(_ sight: LookupSample, at now: Instant) {
@@ -252,8 +262,9 @@ struct Places: Sendable {
         isWhole = isWhole || coversAll
     }
 
-    /// For every n, the first 2^n targets fall into distinct 2^n-ths of the key space. A small
-    /// swarm is therefore fully covered once each lookup has seen beyond its own part.
+    /// Whether the DHT lookups so far have covered the entire key space. For every n, the first 2^n
+    /// targets fall into distinct 2^n-ths of it, so a small swarm is fully covered once each lookup
+    /// has seen beyond its own part.
     private var coversAll: Bool {
         var (partCount, bitCount) = (Self.leastCount, 2)
         while partCount <= targets.count {
@@ -271,10 +282,10 @@ struct Places: Sendable {
         return false
     }
 
-    /// The number of nodes that a lookup returns with default settings.
+    /// The number of nodes that a DHT lookup returns with default settings.
     private var nearestCount: Int { KademliaSettings().closestCount }
 
-    /// Returns the targets to look up now.
+    /// Returns the DHT keys to look up next in order to sample a swarm.
     mutating func next(atOnce limit: Int, mayBegin: Bool) -> [NodeID] {
         self.mayBegin = mayBegin || targets.count < Self.leastCount
         var new: [NodeID] = []
@@ -296,7 +307,7 @@ struct Places: Sendable {
         return new
     }
 
-    /// Whether no more lookups are awaited.
+    /// Whether the DHT lookups that sample a swarm are over, with none left to wait for.
     var isSettled: Bool {
         isWhole || (endedCount == targets.count && (targets.count == count || !mayBegin))
     }
@@ -305,7 +316,8 @@ struct Places: Sendable {
     /// nodes are gone. It may miss more distant ones.
     private static let surelyFoundCount = 10
 
-    /// The density estimate, or nil if no lookup found enough nodes.
+    /// The density of node IDs in the DHT key space, which gives the swarm's size. Nil if no lookup
+    /// found enough nodes.
     var density: KeySpaceDensity? {
         let distances = sights.values.map { sight in
             sight.answered.prefix(Self.surelyFoundCount).map {
@@ -317,7 +329,7 @@ struct Places: Sendable {
             nearestCount: Self.surelyFoundCount)
     }
 
-    /// Nodes near the places that did not answer.
+    /// The nodes near the sampled DHT keys that did not answer any lookup.
     var silent: [NodeID] {
         let known = Set(answered)
         return Set(sights.values.flatMap(\.silent)).filter { !known.contains($0) }.sorted()

@@ -1,27 +1,31 @@
 public import Primitives
 
-/// The sample size, traffic budget and time budget of a `Census`.
+/// The sample size, traffic budget and time budget of a census, which estimates a swarm's size and
+/// health from a sample.
 public struct CensusSettings: Sendable {
-    /// The number of points in the key space to sample. Must be a power of two.
+    /// The number of points in the DHT key space that are looked up to estimate a swarm's size.
+    /// Must be a power of two.
     public var placeCount = 32
-    /// The number of concurrent lookups.
+    /// The number of concurrent DHT lookups while sampling a swarm.
     public var lookupCount = 12
-    /// The total traffic after which the census stops sampling points, searching blocks of layers
-    /// and contacting holders, respectively.
+    /// The total traffic after which the sampling of a swarm stops looking up DHT keys, searching
+    /// for the holders of layers, and contacting those holders, respectively.
     public var placesByteCount = 1_900_000
     public var searchByteCount = 2_400_000
     public var meetingByteCount = 2_750_000
-    /// When sampling ends, when the last holder search may start, and when the census ends.
+    /// Time limits for sampling a swarm, from its first query: for starting DHT lookups of nodes,
+    /// for starting searches for holders, and overall.
     public var placesTime = Interval.seconds(16)
     public var searchTime = Interval.seconds(22)
     public var time = Interval.seconds(28)
-    /// The reply timeout, which is longer than that of a handshake.
+    /// How long a sampled node has to reply. This is longer than the timeout of a handshake.
     public var answerTime = Interval.seconds(4)
-    /// The number of queries sent at once.
+    /// The number of sampled nodes that are asked for their state at once.
     public var questionCount = 32
-    /// The number of holders per layer at which the search stops.
+    /// The number of holders per layer at which a swarm-wide health check stops searching for more.
     public var holderGoal = 4
-    /// How many of the most widespread models have their holders searched.
+    /// For how many models, starting with the most widespread, a swarm-wide health check searches
+    /// for the holders of each layer.
     public var modelCount = 8
 
     public init() {}

@@ -1,10 +1,11 @@
 /// An estimate for a whole swarm from a sample, with its confidence interval.
 public struct Estimate: Hashable, Sendable {
     public var value: Double
-    /// The bounds of a confidence interval of at least 95%. Both equal `value` for a full count.
+    /// The bounds of an estimate's confidence interval of at least 95%. Both equal the estimate if
+    /// all nodes were counted.
     public var low: Double
     public var high: Double
-    /// The number of nodes in the sample.
+    /// The number of sampled nodes on which an estimate for a whole swarm is based.
     public var sampleCount: Int
 
     public init(value: Double, low: Double, high: Double, sampleCount: Int) {
@@ -14,13 +15,13 @@ public struct Estimate: Hashable, Sendable {
         self.sampleCount = sampleCount
     }
 
-    /// Creates the result of a full count.
+    /// Creates a figure without sampling error, for a swarm in which all nodes were counted.
     init(exactly value: Double, sampleCount: Int) {
         self.init(value: value, low: value, high: value, sampleCount: sampleCount)
     }
 
-    /// The half-width of an interval in standard errors. The usual 1.96 gives only 95% on average
-    /// for a normal variable, and these variables are only approximately normal.
+    /// The half-width of a confidence interval in standard errors. The usual 1.96 gives only 95% on
+    /// average for a normal variable, and the estimates for a swarm are only approximately normal.
     static let normalWidth = 2.5
 
     /// Estimates a proportion with the Wilson (1927) score interval, which also holds at 0 and 1.
@@ -37,7 +38,8 @@ public struct Estimate: Hashable, Sendable {
             high: count == sampleCount ? 1 : min(1, middle + width), sampleCount: sampleCount)
     }
 
-    /// Estimates a total from per-node samples and the estimated node count.
+    /// Estimates the sum of a quantity over a whole swarm, from its values at sampled nodes and the
+    /// estimated node count.
     static func total(_ parts: [Double], of nodeCount: Estimate) -> Estimate? {
         guard !parts.isEmpty else { return nil }
         let size = Double(parts.count)
@@ -64,12 +66,14 @@ public struct Estimate: Hashable, Sendable {
 /// Node IDs are uniformly distributed. The node count, times the fraction of the key space that is
 /// no farther from a point than its k-th nearest node, is therefore a Gamma(k) variable.
 struct KeySpaceDensity: Sendable {
-    /// For each point, the distances of its `nearestCount` nearest nodes in ascending order, as
-    /// fractions of the key space.
+    /// For each sampled point in the DHT key space, the distances of its nearest nodes in ascending
+    /// order, as fractions of the key space.
     private let distances: [[Double]]
     private let nearestCount: Int
 
-    /// Fails if there are no points, or if a point doesn't have exactly `nearestCount` distances.
+    /// Creates an estimator of a swarm's size from the distances between sampled DHT keys and their
+    /// nearest nodes. Fails if there are no keys, or if one doesn't have exactly `nearestCount`
+    /// distances.
     init?(_ distances: [[Double]], nearestCount: Int) {
         guard !distances.isEmpty, distances.allSatisfy({ $0.count == nearestCount }) else {
             return nil
@@ -78,8 +82,8 @@ struct KeySpaceDensity: Sendable {
         self.nearestCount = nearestCount
     }
 
-    /// The estimate from the median over all points, which resists IDs crafted to be near a few of
-    /// them.
+    /// The swarm's node count, estimated from the median ID density over all sampled DHT keys. The
+    /// median resists IDs crafted to be near a few of those keys.
     var nodeCount: Estimate {
         let farthest = distances.map { $0[nearestCount - 1] }.sorted()
         let middle = farthest.count / 2
@@ -100,12 +104,13 @@ struct KeySpaceDensity: Sendable {
         return shape * root * root * root
     }
 
-    /// The expected number of nodes per zone, small enough that a lookup sees nearly every zone in
-    /// full.
+    /// The expected number of nodes in the zone that is counted around each sampled DHT key. It is
+    /// small enough that a lookup sees nearly every zone in full.
     private static let nodesPerZone = 6.0
 
-    /// A second estimate, from counting the nodes in a fixed-size zone around each point. Unlike
-    /// `nodeCount`, it is affected by IDs crafted to be near some of the points.
+    /// A second estimate of a swarm's node count, from counting the nodes in a fixed-size zone
+    /// around each sampled DHT key. Unlike the median-based estimate, it is affected by IDs crafted
+    /// to be near some of the keys.
     var zoneNodeCount: Estimate {
         let size = Self.nodesPerZone / nodeCount.value
         var count = 0.0
@@ -124,9 +129,9 @@ struct KeySpaceDensity: Sendable {
             high: (count + 2 + width) / whole, sampleCount: Int(min(count, 1e9)))
     }
 
-    /// Whether the two estimates differ by more than three standard errors of their ratio. Both use
-    /// the same points, so the ratio varies less than either: by at most 0.4 / sqrt(points) in
-    /// simulation.
+    /// Whether the two estimates of a swarm's node count differ by more than three standard errors
+    /// of their ratio. Both use the same sampled points, so the ratio varies less than either: by
+    /// at most 0.4 / sqrt(points) in simulation.
     var isDisputed: Bool {
         let error = 0.4 / Double(distances.count).squareRoot()
         let ratio = zoneNodeCount.value / nodeCount.value

@@ -5,44 +5,48 @@ internal import Wire
 public struct ModelRisk: Sendable {
     public var model: Digest
     public var layerCount: Int
-    /// For each block, the number of reachable holders of its rarest layer, capped at
-    /// `CensusSettings.holderGoal`. Nil if the census ran out of time or traffic.
+    /// For each block of a model's layers, the number of reachable holders of its rarest layer,
+    /// capped at `CensusSettings.holderGoal`. Nil if the search ran out of time or traffic.
     public var leastHolderCounts: [Int?]
-    /// The number of holders that responded.
+    /// The number of holders of a model's layers that responded to a swarm-wide health check.
     public var holderCount: Int
 }
 
-/// Finds the layers that have few holders. A sample can't show that, because layers missing from it
-/// may be held elsewhere. Each doubtful block is therefore looked up by its topic, and the holders
-/// listed there are contacted.
+/// Finds the layers that have few holders in a swarm. A sample of nodes can't show that, because
+/// layers missing from it may be held elsewhere. Each block of layers that seems scarce is
+/// therefore looked up in the DHT, and the holders listed there are contacted.
 struct HolderSearch: Sendable {
     private enum Progress: Sendable {
         case waiting, searched, found, done
-        /// The census ran out of time or traffic.
+        /// The holders of a block of layers were not searched for, because the time or traffic
+        /// budget ran out.
         case skipped
     }
 
     private struct Model: Sendable {
         var layerCount: Int
-        /// The layers of the nodes that responded.
+        /// The layers of a model that each node holds, for the nodes that have responded.
         var holders = OrderedTable<NodeID, LayerRange>()
-        /// The layers of holders named by the DHT, before and while they are contacted.
+        /// The layers of each holder that the DHT named but that has not been contacted yet.
+        /// `asked` has the holders that are being contacted.
         var named = OrderedTable<NodeID, LayerRange>()
         var asked = OrderedTable<NodeID, LayerRange>()
     }
 
     private var models = OrderedTable<Digest, Model>()
     private var blocks: [(block: LayerBlock, progress: Progress)] = []
-    /// Nodes whose own state is known, which supersedes their provider records.
+    /// Nodes whose own gossiped state is known, which supersedes their provider records in the DHT.
     private var heard: Set<NodeID> = []
     private let goal: Int
-    /// The number of concurrent searches.
+    /// The number of concurrent DHT lookups for the holders of layers.
     private let searchCount = 4
 
-    /// Creates an empty search.
+    /// Creates a search for scarce layers that has no models to examine.
     init() { goal = 0 }
 
-    /// - Parameter states: The states of the nodes that responded.
+    /// Starts a search for scarce layers in the most widespread models of a swarm.
+    ///
+    /// - Parameter states: The states of the sampled nodes that responded.
     init(_ states: [NodeState], settings: CensusSettings) {
         goal = settings.holderGoal
         heard = Set(states.map(\.id))
@@ -89,7 +93,7 @@ struct HolderSearch: Sendable {
         blocks.filter { $0.progress == .searched }.map(\.block)
     }
 
-    /// Records the result of the search for a block.
+    /// Records the holders that a DHT lookup found for a block of layers.
     mutating func find(_ holdings: [(holder: NodeID, holding: Holding)], of block: LayerBlock) {
         for (holder, holding) in holdings where holding.model == block.model {
             guard !holding.layers.isEmpty, !heard.contains(holder) else { continue }
@@ -103,7 +107,7 @@ struct HolderSearch: Sendable {
         }
     }
 
-    /// Records whether a contacted node responded.
+    /// Records whether a holder that the DHT named responded when it was contacted.
     mutating func end(_ id: NodeID, isReached: Bool) {
         for index in models.keys.indices {
             models.update(at: index) { model in
@@ -113,7 +117,7 @@ struct HolderSearch: Sendable {
         }
     }
 
-    /// Returns the queries to send now.
+    /// Returns the DHT lookups and handshakes that the search for scarce layers should start now.
     mutating func next(maySearch: Bool, mayMeet: Bool) -> [SurveyQuery] {
         var questions: [SurveyQuery] = []
         for index in blocks.indices {
@@ -141,7 +145,8 @@ struct HolderSearch: Sendable {
         return questions
     }
 
-    /// Enough of the named holders to bring every layer of a block to the goal.
+    /// Chooses which of the holders named by the DHT to contact: just enough to confirm the wanted
+    /// number of holders for every layer of a block.
     private func holdersToMeet(for block: LayerBlock) -> [NodeID] {
         guard let model = models[block.model] else { return [] }
         var chosen: [NodeID] = []
@@ -167,14 +172,16 @@ struct HolderSearch: Sendable {
         return first..<min(first + Topic.layersPerBlock, models[block.model]?.layerCount ?? first)
     }
 
-    /// The number of holders of the block's rarest layer, capped at the goal.
+    /// The number of confirmed holders of the rarest layer in a block of layers, capped at the
+    /// number at which the search stops.
     private func leastHolderCount(of block: LayerBlock) -> Int {
         let holders = models[block.model]?.holders.values ?? []
         let counts = layers(of: block).map { layer in holders.count { $0.contains(layer) } }
         return min(counts.min() ?? 0, goal)
     }
 
-    /// The results for each model, most widespread first.
+    /// How well the layers of each examined model are replicated, starting with the most widespread
+    /// model.
     var risks: [ModelRisk] {
         var risks: [ModelRisk] = []
         for (block, progress) in blocks {

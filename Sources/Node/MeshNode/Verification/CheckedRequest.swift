@@ -5,9 +5,11 @@ public import Primitives
 /// How far a request's results were verified.
 public enum CheckOutcome: Hashable, Sendable {
     case unchecked
-    /// A check was due, but no second chain was available, or none lasted to the end.
+    /// A request was chosen for verification, but no second chain was available, or none lasted to
+    /// the end.
     case noWitness
-    /// Only this node and nodes that it trusts took part.
+    /// A request needed no verification, because only this node and nodes that it trusts computed
+    /// it.
     case trusted
     /// Two chains agreed on every result. `wrongChainCount` other chains were outvoted, and
     /// `doubted` lists their untrusted members.
@@ -17,32 +19,33 @@ public enum CheckOutcome: Hashable, Sendable {
 /// A request that runs as several replicas (lanes) on chains that share no untrusted node. The
 /// arithmetic is deterministic, so a result is confirmed when two replicas return the same bytes.
 struct CheckedRequest: Sendable {
-    /// One replica of the request.
+    /// One replica of a request that is verified by running it on several chains.
     struct Lane: Sendable {
         let id: RequestID
-        /// Every untrusted node that has been part of this replica.
+        /// Every untrusted node that has been a stage of one replica of a verified request.
         var strangers: [Party] = []
         var sentCount = 0
-        /// The digest of each result so far.
+        /// The hash of each step result that one replica of a verified request has returned so far.
         var digests: [Digest] = []
-        /// Results that await confirmation by another replica.
+        /// The step results of one replica of a request that no other replica has confirmed yet.
         var unproven: [Step] = []
     }
 
-    /// The template for additional replicas.
+    /// The original request, from which further replicas are created to verify its results.
     let pattern: RoutedRequest
-    /// Whether the request fails rather than continue with a single replica.
+    /// Whether a request under verification fails rather than continue on a single chain.
     let isRequired: Bool
     var lanes: [Lane] = []
     var openedCount = 1
-    /// False once the request continues with a single replica.
+    /// Whether a request's results are still compared across chains. False once it continues on a
+    /// single chain.
     var isVoting = true
-    /// The digest of each confirmed result.
+    /// The hash of each step result that a request's replicas have confirmed.
     private(set) var proofs: [Digest] = []
     private(set) var steps: [Step] = []
-    /// The number of leading steps that may be in the stages' prefix caches.
+    /// How many of a verified request's first steps may be in the stages' prefix caches.
     private(set) var cacheableCount = 0
-    /// The number of leading steps whose activations were discarded.
+    /// How many of a verified request's first steps have had their input activations discarded.
     private var forgottenCount = 0
     private(set) var byteCount = 0
     private var wrongChainCount = 0
@@ -53,20 +56,23 @@ struct CheckedRequest: Sendable {
         self.isRequired = isRequired
     }
 
-    /// Whether a new replica could start from the first step.
+    /// Whether the inputs of all steps of a verified request are still kept, so that a new replica
+    /// could start from the first.
     var hasAllSteps: Bool { forgottenCount == 0 }
 
     var outcome: CheckOutcome {
         isVoting ? .confirmed(wrongChainCount: wrongChainCount, doubted: doubted) : .noWitness
     }
 
-    /// Whether replicas disagree on the next result.
+    /// Whether the replicas of a verified request disagree on the result of the next step.
     var isDisputed: Bool { lanes.count { !$0.unproven.isEmpty } > 1 }
 
-    /// Whether every replica has returned the next result, and no two agree.
+    /// Whether a verified request needs another replica to break a tie: every replica has returned
+    /// the next result, and no two agree.
     var needsLane: Bool { lanes.allSatisfy { !$0.unproven.isEmpty } }
 
-    /// Appends a step. Returns false if too many steps are in flight.
+    /// Queues a step for all replicas of a verified request. Returns false if too many steps are in
+    /// flight.
     mutating func add(_ step: Step, mayBeCached: Bool, isKept: Bool) -> Bool {
         guard steps.count - proofs.count < Limits.stepsInFlight else { return false }
         if mayBeCached, cacheableCount == steps.count { cacheableCount += 1 }
@@ -81,7 +87,7 @@ struct CheckedRequest: Sendable {
         return true
     }
 
-    /// Discards all steps, which the driver will send again.
+    /// Discards all steps of a verified request, which the driver will send again from position 0.
     mutating func rewind() {
         (steps, proofs, forgottenCount, cacheableCount, byteCount) = ([], [], 0, 0, 0)
     }
@@ -91,8 +97,8 @@ struct CheckedRequest: Sendable {
         if lanes[index].digests.count > proofs.count { lanes[index].unproven.append(result) }
     }
 
-    /// Removes and returns the next result once it is confirmed. A replica without untrusted nodes
-    /// needs no confirmation.
+    /// Removes and returns the next step result of a verified request once two replicas agree on
+    /// it. A replica without untrusted nodes needs no confirmation.
     mutating func nextProven() -> Step? {
         let next = proofs.count
         let voters = lanes.filter { !$0.unproven.isEmpty }
@@ -108,8 +114,8 @@ struct CheckedRequest: Sendable {
         return winner.unproven[0]
     }
 
-    /// Removes a replica whose latest result that can be judged is wrong. Call this after each
-    /// result and each confirmation.
+    /// Removes and returns a replica of a request whose latest comparable result differs from the
+    /// confirmed one. Call this after each result and each confirmation.
     mutating func nextOutvoted() -> Lane? {
         let index = lanes.firstIndex { lane in
             let last = min(lane.digests.count, proofs.count) - 1

@@ -10,18 +10,21 @@ internal import Trust
 /// trusted because they end in the confirmed results.
 struct FaultAttribution: Sendable {
     let lane: RequestID
-    /// The checked request.
+    /// The request for which a chain returned a wrong result, as a template for recomputing each
+    /// stage.
     let pattern: RoutedRequest
     let chain: [StageAssignment]
     var proofs: [Digest]
     private(set) var testimonies = OrderedTable<NodeID, Attestation>()
-    /// When to stop waiting for attestations.
+    /// When to stop waiting for the stages of an outvoted chain to send signed statements of their
+    /// inputs and outputs.
     var deadline: Instant
-    /// The request that recomputes the current stage's layers.
+    /// The request that recomputes one stage of an outvoted chain on other nodes, to see whether
+    /// that stage was at fault.
     var rerun: RequestID?
     var sentCount = 0
     private(set) var place = 0
-    /// The correct inputs of the stage at `place`.
+    /// The correct input activations for the stage of an outvoted chain that is being recomputed.
     private(set) var inputs: [Step]
     var outputs: [[UInt8]] = []
     private let resultCounts: [Int]
@@ -42,8 +45,8 @@ struct FaultAttribution: Sendable {
 
     var hasAllAttestations: Bool { testimonies.count == chain.count }
 
-    /// Keeps an attestation if it is authentic, matches the stage's assignment, and arrives before
-    /// the reruns begin.
+    /// Keeps a stage's signed statement of its inputs and outputs if it is authentic, matches the
+    /// stage's assignment, and arrives before other nodes begin to recompute the stages.
     mutating func accept(_ attestation: Attestation, from peer: NodeID, suite: CryptoSuite) -> Bool
     {
         guard rerun == nil, let stage = chain.first(where: { $0.node == peer }),
@@ -65,8 +68,8 @@ struct FaultAttribution: Sendable {
         }
     }
 
-    /// Compares the current stage's attestation with its rerun and moves to the next stage. Returns
-    /// false after the last stage.
+    /// Compares what one stage of an outvoted chain signed with what other nodes recomputed, and
+    /// moves on to the next stage. Returns false after the last stage.
     mutating func advance() -> Bool {
         let stage = chain[place]
         if suspicion == nil, let testimony = testimonies[stage.node] {
@@ -85,7 +88,8 @@ struct FaultAttribution: Sendable {
         return true
     }
 
-    /// The evidence against a stage, if any. Valid only after the last stage was rerun.
+    /// The proof that a stage of an outvoted chain signed a wrong result, if there is any. Valid
+    /// only after the last stage was recomputed.
     var evidence: Evidence? {
         let isConfirmed = zip(outputs, proofs).allSatisfy { Digest.of($0, for: .token) == $1 }
         return isConfirmed && suspicion?.steps.count ?? 0 <= proofs.count ? suspicion : nil

@@ -7,13 +7,14 @@ internal import Wire
 /// Decides which peers may compute for this node and how often their results are checked, based on
 /// the owner's settings and on each peer's reputation.
 package struct TrustPolicy: Sendable {
-    /// The wall-clock time in seconds since 1970. Reputation uses it because it outlives the
-    /// process.
+    /// The wall-clock time in seconds since 1970. Peers' reputations use this clock because they
+    /// outlive the process.
     var calendarSeconds: UInt64 = 0
     private let own: NodeID
     private let settings: TrustSettings
     private var reputation: Reputation
-    /// Secret, so that peers can't predict which requests are checked or which nodes are preferred.
+    /// The randomness for choosing which requests are spot-checked and which nodes are preferred.
+    /// It is secret, so that peers can't predict either.
     private var checkEntropy: EntropyStream
     private let choiceSeed: UInt64
 
@@ -26,9 +27,9 @@ package struct TrustPolicy: Sendable {
         checkEntropy = secret
     }
 
-    /// Whether a request fails rather than run unchecked.
+    /// Whether a request must be verified on a second chain, and fails rather than run unchecked.
     var requiresCheck: Bool { settings.check == .twice }
-    /// Whether peers on the local network are checked like any others.
+    /// Whether the results of peers on the local network are verified like those of any other peer.
     private var checksLocalPeers: Bool { settings.check == .spot || settings.check == .twice }
 
     func isTrusted(_ peer: NodeID) -> Bool { peer == own || settings.trusted.contains(peer) }
@@ -50,13 +51,15 @@ package struct TrustPolicy: Sendable {
             && (address.isIPv4 || !ownAddresses.contains { $0.high == address.high })
     }
 
-    /// Updates the reputation of some peers, and returns the event that persists it.
+    /// Updates the reputation of some peers after good or bad conduct, and returns the event that
+    /// saves it to disk.
     mutating func record(_ conduct: Reputation.Conduct, of peers: [NodeID]) -> [VerifierEvent] {
         for peer in peers { reputation.note(conduct, of: peer, at: calendarSeconds) }
         return peers.isEmpty ? [] : [.keepReputation(reputation)]
     }
 
-    /// Decides at random whether to check a request. The least established peer sets the odds.
+    /// Decides at random whether to verify a request on a second chain. The peer with the least
+    /// established reputation sets the odds.
     mutating func drawsCheck(of strangers: [NodeID]) -> Bool {
         guard settings.check == .spot || settings.check == .strangers else { return requiresCheck }
         let chances = strangers.map {
@@ -100,9 +103,10 @@ package struct TrustPolicy: Sendable {
         }
     }
 
-    /// Assumes that a newcomer is no faster than the median, and counts each fault as one active
-    /// request. Random jitter breaks near ties. It is fixed for the life of the process, so that a
-    /// chat stays on the nodes that have its KV caches.
+    /// Adjusts a candidate stage's claimed speed and load by its reputation: a newcomer is assumed
+    /// to be no faster than the median, and each past fault counts as one active request. Random
+    /// jitter breaks near ties. It is fixed for the life of the process, so that a chat stays on
+    /// the nodes that have its KV caches.
     private func discounted(_ claim: ChainCandidate, medianTime: Int) -> ChainCandidate {
         var candidate = claim
         if claim.layerMicroseconds == 0 || reputation.isNew(claim.id, at: calendarSeconds) {

@@ -13,22 +13,27 @@ package struct Verifier: Sendable {
     /// Returns the current stages of a request.
     package typealias ChainLookup = (RequestID) -> [StageAssignment]
 
-    /// Steps that are ready to be sent on one chain.
+    /// The steps of a verified request that are ready to be sent on one of the chains that compute
+    /// it.
     struct Batch {
         let request: RequestID
         let steps: ArraySlice<Step>
-        /// Steps with a lower index may be sent as prefix hashes.
+        /// How many leading steps of a request may be sent as prefix hashes, because stages may
+        /// have them in their prefix caches.
         var cacheableCount = 0
     }
 
     private(set) var policy: TrustPolicy
-    /// The checks in progress, keyed by the request ID that the driver knows.
+    /// The requests that are being verified on several chains, keyed by the request ID that the
+    /// driver knows.
     private var checks = OrderedTable<RequestID, CheckedRequest>()
     private var attributions: [FaultAttribution] = []
-    /// Updates of replicas and reruns. They are queued because they can arise while an event of
-    /// the verifier is being applied.
+    /// Progress updates of the requests that run to verify results. They are queued because they
+    /// can arise while an earlier decision of the verifier is still being applied.
     private var updates: [(request: RequestID, update: RequestUpdate)] = []
 
+    /// Creates the verifier that checks the results of a node's own requests.
+    ///
     /// - Parameter entropy: A secret that determines which requests are checked.
     package init(own: NodeID, settings: TrustSettings, entropy: Bytes32) {
         policy = TrustPolicy(own: own, settings: settings, entropy: entropy)
@@ -40,7 +45,8 @@ package struct Verifier: Sendable {
     func isChecking(_ id: RequestID) -> Bool { checks.contains(id) }
     package func outcome(of id: RequestID) -> CheckOutcome? { checks[id]?.outcome }
 
-    /// The other replicas of the check that a replica belongs to.
+    /// Given one replica of a request that is verified on several chains, returns its other
+    /// replicas.
     func siblings(of replica: RequestID) -> [CheckedRequest.Lane] {
         guard let (id, _) = place(of: replica), let check = checks[id] else { return [] }
         return check.lanes.filter { $0.id != replica }
@@ -59,18 +65,19 @@ package struct Verifier: Sendable {
 
     mutating func setCalendar(seconds: UInt64) { policy.calendarSeconds = seconds }
 
-    /// Penalizes peers that stopped responding in the middle of a request.
+    /// Lowers the reputation of peers that stopped responding in the middle of a request.
     mutating func timedOut(_ strangers: [NodeID]) -> [VerifierEvent] {
         policy.record(.late, of: strangers)
     }
 
-    /// Decides at random whether to check a request that runs on these untrusted peers.
+    /// Decides at random whether to verify a request on a second chain, given the untrusted peers
+    /// that run it.
     mutating func drawsCheck(of strangers: [NodeID]) -> Bool { policy.drawsCheck(of: strangers) }
 
     // MARK: starting and ending checks
 
-    /// Starts checking a request that has a chain but no steps yet, and returns the replica to
-    /// open.
+    /// Starts verifying a request that has a chain but no steps yet, and returns the replica to
+    /// open on a second chain.
     ///
     /// - Parameter strangers: The untrusted members of the request's chain.
     package mutating func beginCheck(
@@ -83,10 +90,11 @@ package struct Verifier: Sendable {
         return check.isRequired ? second : second.waiting(TrustSettings.witnessPatience, at: now)
     }
 
-    /// Reverses `beginCheck` when no second chain is available.
+    /// Cancels a request's verification right after it began, because no second chain is available.
     mutating func abandonCheck(of id: RequestID) { checks[id] = nil }
 
-    /// Adds a replica in response to `openReplica`, and returns the request to open.
+    /// Adds a replica to a verified request whose chains disagree, and returns the tie-breaking
+    /// request to open.
     package mutating func addReplica(_ replica: RequestID, to id: RequestID, at now: Instant)
         -> RoutedRequest?
     {
@@ -97,7 +105,8 @@ package struct Verifier: Sendable {
         return checks[id].map { RoutedRequest(replica, beside: $0.pattern, at: now) }
     }
 
-    /// Ends the check of a request, and credits the peers whose results were confirmed.
+    /// Ends the verification of a request, and raises the reputation of the peers whose results
+    /// were confirmed.
     ///
     /// - Returns: The requests to close: all replicas, or the request itself if it was unchecked.
     mutating func endCheck(of id: RequestID) -> (requests: [RequestID], events: [VerifierEvent]) {
@@ -115,7 +124,8 @@ package struct Verifier: Sendable {
 
     // MARK: steps
 
-    /// Queues a step for all replicas of a check. Returns false if too many steps are in flight.
+    /// Queues a step for all replicas of a verified request. Returns false if too many steps are in
+    /// flight.
     package mutating func add(_ step: Step, mayBeCached: Bool, to id: RequestID) -> Bool {
         let isKept = checks.values.reduce(0) { $0 + $1.byteCount } < Limits.checkedByteCount
         var isAdded = false
@@ -123,7 +133,8 @@ package struct Verifier: Sendable {
         return isAdded
     }
 
-    /// The steps that a check's replicas, or a rerun, have yet to send.
+    /// The steps that have yet to be sent on each chain of a verified request, or on the chain that
+    /// recomputes a suspect stage.
     func unsentSteps(of id: RequestID) -> [Batch] {
         guard let check = checks[id] else {
             return attributions.filter { $0.rerun == id }.map {
@@ -137,7 +148,7 @@ package struct Verifier: Sendable {
         }
     }
 
-    /// Records how many steps of a batch its chain accepted.
+    /// Records how many of a verified request's queued steps one chain has accepted.
     package mutating func sent(stepCount: Int, on request: RequestID) {
         if let (id, index) = place(of: request) {
             checks.update(id) { $0.lanes[index].sentCount += stepCount }
@@ -148,7 +159,8 @@ package struct Verifier: Sendable {
 
     // MARK: updates
 
-    /// Queues the update if it belongs to a replica or a rerun, and returns whether it did.
+    /// Queues a request's progress update for the verifier if that request is a replica or
+    /// recomputes a suspect stage. Returns whether it did.
     mutating func intercept(_ update: RequestUpdate, of request: RequestID) -> Bool {
         guard place(of: request) != nil || attributions.contains(where: { $0.rerun == request })
         else { return false }
@@ -156,12 +168,14 @@ package struct Verifier: Sendable {
         return true
     }
 
-    /// Removes the oldest queued update, which the caller passes to `handle`.
+    /// Removes and returns the oldest queued progress update of a request that runs to verify
+    /// results.
     mutating func nextUpdate() -> (request: RequestID, update: RequestUpdate)? {
         updates.isEmpty ? nil : updates.removeFirst()
     }
 
-    /// Processes an update of a replica or a rerun.
+    /// Processes the progress of a replica of a verified request, or of a request that recomputes a
+    /// suspect stage.
     ///
     /// - Parameter strangers: The untrusted members of the request's current chain.
     package mutating func handle(
@@ -193,7 +207,8 @@ package struct Verifier: Sendable {
         return events + countVotes(of: id, chain: chain, at: now) + [.sendSteps(id)]
     }
 
-    /// Reports confirmed results, removes outvoted replicas, and asks for another replica on a tie.
+    /// Compares the results of a request's replicas: reports those that are confirmed, removes
+    /// outvoted replicas, and asks for another replica on a tie.
     private mutating func countVotes(of id: RequestID, chain: ChainLookup, at now: Instant)
         -> [VerifierEvent]
     {
@@ -229,7 +244,8 @@ package struct Verifier: Sendable {
         return events + [.openReplica(check: id)]
     }
 
-    /// Restarts a replica whose chain has lost its KV caches.
+    /// Restarts a replica of a verified request from its first step, because its chain has lost its
+    /// KV caches.
     private mutating func rewind(lane index: Int, of id: RequestID, chain: ChainLookup)
         -> [VerifierEvent]
     {
@@ -244,8 +260,8 @@ package struct Verifier: Sendable {
         return [.report(id, .rewound)]
     }
 
-    /// Removes a replica that can't continue. After a spot check the request carries on unchecked,
-    /// unless the replicas already disagree.
+    /// Removes a replica of a verified request that can't continue. After a spot check the request
+    /// carries on unchecked, unless the replicas already disagree.
     private mutating func giveUp(
         lane index: Int, of id: RequestID, _ end: RequestEnd, chain: ChainLookup
     ) -> [VerifierEvent] {
@@ -273,7 +289,8 @@ package struct Verifier: Sendable {
 // MARK: fault attribution
 
 extension Verifier {
-    /// Accepts a stage's attestation. The reruns begin once every stage has sent one.
+    /// Accepts the signed statement of its inputs and outputs from a stage of an outvoted chain.
+    /// Once every stage has sent one, other nodes begin to recompute the stages.
     mutating func receive(_ attestation: Attestation, from peer: NodeID, suite: CryptoSuite)
         -> [VerifierEvent]
     {
@@ -284,14 +301,15 @@ extension Verifier {
         return [.openRerun(replica: attestation.request)]
     }
 
-    /// Stops waiting for overdue attestations, and continues with the ones that have arrived.
+    /// Stops waiting for the stages of an outvoted chain to send signed statements of their inputs
+    /// and outputs, and continues with the statements that have arrived.
     package mutating func fire(at now: Instant) -> [VerifierEvent] {
         attributions.removeAll { $0.deadline <= now && $0.testimonies.isEmpty }
         return attributions.filter { $0.deadline <= now }.map { .openRerun(replica: $0.lane) }
     }
 
-    /// Responds to `openRerun`. Returns the request that recomputes the replica's next
-    /// stage on other nodes.
+    /// Returns the request that recomputes the next stage of an outvoted chain on other nodes, to
+    /// find the stage at fault.
     mutating func beginRerun(_ rerun: RequestID, of replica: RequestID, at now: Instant)
         -> RoutedRequest?
     {
