@@ -10,13 +10,13 @@ import TextGeneration
 import Transformers
 import Wire
 
-/// The event loop behind `AnswerService`. It owns the node's loop and advances each response as the
-/// node's events arrive.
+/// The event loop of the mesh client, `AnswerService`. It drives the client's node and advances
+/// each response as the node's events arrive.
 struct AnswerLoop: ~Copyable {
-    /// Work that another thread posts to this loop.
+    /// A closure that another thread posts to run on the mesh client's event loop.
     typealias Message = @Sendable (inout AnswerLoop) -> Void
 
-    /// Identifies one response within a client request.
+    /// Identifies one of the responses to a request, which may ask for several.
     private struct Place: Hashable {
         var request: ClientRequestID
         var answer: Int
@@ -32,22 +32,27 @@ struct AnswerLoop: ~Copyable {
     private let messages: Mailbox<Message>
     private let settings: ServiceSettings
     private var models: ModelCache
-    /// Tokenizes long prompts, taking turns between clients, so that short prompts are not delayed.
+    /// A worker thread that tokenizes long prompts, taking turns between API clients, so that short
+    /// prompts are not delayed.
     private let longReader: CallReader
     private var requests: [ClientRequestID: RunningRequest] = [:]
-    /// Maps each of the node's requests to its response.
+    /// Maps the ID of each chain request that is open on the node to the response that it
+    /// generates.
     private var places: [RequestID: Place] = [:]
-    /// The queue of responses waiting for a free slot, in order of arrival.
+    /// The responses that have not started because too many others are running, in order of
+    /// arrival.
     private var line: [Place] = []
-    /// Whether to check the queue, because a slot was freed or a response was added.
+    /// Whether a queued response may be able to start, because a running one ended or a new one was
+    /// queued.
     private var isLineDue = false
-    /// The running responses that need work after every turn of the loop, not just on node events.
+    /// The running responses that need work in every iteration of the event loop, not just on node
+    /// events: those with private layers or a minimum time between tokens.
     private var polled: [Place] = []
     /// Finished responses that wait for the receipts of their stages.
     private var closing: [ClosingAnswer] = []
     private var defaults = DefaultModelQueue()
     private var observers = Observers()
-    /// The next time to search for peers if there are none. Never, when running without a mesh.
+    /// When the client next searches for bootstrap peers if it has none. Never, with `--alone`.
     private var nextPeerLook: Instant
     private var peerLookCount = 0
     private var isLeaving = false
@@ -68,7 +73,8 @@ struct AnswerLoop: ~Copyable {
         self.loop = loop
     }
 
-    /// Serves requests until `AnswerService.finish` is called.
+    /// Runs the mesh client's event loop, serving generation requests until the client is shut
+    /// down.
     mutating func run() {
         loop.with { [settings] node, now, outbox in
             node.meet(settings.contacts, at: now, into: &outbox)
@@ -126,8 +132,8 @@ struct AnswerLoop: ~Copyable {
         loop.finish()
     }
 
-    /// Retries bootstrapping while there are no peers. The local node may start after this service,
-    /// or restart on another port.
+    /// Retries bootstrapping while the client has no peers. The local node may start after the
+    /// client, or restart on another port.
     private mutating func lookForPeers() {
         let now = SystemClock.now()
         guard nextPeerLook <= now else { return }
@@ -155,8 +161,8 @@ struct AnswerLoop: ~Copyable {
         want(request.modelName, for: request.id)
     }
 
-    /// Resolves the model for a request, or preloads it if `id` is nil. An empty name selects the
-    /// default model.
+    /// Starts finding and opening the model that a request needs, or only preloads it if `id` is
+    /// nil. An empty name selects the default model.
     mutating func want(_ name: String, for id: ClientRequestID?) {
         guard let name = name.isEmpty ? settings.modelName : name else {
             guard !settings.isAlone else { return want(DefaultModel().name, for: id) }
@@ -173,7 +179,8 @@ struct AnswerLoop: ~Copyable {
         if let id, let outcome { read(id, outcome) }
     }
 
-    /// Ends a request early, keeping the text of a response that has begun.
+    /// Interrupts a request. A response that has its first token finishes with the text so far;
+    /// otherwise the request fails as canceled.
     mutating func interrupt(_ id: ClientRequestID) {
         guard let request = requests[id] else { return }
         guard let answer = request.answers.first, answer.generation.hasFirstToken else {
@@ -184,7 +191,7 @@ struct AnswerLoop: ~Copyable {
         end(Place(request: id, answer: 0))
     }
 
-    /// Pauses or resumes generation for a request.
+    /// Pauses or resumes generation of a request's responses, as backpressure from a slow reader.
     mutating func hold(_ id: ClientRequestID, _ isHeld: Bool) {
         guard let request = requests[id] else { return }
         for index in request.answers.indices where request.answers[index].isUnderWay {
@@ -197,7 +204,8 @@ struct AnswerLoop: ~Copyable {
         observers.add(tell, on: &loop)
     }
 
-    /// Handles the worker thread's attempt to open a model from the store.
+    /// Takes the result of opening a model from the store, and continues or fails the requests that
+    /// wait for that model.
     mutating func opened(_ name: String, _ result: Result<OpenedModel, OpenFailure>) {
         for (id, outcome) in models.take(result, for: name, &loop) { read(id, outcome) }
     }
@@ -209,7 +217,8 @@ struct AnswerLoop: ~Copyable {
 
     // MARK: queued requests
 
-    /// Handles news about the model that a request waits for.
+    /// Continues a request whose model has been opened, fails it if opening failed, or passes on a
+    /// status line about the model's download.
     private mutating func read(_ id: ClientRequestID, _ outcome: ModelCache.Outcome) {
         guard let request = requests[id] else { return }
         switch outcome {
@@ -287,8 +296,8 @@ struct AnswerLoop: ~Copyable {
         }
     }
 
-    /// Starts queued responses in order of arrival. The last slots are reserved for light users: a
-    /// client gets one only while it holds fewer slots than remain free.
+    /// Starts queued responses in order of arrival, up to the concurrency limit. The last slots are
+    /// reserved for light users: an API client gets one only while it holds fewer than remain free.
     private mutating func startWaiting() {
         guard isLineDue else { return }
         isLineDue = false
@@ -315,8 +324,8 @@ struct AnswerLoop: ~Copyable {
 
     // MARK: running responses
 
-    /// Dispatches events to their responses, then computes the logits for all returned activations
-    /// in batches.
+    /// Dispatches a node's events to the responses that they concern, then computes the logits for
+    /// all activations that the chains returned, in batches.
     private mutating func advance(_ events: [NodeEvent]) {
         var returned: [Returned] = []
         for event in events {
@@ -356,8 +365,8 @@ struct AnswerLoop: ~Copyable {
         }
     }
 
-    /// Advances a response that has private layers or a pace. Returns its activations if they are
-    /// ready for the output head.
+    /// Advances a response that has private layers or a minimum time between tokens. Returns its
+    /// activations if they are ready for the output head.
     private mutating func poll(_ place: Place) -> [Returned] {
         guard let answer = requests[place.request]?.answers[place.answer], !answer.hasEnded,
             let model = requests[place.request]?.model, let old = answer.generation.request
@@ -373,8 +382,8 @@ struct AnswerLoop: ~Copyable {
         }
     }
 
-    /// Updates the request mapping. A response that outgrew its KV caches has a new request, or
-    /// none if it ended at that point.
+    /// Updates which chain request ID belongs to a response. A response that outgrew its KV caches
+    /// has a new request on the node, or none if it ended at that point.
     private mutating func note(_ place: Place, _ old: RequestID) {
         let now = requests[place.request]?.answers[place.answer].generation.request
         guard now != old else { return }
@@ -445,7 +454,7 @@ struct AnswerLoop: ~Copyable {
         release(request)
     }
 
-    /// Removes a request and frees its state on the stages.
+    /// Removes a generation request from the client, and frees its KV caches on the stages.
     @discardableResult
     mutating func remove(_ id: ClientRequestID) -> RunningRequest? {
         guard let request = requests.removeValue(forKey: id) else { return nil }
@@ -470,8 +479,8 @@ struct AnswerLoop: ~Copyable {
         release(request)
     }
 
-    /// Deallocates a large request on the thread that tokenized it. Its tools can consist of a
-    /// hundred thousand objects, which are slow to free.
+    /// Deallocates a large API request on a worker thread instead of the event loop. Its tool
+    /// definitions can consist of a hundred thousand objects, which are slow to free.
     private func release(_ request: RunningRequest) {
         guard request.isLong else { return }
         _ = longReader.submit(request.id, of: request.client, byteCount: 0) { _ = request }
@@ -479,7 +488,7 @@ struct AnswerLoop: ~Copyable {
 }
 
 extension NodeEvent {
-    /// The ID of the request that the event concerns.
+    /// The ID of the request whose chain or step a node event concerns; nil for other events.
     fileprivate var request: RequestID? {
         switch self {
         case .requestOpened(let id, _), .requestRepaired(let id, _), .requestRewound(let id),

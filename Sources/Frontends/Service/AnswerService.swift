@@ -12,17 +12,18 @@ import Synchronization
 /// can be called from any thread. Callers choose request IDs, which must be unique among active
 /// requests.
 public final class AnswerService: Sendable {
-    /// A handler for a request's events. It runs on the service's thread, so it must be fast and
-    /// must not block.
+    /// A callback that receives the progress of an API request, such as generated text. It runs on
+    /// the client's event loop, so it must be fast and must not block.
     public typealias Tell = @Sendable (AnswerEvent) -> Void
-    /// A handler for the events of `AnswerService.open` and `generate`. It runs on the service's
-    /// thread, so it must be fast and must not block.
+    /// A callback that receives the progress of opening a model, or of generating from a tokenized
+    /// prompt. It runs on the client's event loop, so it must be fast and must not block.
     public typealias Watch = @Sendable (GenerationEvent) -> Void
 
     private let messages: Mailbox<AnswerLoop.Message>
     private let thread: PlainThread
 
-    /// Binds the socket and starts the threads. Throws if the system can't provide them.
+    /// Starts a mesh client: binds its node's UDP socket, and starts its event loop and worker
+    /// threads. Throws if the system can't provide them.
     public init(_ settings: ServiceSettings) throws(SystemError) {
         var loop = try NodeLoop(
             keys: settings.keys, settings: settings.loop, store: settings.store)
@@ -61,16 +62,19 @@ public final class AnswerService: Sendable {
         begin(RunningRequest(id, .generate(model: model.requestedName, prompt, watch)))
     }
 
-    /// Ends a request of `open` or `generate` early. A response that has begun is reported as
-    /// finished with the text so far; otherwise the request fails as canceled.
+    /// Interrupts the opening of a model or the generation of a response. A response that has its
+    /// first token is reported as finished with the text so far; otherwise the request fails as
+    /// canceled.
     public func interrupt(_ id: ClientRequestID) { messages.require { $0.interrupt(id) } }
 
-    /// Starts an API request. Its events end with one `ended` per response, or with `failed`.
+    /// Starts generating the responses to an API request. The callback's events end with one
+    /// `ended` per response, or with `failed`.
     public func ask(_ request: AnswerRequest, id: ClientRequestID, tell: @escaping Tell) {
         begin(RunningRequest(id, .answer(request, tell)))
     }
 
-    /// Counts the prompt's tokens as the model would see them. `tell` is called once.
+    /// Counts the tokens in an API request's prompt after the chat template is applied, and passes
+    /// the result to the callback once.
     public func countTokens(
         _ request: AnswerRequest, id: ClientRequestID,
         tell: @escaping @Sendable (Result<Int, GatewayError>) -> Void
@@ -84,7 +88,8 @@ public final class AnswerService: Sendable {
         if !isTaken { request.fail(.rejected(.tooManyRequests)) }
     }
 
-    /// Cancels a request and frees its state. Events already in flight may still arrive.
+    /// Cancels a generation request and frees its state on the stages. Its callback may still
+    /// receive events that were already in flight.
     public func cancel(_ id: ClientRequestID) { messages.require { $0.remove(id) } }
 
     /// Pauses or resumes generation for a request, to apply backpressure from a slow client.
@@ -92,12 +97,13 @@ public final class AnswerService: Sendable {
         messages.require { $0.hold(id, isHeld) }
     }
 
-    /// Takes a snapshot of the mesh as this service sees it. `tell` is called once.
+    /// Takes a snapshot of the mesh's nodes and models as this client sees them, and passes it to
+    /// the callback once.
     public func look(tell: @escaping @Sendable (MeshView) -> Void) {
         messages.require { $0.look(tell) }
     }
 
-    /// Fails all active requests and leaves the mesh gracefully.
+    /// Shuts the client down: fails all active requests and leaves the mesh gracefully.
     ///
     /// - Parameter waitsForWorkers: false in a process that is about to exit, which need not wait
     ///   for threads that are loading a model or computing a step.
@@ -110,13 +116,13 @@ public final class AnswerService: Sendable {
 /// A snapshot of the mesh's health and of the models that a service can use.
 public struct MeshView: Sendable {
     public var health: HealthReport
-    /// The models that are currently available.
+    /// The models that a client can use now, on the mesh or from its own store.
     public var models: [ModelTraits]
     /// The names of the models that this computer can run by itself.
     public var ownModels: [String] = []
 }
 
-/// Transfers a node loop to the thread that will own it.
+/// Transfers a node's noncopyable event loop to the thread that will run it.
 private final class LoopHandover: Sendable {
     private let loop: Mutex<NodeLoop?>
 

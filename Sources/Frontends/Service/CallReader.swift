@@ -4,10 +4,11 @@ import Platform
 import Primitives
 import Synchronization
 
-/// A worker thread that parses large requests, so that they don't block the HTTP thread. Each
-/// client gets an equal share of its time.
+/// A worker thread that parses or tokenizes large API requests, so that they don't delay small
+/// ones. Each client gets an equal share of its time.
 final class CallReader: Sendable {
-    /// A queued piece of work and the size of its request.
+    /// A queued job for the thread that handles large API requests, and its request's size in
+    /// bytes.
     private struct Job: Sendable {
         var id: ClientRequestID
         var byteCount: Int
@@ -21,7 +22,8 @@ final class CallReader: Sendable {
         thread = try WorkerThread(name: "bored-calls", capacity: Limits.httpConnectionCount)
     }
 
-    /// Queues a job. Returns false if the queue is full.
+    /// Queues the parsing or tokenizing of a large API request on a worker thread. Returns false if
+    /// the queue is full.
     func submit(
         _ id: ClientRequestID, of client: String, byteCount: Int,
         _ run: @escaping @Sendable () -> Void
@@ -36,7 +38,7 @@ final class CallReader: Sendable {
             && thread.submit { [self] in queue.withLock { $0.next() }?.run() }
     }
 
-    /// Drops the queued jobs of a request whose client has disconnected.
+    /// Drops the queued parsing jobs of an API request whose client has disconnected.
     func forget(_ id: ClientRequestID) {
         queue.withLock { $0.removeAll { $0.id == id } }
     }

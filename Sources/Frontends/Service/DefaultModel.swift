@@ -17,7 +17,7 @@ public struct DefaultModel: Sendable {
 
     public init() {}
 
-    /// Collects the candidates that are known without querying peers.
+    /// Collects the candidates for the default model that are known without querying peers.
     ///
     /// - Parameter node: the node running on this computer, if any.
     public init(here store: ModelStore, node: RunningNode?) {
@@ -25,7 +25,8 @@ public struct DefaultModel: Sendable {
         if node == nil { stored = store.broughtTextModels }
     }
 
-    /// Whether the choice is independent of the neighbors' models.
+    /// Whether this computer already determines the default model, so that the neighbors' models
+    /// don't matter.
     public var isSettled: Bool { !served.isEmpty || !stored.isEmpty }
 
     public var name: String {
@@ -33,20 +34,25 @@ public struct DefaultModel: Sendable {
     }
 }
 
-/// The requests that named no model, and wait briefly after startup for peers to report theirs.
+/// The requests that named no model. After a client starts, they wait briefly for peers to report
+/// their models, so that a default can be chosen.
 struct DefaultModelQueue {
     private var waiting: [(id: ClientRequestID?, candidates: DefaultModel)] = []
     private let end = SystemClock.now() + ServiceSettings.defaultModelTime
 
-    /// When waiting requests get a default model even if no peer has reported its models.
+    /// The time at which requests that named no model get a default, even if no peer has reported
+    /// its models.
     var deadline: Instant { waiting.isEmpty ? .never : end }
 
+    /// Queues a request until its default model can be chosen.
+    ///
     /// - Parameter id: the request that needs a default model, or nil to preload that model.
     mutating func add(_ candidates: DefaultModel, for id: ClientRequestID?) {
         waiting.append((id, candidates))
     }
 
-    /// Removes the requests whose default model is now known, and returns them with its name.
+    /// Dequeues the waiting requests whose default model is now known, and returns each with that
+    /// model's name.
     mutating func takeDecided(_ node: borrowing Node) -> [(ClientRequestID?, String)] {
         guard !waiting.isEmpty else { return [] }
         let knowsMesh = end <= SystemClock.now() || node.knowsItsModels
@@ -71,7 +77,7 @@ extension ModelStore {
 }
 
 extension StoredModel {
-    /// Whether the model is complete and generates text.
+    /// Whether a stored model has all its pieces and can generate text.
     public var writesText: Bool { hasAllPieces && isReadable && !isEncoder }
 }
 
@@ -87,7 +93,7 @@ extension Node {
         return !models.isEmpty && models.allSatisfy { manifest($0.digest) != nil }
     }
 
-    /// Models whose layers all have an idle holder.
+    /// The names of the models on the mesh whose layers all have an idle holder.
     var answeringModels: [String] {
         HealthReport(self, states: workingStates).models
             .filter { $0.missing.isEmpty && manifest($0.digest) != nil }.map(\.name)

@@ -9,9 +9,11 @@ public import Wire
 /// Where a client gets draft tokens for speculative decoding. The choice never changes the output.
 public enum DraftSource: Sendable {
     case none
-    /// Drafts repeat earlier text of the prompt or response (prompt lookup).
+    /// Speculative decoding drafts tokens by repeating earlier text of the prompt or response
+    /// (prompt lookup).
     case text
-    /// Drafts come from the model's MTP layer if it is on disk, or else from prompt lookup.
+    /// Speculative decoding drafts tokens with the model's multi-token prediction (MTP) layer if it
+    /// is on disk, or else by prompt lookup.
     case automatic
     case model(DraftModel)
 }
@@ -21,10 +23,12 @@ public enum DraftSource: Sendable {
 public struct DraftModel: Sendable {
     let text: TextModel
     let layers: LocalModel
-    /// Whether a model with another vocabulary is refused. If not, that model drafts automatically.
+    /// Whether a target model is refused if its vocabulary differs from the draft model's. If not,
+    /// it falls back to `--draft auto`.
     let isRequired: Bool
 
-    /// Loads a stored model for drafting. Throws if a piece is missing or damaged.
+    /// Loads a stored model as the draft model for speculative decoding. Throws if a piece is
+    /// missing or damaged.
     public init(_ manifest: ModelManifest, store: ModelStore, isRequired: Bool) throws {
         text = try TextModel(manifest, store: store)
         layers = try LocalGeneration.load(text, store: store)
@@ -33,10 +37,12 @@ public struct DraftModel: Sendable {
 }
 
 extension OpenedModel {
-    /// Creates the drafter for one response.
+    /// Creates the source of draft tokens for one response's speculative decoding; nil if that is
+    /// off.
     ///
     /// - Parameter isBusy: whether many responses are running. MTP layers and draft models run on
-    ///   the service's thread, one response at a time, so under load they cost more than they save.
+    ///   the client's event loop, one response at a time, so under load they cost more than they
+    ///   save.
     func drafter(
         for prompt: TokenPrompt, isBusy: Bool, kernels: Kernels, pool: ThreadPool
     ) -> (any Drafter)? {

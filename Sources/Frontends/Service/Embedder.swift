@@ -27,7 +27,7 @@ public final class Embedder: Sendable {
     private let kernels: Kernels
     private let threadCount: Int
     private let thread: WorkerThread
-    /// The most recently used model.
+    /// The most recently used embedding model, which stays loaded for the next request.
     private let loaded = Mutex<Loaded?>(nil)
 
     public init(
@@ -41,8 +41,8 @@ public final class Embedder: Sendable {
 
     public func finish() { thread.finish() }
 
-    /// Queues a request. `tell` is called once: on the embedder's thread, or immediately if the
-    /// queue is full.
+    /// Queues an embedding request. The callback gets the result once: on the embedding thread, or
+    /// immediately if the queue is full.
     public func embed(_ request: EmbeddingRequest, tell: @escaping @Sendable (Outcome) -> Void) {
         let isTaken = thread.submit {
             tell(Result { () throws(GatewayError) in try self.vectors(for: request) })
@@ -115,7 +115,8 @@ public final class Embedder: Sendable {
         store.models().filter { $0.hasAllPieces && $0.givesVectors }.map(\.manifest.name)
     }
 
-    /// Truncates a vector to `count` dimensions and renormalizes it.
+    /// Truncates an embedding vector to its first `count` dimensions and rescales it to unit
+    /// length.
     private func shortened(_ vector: [Float], to count: Int) -> [Float] {
         let part = vector.prefix(count)
         let length = part.reduce(Float(0)) { $0 + $1 * $1 }.squareRoot()

@@ -4,13 +4,14 @@ public import Pipelines
 import Primitives
 import Wire
 
-/// Error messages for failed requests.
+/// User-facing messages that explain why a generation request failed on the mesh.
 public enum FailureText {
-    /// The advice to give after a request times out.
+    /// The advice in the error message of a request that timed out while waiting for nodes.
     public enum Patience: String {
-        /// For command-line users.
+        /// Advises a command-line user whose request timed out to raise `--wait`.
         case option = "wait longer with --wait SECONDS"
-        /// For API clients, which can't change the server's timeout.
+        /// Advises an API client whose request timed out to retry, as it can't change the server's
+        /// timeout.
         case later = "try again later"
     }
 
@@ -86,7 +87,8 @@ public enum FailureText {
             + "\(model)."
     }
 
-    /// `large is too large by 1.5 GiB for the 2 nodes that serve it`
+    /// Says how much memory a model's nodes lack, as in `qwen is too large by 1.5 GiB for the 2
+    /// nodes that serve it`.
     fileprivate static func tooLarge(_ shortage: ModelShortage, model: String) -> String {
         let nodes =
             shortage.nodeCount == 1
@@ -104,12 +106,12 @@ public enum FailureText {
         return "\(decimal(tenths / 10, 1)) \(isSmall ? "MiB" : "GiB")"
     }
 
-    /// `2 nodes have`
+    /// Formats a node count as the start of an error message: `One node has` or `2 nodes have`.
     fileprivate static func nodes(_ count: Int) -> String {
         count == 1 ? "One node has" : "\(count) nodes have"
     }
 
-    /// The message for a lost stage that could not be replaced.
+    /// The error message for a request whose chain lost a stage that could not be replaced.
     private static func sentence(for loss: StageLoss, _ patience: Patience) -> String {
         let layers = loss.layers.inclusiveText
         let part = "node \(loss.node.short) (layers \(layers))"

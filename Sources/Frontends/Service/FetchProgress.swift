@@ -4,7 +4,7 @@ public import Wire
 /// Tracks a download of model pieces. The timeout measures inactivity, so it does not depend on
 /// their size.
 public struct FetchProgress: Sendable {
-    /// The time at which the download counts as stalled.
+    /// The time at which a download of model pieces counts as stalled, unless more data arrives.
     public private(set) var deadline: Instant
     private let byteCount: UInt64
     private let patience: Interval
@@ -20,7 +20,7 @@ public struct FetchProgress: Sendable {
         nextLine = now + Self.lineInterval
     }
 
-    /// `12.0 MiB of 700.0 MiB`
+    /// A download's progress as text, such as `12.0 MiB of 700.0 MiB`.
     public var summary: String {
         let missing = UInt64(missingChunkCount * Limits.chunkByteCount)
         let present = byteCount - min(byteCount, missing)
@@ -30,8 +30,8 @@ public struct FetchProgress: Sendable {
         return sizes.joined(separator: " of ")
     }
 
-    /// Records progress and periodically returns a status line while data arrives. `count` is nil
-    /// if no download is active.
+    /// Records how many chunks of a model download are still missing, and periodically returns a
+    /// status line while data arrives. `count` is nil if no download is active.
     public mutating func note(missingChunkCount count: Int?, at now: Instant) -> String? {
         guard let count, count < missingChunkCount else { return nil }
         missingChunkCount = count

@@ -20,7 +20,7 @@ public struct GatewaySettings: Sendable {
     public var findEnergy: @Sendable () -> EnergyCounters? = { nil }
     /// The price of a kilowatt-hour, in any currency.
     public var price: Double?
-    /// Receives status lines about requests, such as one that is waiting for a node.
+    /// Receives the API server's log lines about requests, such as one that is waiting for a node.
     public var log: @Sendable (String) -> Void = { _ in }
     public var service: ServiceSettings
 
@@ -34,7 +34,7 @@ public struct GatewaySettings: Sendable {
 /// thread that calls `run` owns the connections, and receives responses from the service's thread
 /// through a mailbox.
 public struct GatewayServer: ~Copyable {
-    /// Work that another thread posts to this server.
+    /// A closure that another thread posts to run on the API server's HTTP thread.
     private typealias Message = @Sendable (inout GatewayServer) -> Void
 
     private var http: HTTPServer
@@ -46,12 +46,14 @@ public struct GatewayServer: ~Copyable {
     private var exchanges: [ClientRequestID: Exchange] = [:]
     private var metrics = ServiceMetrics()
     private var notices = ServiceSettings.noticeRate
-    /// The end of the grace period that a signal starts.
+    /// When the API server stops waiting for running responses after SIGTERM or SIGINT. Never,
+    /// until such a signal arrives.
     private var stopAt = Instant.never
 
     public var addresses: [PeerAddress] { http.addresses }
 
-    /// Binds the addresses and starts the worker threads.
+    /// Creates the API server: binds its listening addresses, and starts the mesh client and the
+    /// worker threads.
     public init(_ settings: GatewaySettings) throws {
         // Everything that can throw must come before the first property is set.
         let http = try HTTPServer(listen: settings.listen) { [access = settings.access] head in
@@ -78,7 +80,8 @@ public struct GatewayServer: ~Copyable {
         self.settings = settings
     }
 
-    /// Serves until a signal arrives, then gives running responses a grace period to finish.
+    /// Serves API requests until SIGTERM or SIGINT, then gives running responses a grace period to
+    /// finish.
     public consuming func run() {
         while stopAt == .never || (!exchanges.isEmpty && SystemClock.now() < stopAt) {
             let events = http.turn(until: nextDeadline, now: SystemClock.now())
@@ -117,7 +120,8 @@ public struct GatewayServer: ~Copyable {
         }
     }
 
-    /// Handles a signal. A second signal ends the grace period.
+    /// Begins the API server's graceful shutdown on SIGTERM or SIGINT. A second signal ends the
+    /// grace period for running responses.
     private mutating func stop() {
         stopAt = stopAt == .never ? SystemClock.now() + ServiceSettings.gatewayStopTime : .origin
         http.stopListening()
@@ -230,7 +234,8 @@ public struct GatewayServer: ~Copyable {
         }
     }
 
-    /// Returns a callback through which another thread can complete the request.
+    /// Returns a callback through which another thread can complete an HTTP request with a reply or
+    /// an error.
     private func teller(
         for id: ClientRequestID
     ) -> @Sendable (Result<GatewayReply, GatewayError>) -> Void {
@@ -268,7 +273,8 @@ public struct GatewayServer: ~Copyable {
         }
     }
 
-    /// Completes a request after all its responses have ended or one has failed.
+    /// Sends the end of an HTTP reply, after all the request's generated responses have ended or
+    /// one has failed.
     private mutating func conclude(_ id: ClientRequestID) {
         guard var exchange = exchanges.removeValue(forKey: id) else { return }
         let rest = exchange.finish()
@@ -307,8 +313,8 @@ public struct GatewayServer: ~Copyable {
             body: reply.body)
     }
 
-    /// Sends a keepalive comment on idle streams, so that proxies don't close them. Also sends the
-    /// headers of streams whose chain is slow to form.
+    /// Sends a keepalive comment on idle server-sent event streams, so that proxies don't close
+    /// them. Also sends the HTTP headers of streams whose chain is slow to form.
     private mutating func keepAlive(at now: Instant) {
         for id in Array(exchanges.keys) {
             guard var exchange = exchanges[id], exchange.nextDeadline <= now else { continue }
@@ -338,14 +344,14 @@ private struct Exchange {
         spokeAt = now
     }
 
-    /// Whether the service is generating responses for this request.
+    /// Whether an HTTP request asks for generated text, and has been handed to the mesh client.
     var isAnswered: Bool { writer != nil }
     var isStream: Bool { writer?.isStream ?? false }
     var contentType: String { writer?.contentType ?? "application/json" }
     var isEventStream: Bool { contentType.hasPrefix("text/event-stream") }
     var hasEnded: Bool { openCount == 0 || hasFailed }
 
-    /// The time at which the stream needs its headers or a keepalive.
+    /// When a streaming HTTP response must next send something: its headers, or a keepalive.
     var nextDeadline: Instant {
         guard isStream else { return .never }
         return spokeAt
@@ -367,10 +373,11 @@ private struct Exchange {
         http.begin(id, status: 200, headers: all.sorted { $0.key < $1.key })
     }
 
-    /// Returns the rest of the body, which is empty after an error.
+    /// Returns the end of an HTTP response's body once generation is over; empty after an error.
     mutating func finish() -> String { hasFailed ? "" : writer?.finish() ?? "" }
 
-    /// Returns the text that `event` adds to the body.
+    /// Serializes a generation event in the request's API format, and returns the text to append to
+    /// the HTTP body.
     mutating func write(_ event: AnswerEvent, at now: Instant) -> String {
         switch event {
         case .ended: openCount -= 1
@@ -401,8 +408,9 @@ extension HTTPRefusal {
 }
 
 extension HTTPHead {
-    /// The client's identity for fair scheduling. Programs on one computer differ by user agent and
-    /// key. Forging these headers gains no more than opening extra connections does.
+    /// An HTTP client's identity for fair scheduling: its address and some headers. Programs on one
+    /// computer differ by user agent and API key. Forging these headers gains no more than opening
+    /// extra connections does.
     fileprivate var client: String {
         let names = ["X-Forwarded-For", "User-Agent", "Authorization", "X-Api-Key"]
         return ([peer.host] + names.map { String((headers[$0] ?? "").prefix(100)) })
@@ -411,7 +419,8 @@ extension HTTPHead {
 }
 
 extension ModelStore {
-    /// Adds the chat template to `model`, if `name` refers to it and its tokenizer is in the store.
+    /// Adds the chat template and recommended sampling settings to a model's description, if it is
+    /// the named model and its tokenizer is in the store.
     fileprivate func described(_ model: ModelTraits, if name: String) -> ModelTraits {
         guard ModelName.find(name, among: [model.name]) != nil,
             let stored = models(matching: model.digest).first(where: { $0.isComplete[0] }),

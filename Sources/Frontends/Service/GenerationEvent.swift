@@ -4,18 +4,21 @@ import Platform
 public import Primitives
 public import TextGeneration
 
-/// A progress event of a prompt that the caller of `AnswerService` tokenized itself. The last event
-/// is `finished` or `failed`.
+/// A progress event from the mesh client, for a caller that opens a model and tokenizes prompts
+/// itself. A response's last event is `finished` or `failed`.
 public enum GenerationEvent: Sendable {
     /// A status line for the waiting user, such as the progress of a download.
     case notice(String)
     /// The requested model is ready for prompts. This is the last event of `AnswerService.open`.
     case modelOpened(OpenedModel)
-    /// The request is waiting for a node that can run these layers. `reason` is a status line.
+    /// A request is waiting for a node that can run the listed layers. `reason` is a status line
+    /// for the user.
     case waiting(missing: [LayerRange], reason: String)
-    /// These stages have accepted the request. Not reported if the whole model runs in this process.
+    /// The listed stages have accepted a request and form its chain. Not reported if the whole
+    /// model runs in this process.
     case chainOpened([StageAssignment])
-    /// A failover replaced lost stages, and this is the new chain. The output is unaffected.
+    /// Reports a request's new chain after a failover replaced lost stages. The output is
+    /// unaffected.
     case chainRepaired([StageAssignment])
     /// The text that one token adds to the response, in whole characters.
     case text(String)
@@ -29,16 +32,19 @@ struct ClosingAnswer {
     private var answer: Answer
     private let request: RequestID?
     private let tell: AnswerService.Watch
-    /// When the response is delivered even if some receipts are missing.
+    /// The time at which a finished response is delivered even if some of its stages' receipts are
+    /// missing.
     let deadline = SystemClock.now() + ServiceSettings.receiptTime
 
+    /// Holds back a finished response until the signed receipts of its stages arrive.
+    ///
     /// - Parameter request: nil if the response was canceled, in which case no receipts arrive.
     init(_ answer: Answer, request: RequestID?, tell: @escaping AnswerService.Watch) {
         (self.answer, self.request, self.tell) = (answer, request, tell)
     }
 
-    /// Records the receipts and link measurements among a node's events. Returns true once it has
-    /// delivered the response.
+    /// Adds the stages' receipts and link measurements among a node's events to a finished
+    /// response. Returns true once it has delivered the response to its requester.
     mutating func take(_ events: [NodeEvent]) -> Bool {
         for event in events {
             switch event {
@@ -57,7 +63,8 @@ struct ClosingAnswer {
         return true
     }
 
-    /// Reports the response with the receipts that have arrived.
+    /// Delivers a finished response to its requester, with the stage receipts that have arrived so
+    /// far.
     mutating func deliver() {
         let order = answer.chain.map(\.node)
         answer.stats.hops.sort {

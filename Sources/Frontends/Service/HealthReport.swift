@@ -6,7 +6,7 @@ public import Wire
 
 /// A summary of the mesh: the known nodes, and the number of holders of each layer of each model.
 public struct HealthReport: Sendable {
-    /// One node's state and connectivity.
+    /// One node's state and connectivity in a mesh health report.
     public struct NodeLine: Sendable {
         public var state: NodeState
         public var region: String
@@ -35,10 +35,12 @@ public struct HealthReport: Sendable {
     public private(set) var models: [ModelLine] = []
     public let nodeCountEstimate: Int
 
-    /// Creates the report for an empty mesh.
+    /// Creates the health report of a mesh without nodes.
     public init() { nodeCountEstimate = 0 }
 
-    /// - Parameter states: the nodes to count; by default those that `node` knows.
+    /// Builds a mesh health report from the node states that one node has seen.
+    ///
+    /// - Parameter states: the nodes to count; by default all that `node` knows.
     public init(_ node: borrowing Node, states: [SignedState]? = nil) {
         let states = states ?? node.knownStates
         // The estimate includes the observer's own node, so subtract it.
@@ -86,11 +88,11 @@ public struct HealthReport: Sendable {
         return best
     }
 
-    /// Whether every known model has all of its layers.
+    /// Whether every layer of every model in a health report has an available holder.
     public var isComplete: Bool { models.allSatisfy { $0.missing.isEmpty } }
     public var idleCount: Int { nodes.count { $0.state.isWorking } }
 
-    /// The report as `bored health --json` prints it.
+    /// The mesh health report as `bored health --json` prints it.
     public var json: JSONLine {
         var line = JSONLine()
         line.add("nodeCount", nodes.count)

@@ -3,18 +3,19 @@ public import TextGeneration
 
 /// Formats link rates, packet loss and advice about slow links.
 public enum LinkText {
-    /// `9.6 Mbit/s`
+    /// Formats a link's rate in bytes per second as text such as `9.6 Mbit/s`.
     public static func rate(_ bytesPerSecond: Int) -> String {
         let megabits = Double(bytesPerSecond) / 125_000
         return "\(decimal(megabits, megabits < 10 ? 1 : 0)) Mbit/s"
     }
 
-    /// `0.5 %`
+    /// Formats a packet loss rate in parts per million as text such as `0.5 %`.
     public static func loss(perMillion: Int) -> String {
         "\(decimal(Double(perMillion) / 10_000, 1)) %"
     }
 
-    /// Names the option that helps, if uploading took most of a long wait for the first token.
+    /// Suggests a smaller `--activations` format if uploading a prompt's activations took most of a
+    /// long wait for the first token.
     public static func uploadAdvice(for answer: Answer) -> String? {
         let waited = Interval.microseconds(Int(answer.stats.firstTokenMicroseconds))
         guard waited >= ServiceSettings.slowPromptTime, answer.stats.uploadTime * 2 > waited else {

@@ -5,8 +5,8 @@ import Sensors
 
 /// The mesh status that the web UI shows next to the chat.
 extension MeshView {
-    /// Serializes the status. `energy` is the local node's energy use, and `price` is the
-    /// configured price per kilowatt-hour.
+    /// Serializes the mesh status for the web UI as JSON. `energy` is the local node's energy use,
+    /// and `price` is the configured price per kilowatt-hour.
     func page(
         _ settings: ServiceSettings, energy: EnergyCounters?, price: Double?
     ) -> GatewayReply {
@@ -31,15 +31,16 @@ extension MeshView {
 /// A popular model on Hugging Face that the web UI can suggest.
 private struct KnownModel {
     var name: String
-    /// A repository of GGUF files that includes a Q4_K_M quantization.
+    /// A suggested model's Hugging Face repository of GGUF files, which includes a Q4_K_M
+    /// quantization.
     var repository: String
-    /// The size of the Q4_K_M file.
+    /// The size of a suggested model's Q4_K_M file, in megabytes.
     var megabyteCount: Int
-    /// A short description.
+    /// A few words that describe a suggested model in the web UI.
     var about: String
 
-    /// The models from smallest to largest. Mixture-of-experts models run as fast as much smaller
-    /// ones.
+    /// The models that the web UI can suggest, from smallest to largest. Mixture-of-experts models
+    /// run as fast as much smaller ones.
     private static let all = [
         KnownModel(
             name: "Qwen3.5 0.8B", repository: "unsloth/Qwen3.5-0.8B-GGUF", megabyteCount: 533,
@@ -66,11 +67,14 @@ private struct KnownModel {
 
     private var byteCount: Int { megabyteCount * 1_000_000 }
 
-    /// The three largest models that fit in `memory`.
+    /// The three largest of the web UI's suggested models that fit in the given memory, largest
+    /// first.
     static func fitting(into memory: UInt64) -> [KnownModel] {
         all.filter { $0.byteCount <= memory }.suffix(3).reversed()
     }
 
+    /// Describes a suggested model for the web UI, with the command that downloads it.
+    ///
     /// - Parameter isInstalled: whether the model is for the installed system service.
     func json(isInstalled: Bool) -> JSONLine {
         var line = JSONLine()

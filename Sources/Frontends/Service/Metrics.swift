@@ -6,34 +6,37 @@ public import Primitives
 /// The caller reports each request, its events and its end, and supplies the time. Metric names and
 /// histogram buckets match vLLM's, so a vLLM dashboard only needs the prefix changed.
 public struct ServiceMetrics: Sendable {
-    /// The state of one response.
+    /// How far one response has progressed, as the API server's metrics track it.
     private enum Answer {
         case waiting
-        /// The number of output chunks so far, and the time of the last one.
+        /// A response that is being generated, with the number of text chunks it has produced and
+        /// the time of the last one.
         case running(pieceCount: Int, last: Instant?)
         case ended
     }
 
-    /// An active request and the states of its responses.
+    /// An active API request that is being timed for metrics, and the states of its responses.
     private struct Request {
         var askedAt: Instant
         var model = ""
         var answers: [Answer]
     }
 
-    /// The totals for one model.
+    /// One model's request counters and latency histograms for Prometheus.
     private struct Model {
         var runningCount: UInt64 = 0
         var promptTokenCount: UInt64 = 0
         var tokenCount: UInt64 = 0
-        /// Finished responses, indexed like `reasons`.
+        /// The number of a model's finished responses for each finish reason: stop, length, abort
+        /// and error.
         var endCounts = Array(repeating: UInt64(0), count: ServiceMetrics.reasons.count)
         var firstToken = MetricsHistogram(bounds: ServiceMetrics.firstTokenBounds)
         var betweenTokens = MetricsHistogram(bounds: ServiceMetrics.betweenTokensBounds)
         var whole = MetricsHistogram(bounds: ServiceMetrics.wholeBounds)
     }
 
-    /// The finish reasons: a natural stop, the token limit, a client disconnect and a failure.
+    /// The finish reasons by which Prometheus metrics count responses: a natural stop, the token
+    /// limit, a client disconnect and a failure.
     private static let reasons = ["stop", "length", "abort", "error"]
 
     private var requests = OrderedTable<ClientRequestID, Request>()
@@ -45,17 +48,19 @@ public struct ServiceMetrics: Sendable {
 
     // MARK: recording
 
-    /// Records a new request. The caller must eventually call `closed`.
+    /// Starts timing a new API request for Prometheus metrics. The caller must eventually report
+    /// its end with `closed`.
     public mutating func asked(_ id: ClientRequestID, answerCount: Int = 1, at now: Instant) {
         guard requests.count < Limits.metricsRequestCount else { return }
         let answers = Array(repeating: Answer.waiting, count: max(1, answerCount))
         requests[id] = Request(askedAt: now, answers: answers)
     }
 
-    /// Records a request that was rejected because a queue was full.
+    /// Counts an API request that was rejected because a queue was full.
     public mutating func refused() { refusedCount += 1 }
 
-    /// Records an event of a request.
+    /// Updates the API server's metrics with a request's progress, such as new text, a failover or
+    /// the end of a response.
     public mutating func note(_ event: AnswerEvent, of id: ClientRequestID, at now: Instant) {
         guard var request = requests[id] else { return }
         switch event {
@@ -71,7 +76,8 @@ public struct ServiceMetrics: Sendable {
         requests[id] = request
     }
 
-    /// Records that a request completed or its client disconnected. Repeated calls have no effect.
+    /// Stops timing an API request that completed or whose client disconnected. Repeated calls have
+    /// no effect.
     public mutating func closed(_ id: ClientRequestID, at now: Instant) {
         guard var request = requests[id] else { return }
         endAll(&request, 2, at: now)
@@ -138,7 +144,7 @@ public struct ServiceMetrics: Sendable {
 
     // MARK: exposition
 
-    /// Appends all request metrics to `text`.
+    /// Appends the API server's request counters and latency histograms to a Prometheus exposition.
     public func write(to text: inout MetricsText) {
         let waitingCount = requests.values.reduce(0) { sum, request in
             sum + request.answers.count { if case .waiting = $0 { true } else { false } }
@@ -179,7 +185,8 @@ public struct ServiceMetrics: Sendable {
         models(by: { [.init(Double(count($0)))] })
     }
 
-    /// The samples of each model, with its name as the first label.
+    /// Collects a Prometheus metric's samples for every model, with the model's name as the first
+    /// label.
     private func models(by samples: (Model) -> [MetricsText.Sample]) -> [MetricsText.Sample] {
         zip(models.keys, models.values).flatMap { name, model in
             samples(model).map { sample in

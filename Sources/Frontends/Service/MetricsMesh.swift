@@ -4,7 +4,8 @@ public import Sensors
 import Wire
 
 extension MetricsText {
-    /// Appends the metrics for one node's neighborhood.
+    /// Appends Prometheus metrics about a node's neighborhood: its nodes by presence, and the
+    /// holders of each model's layers.
     public mutating func add(_ mesh: HealthReport) {
         add(
             "nodes", .gauge, "Nodes in the neighborhood, by presence.",
@@ -26,7 +27,7 @@ extension MetricsText {
             zip(mesh.models, labels).map { .init(Double($0.missing.count), $1) })
     }
 
-    /// Appends the energy metrics.
+    /// Appends Prometheus metrics for the energy that a node spent on tokens, and its cost.
     ///
     /// - Parameter price: the price per kilowatt-hour, or nil if none is configured.
     public mutating func add(_ energy: EnergyCounters, price: Double?) {
@@ -46,8 +47,8 @@ extension MetricsText {
         }
     }
 
-    /// Appends a node's counters. For example, `packetsReceived` in `sessions` becomes
-    /// `bored_sessions_packets_received_total`.
+    /// Appends a node's counters as Prometheus metrics. For example, `packetsReceived` in
+    /// `sessions` becomes `bored_sessions_packets_received_total`.
     public mutating func add(_ modules: [ModuleCounters]) {
         for module in modules {
             for count in module.counts {
@@ -59,7 +60,8 @@ extension MetricsText {
         }
     }
 
-    /// Converts `droppedWrongMAC` to `dropped_wrong_mac`.
+    /// Converts a counter's name to snake case for Prometheus: `droppedWrongMAC` becomes
+    /// `dropped_wrong_mac`.
     static func snakeCase(_ name: String) -> String {
         var result = ""
         var follows = false

@@ -10,14 +10,16 @@ import Synchronization
 
 /// Serves a node's Prometheus metrics, on its own address and thread.
 public final class MetricsServer: Sendable {
-    /// The bound address, with port 0 replaced by the port that the system chose.
+    /// The address that the metrics server listens on, with port 0 replaced by the port that the
+    /// system chose.
     public let address: PeerAddress
     private let shared: Shared
     private let thread: PlainThread
 
-    /// The state shared between the server's owner and its thread.
+    /// The state that the Prometheus metrics server's thread shares with the node's thread.
     fileprivate final class Shared: Sendable {
-        /// Only the server's thread uses this. The lock satisfies the compiler.
+        /// The HTTP server for Prometheus metrics. Only its own thread uses it; the lock satisfies
+        /// the compiler.
         let server: Mutex<HTTPServer>
         let doorbell: Doorbell
         let isEnding = Atomic(false)
@@ -33,6 +35,8 @@ public final class MetricsServer: Sendable {
         }
     }
 
+    /// Starts an HTTP server for a node's Prometheus metrics on its own thread.
+    ///
     /// - Parameters:
     ///   - node: provides the counters.
     ///   - price: the price of a kilowatt-hour.
@@ -47,20 +51,22 @@ public final class MetricsServer: Sendable {
         thread = try PlainThread(name: "bored-metrics") { shared.serve() }
     }
 
-    /// A warning for the operator, or nil if the address is loopback.
+    /// A warning that other machines can read the node's metrics, or nil if they are served on
+    /// loopback.
     public var warning: String? {
         guard !address.isLoopback else { return nil }
         return "Anyone who can reach \(address) can read this node's metrics."
     }
 
-    /// Refreshes the mesh metrics from `node` if they are due.
+    /// Refreshes the Prometheus metrics about the mesh from a node's view, unless they are still
+    /// recent.
     public func update(_ node: borrowing Node, at now: Instant) {
         guard shared.mesh.withLock({ $0.map { $0.next <= now } ?? true }) else { return }
         let health = HealthReport(node, states: node.workingStates)
         shared.mesh.withLock { $0 = (health, now + ServiceSettings.metricsMeshInterval) }
     }
 
-    /// Stops the thread. Call this at most once.
+    /// Stops the metrics server and waits for its thread. Call this at most once.
     public func finish() {
         shared.isEnding.store(true, ordering: .releasing)
         shared.doorbell.ring()

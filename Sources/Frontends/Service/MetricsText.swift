@@ -7,13 +7,13 @@ public struct MetricsText: Sendable {
 
     /// A Prometheus metric type.
     public enum Kind: String, Sendable {
-        /// A value that only increases during the life of the process.
+        /// A Prometheus counter: a value that only increases during the life of the process.
         case counter
         case gauge
         case histogram
     }
 
-    /// A label name and its value.
+    /// A Prometheus label's name and value.
     public struct Label: Hashable, Sendable {
         public var name: String
         public var value: String
@@ -24,9 +24,10 @@ public struct MetricsText: Sendable {
         }
     }
 
-    /// One line of a metric: a value and its labels.
+    /// One sample line of a Prometheus metric: a value and its labels.
     public struct Sample: Hashable, Sendable {
-        /// The suffix of the metric's name. Histograms use `_bucket`, `_sum` and `_count`.
+        /// What a Prometheus sample appends to its metric's name. Histograms use `_bucket`, `_sum`
+        /// and `_count`.
         public var suffix = ""
         public var labels: [Label]
         public var value: Double
@@ -52,7 +53,7 @@ public struct MetricsText: Sendable {
         }
     }
 
-    /// Formats a value, omitting the fraction from whole numbers.
+    /// Formats a Prometheus sample value, omitting the fraction from whole numbers.
     static func number(_ value: Double) -> String {
         if value == .infinity { return "+Inf" }
         return Int64(exactly: value).map(String.init) ?? "\(value)"
@@ -66,7 +67,7 @@ public struct MetricsText: Sendable {
 
 /// A Prometheus histogram: a count per bucket and the sum of all observations.
 public struct MetricsHistogram: Hashable, Sendable {
-    /// The upper bound of each bucket. One extra bucket holds all larger values.
+    /// The upper bound of each histogram bucket. One extra bucket holds all larger values.
     let bounds: [Double]
     private var counts: [UInt64]
     private var sum = 0.0

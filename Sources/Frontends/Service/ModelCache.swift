@@ -10,13 +10,15 @@ import TextGeneration
 import Transformers
 import Wire
 
-/// The models that a service has opened or is searching for, keyed by the names that clients use.
+/// The models that a mesh client has opened or is searching for, keyed by the names that requests
+/// use.
 struct ModelCache {
-    /// News for a request that waits for its model.
+    /// An update for a request that waits for its model: the opened model, a failure or a status
+    /// line.
     enum Outcome {
         case success(OpenedModel)
         case failure(RequestError)
-        /// A status line about the model's download. The request keeps waiting.
+        /// A status line about the download of a request's model. The request keeps waiting.
         case notice(String)
     }
 
@@ -39,8 +41,8 @@ struct ModelCache {
     /// A cached model and the requests that wait for it.
     private struct Entry {
         var state: State
-        /// The requests waiting for the model. They fail at `patienceEnd` if it is still
-        /// downloading.
+        /// The requests that wait for a model to be opened. They fail at `patienceEnd` if it is
+        /// still downloading.
         var waiting: [ClientRequestID] = []
         var patienceEnd: Instant
         var usedAt: Instant
@@ -64,7 +66,8 @@ struct ModelCache {
 
     func finish() { reader.finish() }
 
-    /// The next time `advance` has work to do.
+    /// The earliest timeout of any search for a model, or of a request that waits for a model's
+    /// download.
     var nextDeadline: Instant {
         entries.values.reduce(.never) { earliest, entry in
             guard case .searching(let search) = entry.state else { return earliest }
@@ -75,8 +78,8 @@ struct ModelCache {
 
     // MARK: lookups
 
-    /// Returns the model if it is ready. Otherwise starts a search, and `take` or `advance` later
-    /// returns the outcome for `id`. A nil `id` only preloads the model.
+    /// Returns a model if it is already open. Otherwise starts searching the store and the mesh for
+    /// it, and the request gets the outcome later. A nil request ID only preloads the model.
     mutating func want(
         _ name: String, for id: ClientRequestID?, isInUse: (Digest) -> Bool, _ loop: inout NodeLoop
     ) -> Outcome? {
@@ -164,7 +167,8 @@ struct ModelCache {
 
     // MARK: events
 
-    /// Handles the worker thread's attempt to open a model from the store.
+    /// Caches a model that was opened from the store, or continues the search for it if opening
+    /// failed. Returns the outcomes for the requests that wait for it.
     mutating func take(
         _ result: Result<OpenedModel, OpenFailure>, for name: String, _ loop: inout NodeLoop
     ) -> [(ClientRequestID, Outcome)] {
@@ -187,7 +191,8 @@ struct ModelCache {
         }
     }
 
-    /// Handles an event of the node, such as a peer's reply.
+    /// Passes a node event, such as a downloaded piece, to all searches for models. Returns the
+    /// outcomes for the requests that wait for those models.
     mutating func take(
         _ event: NodeEvent, _ loop: inout NodeLoop
     ) -> [(ClientRequestID, Outcome)] {
@@ -214,8 +219,8 @@ struct ModelCache {
         return told
     }
 
-    /// Handles timeouts. Requests that have waited too long fail, but their model's download
-    /// continues.
+    /// Checks the timeouts of all searches for models. Requests that have waited too long fail, but
+    /// their model's download continues.
     mutating func advance(_ loop: inout NodeLoop) -> [(ClientRequestID, Outcome)] {
         var told: [(ClientRequestID, Outcome)] = []
         for (name, entry) in entries {
@@ -232,7 +237,8 @@ struct ModelCache {
         return told
     }
 
-    /// Performs the next step of a search.
+    /// Performs the next action of a search for a model, such as opening or downloading it. Returns
+    /// the outcomes for the requests that wait for it.
     private mutating func take(
         _ step: ModelSearch.Step, of search: ModelSearch, for name: String, _ loop: inout NodeLoop
     ) -> [(ClientRequestID, Outcome)] {
@@ -275,8 +281,8 @@ struct ModelCache {
         return waiting
     }
 
-    /// Downloads the MTP layer in the background. Requests don't wait for it, but later ones run
-    /// faster.
+    /// Downloads a model's multi-token prediction (MTP) layer in the background. Requests don't
+    /// wait for it, but later ones use it for speculative decoding.
     private mutating func fetchMTPLayer(
         of model: OpenedModel, _ name: String, _ loop: inout NodeLoop
     ) {
@@ -315,8 +321,8 @@ struct ModelCache {
 
     // MARK: listing
 
-    /// Reports the available models from the worker thread, which adds those that this service can
-    /// run locally. The built-in model comes last.
+    /// Lists the models that a client can use: those on the mesh, and those that it can run from
+    /// its store. The callback runs on a worker thread, and the built-in model comes last.
     func look(_ loop: inout NodeLoop, _ tell: @escaping @Sendable (MeshView) -> Void) {
         let view = MeshView(
             health: HealthReport(loop.node, states: loop.node.workingStates),
@@ -337,7 +343,8 @@ struct ModelCache {
 }
 
 extension ModelSearch {
-    /// The status line that announces the search's download; nil if none is active.
+    /// The status line that announces a download of a model's pieces from peers; nil if none is
+    /// active.
     fileprivate var notice: String? {
         guard let model = fetched?.model else { return nil }
         let byteCount = awaitedPieces.reduce(0) { $0 + model.pieces[$1].byteCount }

@@ -6,26 +6,27 @@ import Synchronization
 import TextGeneration
 import Tokenizers
 
-/// Caches one model's recent grammars and matchers. Matchers learn a grammar's states lazily, so a
-/// repeated schema starts without delay.
+/// Caches one model's recent grammars for constrained decoding, and their matchers. Matchers
+/// compute token masks lazily and keep them, so a repeated JSON schema starts without delay.
 final class ModelGrammars: Sendable {
     private let model: TextModel
-    /// The grammars of recently seen schemas and tools.
+    /// The compiled grammars of recently seen JSON schemas and tool definitions.
     private let cache = Mutex(GrammarCache())
-    /// Built with the first grammar, because most models never need one.
+    /// The model's vocabulary, indexed for constrained decoding. It is built on first use, because
+    /// most models never get such a request.
     private let vocabulary = Mutex<GrammarVocabulary?>(nil)
-    /// The matchers, most recent last. The lock must be held briefly, because the mesh thread waits
-    /// for it.
+    /// The cached grammar matchers for constrained decoding, most recently used last. Their lock
+    /// must be held briefly, because the node's event loop waits for it.
     private let matchers = Mutex<[GrammarMatcher]>([])
 
-    /// The process-wide thread that builds grammars for all models. Nil if the thread could not be
-    /// created.
+    /// The process-wide thread that compiles constrained-decoding grammars for all models. Nil if
+    /// the thread could not be created.
     private static let maker = try? WorkerThread(name: "bored-grammars")
 
     init(_ model: TextModel) { self.model = model }
 
-    /// Runs `job` once the request's grammar is ready: immediately, or on the grammar thread, so
-    /// that a long tool list does not delay other requests.
+    /// Runs a job once an API request's constrained-decoding grammar is compiled: immediately, or
+    /// on a background thread, so that a long tool list does not delay other requests.
     func whenReady(
         for request: AnswerRequest, _ traits: ModelTraits, _ job: @escaping @Sendable () -> Void
     ) {
@@ -41,7 +42,8 @@ final class ModelGrammars: Sendable {
         if !isTaken { job() }
     }
 
-    /// Adapts the request to the model, using cached grammars.
+    /// Turns an API request's tools and JSON schema into chat messages and a grammar for the model,
+    /// reusing cached grammars.
     func prepare(
         _ request: AnswerRequest, for traits: ModelTraits
     ) throws(GatewayError) -> PreparedRequest {
@@ -55,7 +57,8 @@ final class ModelGrammars: Sendable {
         return try outcome.get()
     }
 
-    /// Returns a matcher in its initial state.
+    /// Returns a constrained-decoding matcher at the start of a grammar, with any token masks that
+    /// earlier responses computed.
     func matcher(for grammar: Grammar) -> GrammarMatcher {
         let known = matchers.withLock { $0.first { $0.grammar == grammar } }
         if let known { return known }
@@ -67,7 +70,8 @@ final class ModelGrammars: Sendable {
         return GrammarMatcher(grammar, vocabulary)
     }
 
-    /// Caches a matcher with the states it has learned.
+    /// Caches a grammar matcher with the token masks it has computed, for later responses that use
+    /// the same grammar.
     func keep(_ matcher: GrammarMatcher) {
         var matcher = matcher
         matcher.restart()

@@ -11,16 +11,18 @@ import Wire
 /// How many layers at each end of a model a client keeps away from untrusted nodes.
 public enum PrivateLayerCount: Hashable, Sendable {
     case none
-    /// This many layers at each end run in the client's process.
+    /// A privacy setting that runs this many layers at each end of a model in the client's process.
     case local(Int)
-    /// As many layers as fit in half of the machine's memory run in the client's process.
+    /// A privacy setting that runs as many of a model's first and last layers in the client's
+    /// process as fit in half of the machine's memory.
     case fitting
-    /// This many layers at each end run on nodes that the user trusts.
+    /// A privacy setting that runs this many layers at each end of a model on nodes that the user
+    /// trusts.
     case trusted(Int)
 }
 
-/// Opens stored models for a service, together with their draft source and the layers that run in
-/// this process. It reads from disk, so it runs on a worker thread.
+/// Opens stored models for a client, together with their source of draft tokens and any layers that
+/// must run in this process. It reads from disk, so it runs on a worker thread.
 struct ModelOpener: Sendable {
     let settings: ServiceSettings
     let pool: ThreadPool
@@ -48,8 +50,8 @@ struct ModelOpener: Sendable {
         return .automatic
     }
 
-    /// Loads or verifies the layers that must run in this process. Throws if some have to be
-    /// downloaded first.
+    /// Loads or verifies the layers of a model that `--private` or `--alone` keeps in this process.
+    /// Throws if some have to be downloaded first.
     private func localLayers(of model: OpenedModel) throws(OpenFailure) -> LocalLayers {
         let manifest = model.text.manifest
         let (count, all) = (try localLayerCount(of: model.text), manifest.layerCount)

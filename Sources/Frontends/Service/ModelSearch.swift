@@ -12,44 +12,50 @@ public import Wire
 /// It has no clock, disk or socket. The first step is `open`. Each call returns the next step,
 /// which the owner performs and reports back.
 public struct ModelSearch: Sendable {
-    /// An action for the search's owner to perform.
+    /// An action that the sans-I/O search for a model asks its caller to perform.
     public enum Step: Hashable, Sendable {
-        /// Wait until `deadline` or until a peer replies.
+        /// Tells the caller of a model search to wait until the search's deadline, or until a peer
+        /// replies.
         case wait
-        /// Open the model from the store, and call `missed` on failure.
+        /// Tells the caller of a model search to open the model from the store, and to report any
+        /// failure back to the search.
         case open
-        /// Query peers for the name.
+        /// Tells the caller of a model search to ask peers for a manifest with the model's name.
         case ask
-        /// Download the model's `awaitedPieces` from peers. `stored` has the status of each piece if
-        /// the store already knows the model.
+        /// Tells the caller of a model search to download the pieces that the client needs from
+        /// peers. `stored` has the status of each piece if the store already knows the model.
         case fetch(SignedManifest, stored: [PieceStatus]?)
-        /// Show a progress line to the user.
+        /// Tells the caller of a model search to show the user a line about the download's
+        /// progress.
         case report(String)
         case fail(Failure)
     }
 
-    /// The reason why a search failed.
+    /// The reason why a client could not find or download a model.
     public enum Failure: Hashable, Sendable {
-        /// Neither the store nor any peer has the model. `stored` lists the models in the store.
+        /// Neither the store nor any peer has the requested model. `stored` lists the models in the
+        /// store.
         case unknown(stored: [String])
-        /// There are no peers to query.
+        /// The requested model is not in the store, and there are no peers to ask for it.
         case noPeers
-        /// No peer that has the pieces being downloaded responds.
+        /// A model download failed because no peer that has the needed pieces responds.
         case noSource(model: String)
-        /// The download stalled at the progress in `summary`.
+        /// A download of model pieces stopped making progress. `summary` says how much had arrived.
         case stalled(model: String, summary: String)
-        /// The model only produces embeddings.
+        /// The requested model only produces embeddings, so it can't generate text.
         case encoder(model: String)
         case unusable(String)
     }
 
-    /// The timeouts of a search.
+    /// The timeouts for finding a model on the mesh and downloading its pieces.
     public struct Patience: Hashable, Sendable {
-        /// The time to wait for a peer that knows the name, before the name counts as unknown.
+        /// How long to wait for a peer that knows a model's name, before the model counts as
+        /// unknown.
         public var name: Interval
-        /// The time to wait for the first peer.
+        /// How long a search for a model waits for the client's first peer to connect.
         public var peer: Interval
-        /// The time to wait for the next chunk of a download.
+        /// How long a download of model pieces waits for its next chunk before it counts as
+        /// stalled.
         public var part: Interval
 
         public init(name: Interval, peer: Interval, part: Interval) {
@@ -59,7 +65,8 @@ public struct ModelSearch: Sendable {
         }
     }
 
-    /// The current phase of a search.
+    /// The phase of a client's search for a model: opening it from the store, asking peers, or
+    /// downloading.
     private enum State: Sendable {
         case opening
         case asking
@@ -67,7 +74,7 @@ public struct ModelSearch: Sendable {
     }
 
     public let name: String
-    /// The next time `look` has work to do.
+    /// The next time at which a search for a model must check its timeouts.
     public private(set) var deadline = Instant.never
     /// The indices of the model pieces whose download has not finished yet.
     private(set) var awaitedPieces: [Int] = []
@@ -75,10 +82,13 @@ public struct ModelSearch: Sendable {
     private let patience: Patience
     private var wantedAt: Instant
     private var state = State.opening
-    /// The names of the other models in the store.
+    /// The names of the models in the store, which the error lists if the requested one is not
+    /// found.
     private var stored: [String] = []
 
-    /// - Parameter isAlone: whether the service runs without peers.
+    /// Starts a search for a model by name or digest, first in the store and then on the mesh.
+    ///
+    /// - Parameter isAlone: whether the client runs without peers.
     public init(_ name: String, isAlone: Bool = false, patience: Patience, at now: Instant) {
         self.name = name
         self.isAlone = isAlone
@@ -92,18 +102,20 @@ public struct ModelSearch: Sendable {
         return (model, progress.summary)
     }
 
-    /// What the search is downloading, as messages to the user name it.
+    /// Names the parts of a model that are being downloaded, for messages to the user.
     var subject: String {
         awaitedPieces == [0] ? "the embedding and output head" : "the private layers"
     }
 
-    /// Restarts the timeouts, because a request is now waiting for the model.
+    /// Restarts the timeouts of a search for a model, because a request is now waiting for that
+    /// model.
     public mutating func hurry(at now: Instant) {
         wantedAt = now
         if case .asking = state { deadline = now + patience.name }
     }
 
-    /// Handles a failure to open the model from the store.
+    /// Decides how a search continues after its model could not be opened from the store: ask
+    /// peers, download missing pieces, or fail.
     public mutating func missed(_ reason: OpenFailure, at now: Instant) -> Step {
         switch reason {
         case .encoder(let model): return .fail(.encoder(model: model))
@@ -121,7 +133,8 @@ public struct ModelSearch: Sendable {
         }
     }
 
-    /// Handles an event of the node.
+    /// Advances a search for a model with a node event, such as a manifest found or a piece
+    /// downloaded, and returns the next action.
     public mutating func take(_ event: NodeEvent, at now: Instant) -> Step {
         switch (state, event) {
         case (.asking, .manifestFound(let signed))
@@ -143,7 +156,8 @@ public struct ModelSearch: Sendable {
         }
     }
 
-    /// Checks timeouts and download progress.
+    /// Checks the timeouts and download progress of a search for a model, and returns the next
+    /// action.
     ///
     /// - Parameter missingPartCount: the number of chunks still missing, or nil if no download is
     ///   active.
@@ -181,7 +195,8 @@ public struct ModelSearch: Sendable {
 }
 
 extension NodeLoop {
-    /// Performs a step's network actions. The search's owner performs the rest.
+    /// Performs the network part of a model search's next action: queries peers for the manifest,
+    /// fetches pieces, or stops the query. The caller performs the rest.
     mutating func take(_ step: ModelSearch.Step, of search: ModelSearch) {
         let query = ManifestQuery(search.name)
         with { node, now, outbox in
@@ -201,7 +216,8 @@ extension NodeLoop {
         }
     }
 
-    /// Reports the peer count and download progress to a search.
+    /// Gives a model search the node's peer count and download progress, and returns its next
+    /// action.
     func look(after search: inout ModelSearch) -> ModelSearch.Step {
         let parts = search.fetched.map { model, _ in
             search.awaitedPieces.map { model.pieces[$0] }

@@ -5,7 +5,7 @@ import Runtime
 import Wire
 
 extension ServiceSettings {
-    /// How long a new service waits for its first peer before it reports on the mesh.
+    /// How long a newly started client waits for its first peer before it reports on the mesh.
     fileprivate static let firstLookTime = Interval.seconds(2)
 }
 
@@ -15,9 +15,10 @@ struct Observers {
     private var waiting: [@Sendable (MeshView) -> Void] = []
     private var askedAt: Instant?
     private var hasAnswer = false
-    /// The end of the startup period, during which the service waits longer for its first peer.
+    /// The end of a client's startup period, during which a mesh snapshot waits longer for the
+    /// first peer.
     private let startEnd = SystemClock.now() + ServiceSettings.firstLookTime
-    /// The time at which callers get a snapshot even if peers have not replied.
+    /// The time at which waiting callers get a snapshot of the mesh even if peers have not replied.
     private(set) var deadline = Instant.never
 
     mutating func add(_ tell: @escaping @Sendable (MeshView) -> Void, on loop: inout NodeLoop) {
@@ -33,7 +34,8 @@ struct Observers {
         loop.with { node, now, outbox in node.askStates(at: now, into: &outbox) }
     }
 
-    /// Removes and returns the callers whose snapshot is ready.
+    /// Removes and returns the callbacks that wait for a mesh snapshot, once peers have replied or
+    /// the timeout has passed.
     mutating func takeReady(
         _ events: [NodeEvent], _ node: borrowing Node
     ) -> [@Sendable (MeshView) -> Void] {

@@ -39,13 +39,14 @@ public struct OpenedModel: Sendable {
 
 /// The reason why the store can't open a model.
 public enum OpenFailure: Error, Hashable, Sendable {
-    /// The store has no model with this name. `others` lists the models it has.
+    /// The store has no model with the requested name. `others` lists the models it has.
     case notStored(others: [String])
-    /// The store has the manifest, but not the embedding and output head.
+    /// The store has a model's manifest, but not the piece with its embedding and output head.
     case endsMissing(SignedManifest, [PieceStatus])
-    /// The store lacks layers that must run in this process. `indices` are those of their pieces.
+    /// The store lacks private layers of a model, which must run in this process. `indices` are the
+    /// positions of their pieces in the manifest.
     case layersMissing(SignedManifest, [PieceStatus], indices: [Int])
-    /// The named model only produces embeddings.
+    /// The requested model only produces embeddings, so it can't be opened for text generation.
     case encoder(String)
     case unusable(String)
 }
@@ -63,7 +64,8 @@ extension ModelTraits {
 }
 
 extension ModelStore {
-    /// Opens a model by name, digest or source file.
+    /// Opens a stored model for text generation, by its name, its digest or the file it was
+    /// imported from.
     func open(_ name: String, keys: NodeKeys) throws(OpenFailure) -> OpenedModel {
         var found = models(meantBy: name)
         guard found.count < 2 else {
@@ -87,13 +89,14 @@ extension ModelStore {
         throw .endsMissing(stored.signed, statuses(of: stored.manifest))
     }
 
-    /// The models that match a name, digest or source file.
+    /// The stored models that match a name or digest, or else those imported from the file at that
+    /// path.
     func models(meantBy name: String) -> [StoredModel] {
         let found = models(matching: name)
         return found.isEmpty ? models(fromFile: name) : found
     }
 
-    /// The names of the complete text generation models.
+    /// The names of the stored text generation models that have all their pieces.
     public var textModelNames: [String] {
         models().filter(\.writesText).map(\.manifest.name)
     }

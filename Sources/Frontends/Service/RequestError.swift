@@ -3,22 +3,26 @@ import MeshNode
 public import TextGeneration
 import Transformers
 
-/// The reason why a request to an `AnswerService` failed. Its description is for the user of a
-/// command, and `GatewayError` words it for API clients.
+/// The reason why a client failed to open a model or generate a response. Its description is worded
+/// for command-line users, and `GatewayError` words it for API clients.
 public enum RequestError: Error, Hashable, Sendable, CustomStringConvertible {
-    /// Neither the store nor, unless the service runs without a mesh, any peer has the model.
+    /// The requested model is not in the local store and, unless the client runs without a mesh, no
+    /// peer has it either.
     case unknownModel(String, available: [String], isAlone: Bool)
-    /// The model is not on this computer, and no peer responds.
+    /// The requested model is not on this computer, and no peer responds.
     case noPeers
     /// A download of model pieces from peers failed, or has not finished in time.
     case download(String)
-    /// The named model only produces embeddings.
+    /// The requested model only produces embeddings, so it can't generate text.
     case encoder(model: String)
-    /// The model is damaged, or can't be used with the service's settings.
+    /// The requested model is damaged, or can't be used with the client's settings, such as its
+    /// draft model.
     case unusable(String)
-    /// Generation failed. `hasPeers` is false if no peer was connected at that time.
+    /// The model opened, but generating the response failed. `hasPeers` is false if no peer was
+    /// connected at that time.
     case generation(AnswerError, model: String, hasPeers: Bool)
-    /// The request is invalid, or the service is overloaded or shutting down.
+    /// A generation request was rejected because it is invalid, or because the process is
+    /// overloaded or shutting down.
     case rejected(GatewayError)
 
     public var description: String {
@@ -48,7 +52,7 @@ public enum RequestError: Error, Hashable, Sendable, CustomStringConvertible {
         }
     }
 
-    /// Whether the request failed because no peer responded.
+    /// Whether a generation request failed because no peer responded.
     public var isForLackOfPeers: Bool {
         switch self {
         case .noPeers, .generation(.request(.layersMissing), _, hasPeers: false): true

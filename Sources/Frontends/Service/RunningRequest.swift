@@ -6,18 +6,20 @@ import TextGeneration
 import Tokenizers
 import Transformers
 
-/// An active client request and its responses. After it is posted, only the service's thread
-/// accesses it.
+/// An active request to the mesh client, and its responses. After it is submitted, only the thread
+/// of the client's event loop accesses it.
 final class RunningRequest: @unchecked Sendable {
-    /// The work that a caller asked `AnswerService` for, and the handler that receives its results.
+    /// The kind of work that a caller asked the mesh client for, and the callback that receives its
+    /// results.
     enum Task {
-        /// Tokenize an API request and generate its responses.
+        /// A task for the mesh client: tokenize an API request and generate its responses.
         case answer(AnswerRequest, AnswerService.Tell)
-        /// Tokenize an API request and report the number of its tokens.
+        /// A task for the mesh client: tokenize an API request and report the number of its tokens.
         case count(AnswerRequest, @Sendable (Result<Int, GatewayError>) -> Void)
-        /// Find the named model and hand it to the caller.
+        /// A task for the mesh client: open the named model and hand it to the caller.
         case open(model: String, AnswerService.Watch)
-        /// Generate the response to a prompt that the caller has tokenized.
+        /// A task for the mesh client: generate the response to a prompt that the caller has
+        /// tokenized.
         case generate(model: String, TokenPrompt, AnswerService.Watch)
     }
 
@@ -47,10 +49,12 @@ final class RunningRequest: @unchecked Sendable {
         }
     }
 
-    /// The key by which clients are scheduled fairly. An anonymous request is its own client.
+    /// Identifies who sent a request, for fair scheduling between API clients. An anonymous request
+    /// counts as a client of its own.
     var client: String { asked.flatMap { $0.client.isEmpty ? nil : $0.client } ?? "\(id)" }
 
-    /// Whether the request is large enough to delay others if the shared worker thread read it.
+    /// Whether an API request is so large that tokenizing it on the shared worker thread would
+    /// delay other requests.
     var isLong: Bool { asked?.byteCount ?? 0 > Limits.briefBodyByteCount }
 
     private func tell(_ event: AnswerEvent) {
@@ -118,7 +122,8 @@ final class RunningRequest: @unchecked Sendable {
         tell(.text(answer: index, parts.joined(), answers[index].takeReports()))
     }
 
-    /// Emits the rest of a response's text and, for an API request, the response's last event.
+    /// Emits the rest of a finished response's text and, for an API request, a final event with its
+    /// finish reason and token count.
     func tellEnd(of index: Int, _ answer: Answer) {
         answers[index].hasEnded = true
         guard case .answer = task else { return tellText(of: index) }
@@ -142,10 +147,10 @@ final class RunningRequest: @unchecked Sendable {
     }
 }
 
-/// One response being generated. The loop's thread owns it, except during sampling, when one thread
-/// of the pool does.
+/// The state of one response being generated. The event loop's thread owns it, except during
+/// sampling, when one thread of the compute pool does.
 final class RunningAnswer: @unchecked Sendable {
-    /// Buffers text that has not been sent to the client yet.
+    /// Buffers generated text that has not been sent to the requester yet.
     final class Collector {
         private var parts: [String] = []
 
@@ -157,12 +162,13 @@ final class RunningAnswer: @unchecked Sendable {
     var generation: DistributedGeneration
     let collector: Collector
     private let model: TextModel
-    /// The number of tokens whose logprobs have been sent.
+    /// The number of a response's tokens whose logprobs have been sent to the API client.
     private var reportedCount = 0
     var hasBegun = false
     var hasToldPrompt = false
     var hasEnded = false
-    /// Whether the response has an active request on the node.
+    /// Whether a response has left the queue and is being generated: it has an open request on the
+    /// node.
     var isUnderWay: Bool { generation.request != nil && !hasEnded }
 
     init(

@@ -6,30 +6,33 @@ public import Runtime
 public import Store
 import Wire
 
-/// The configuration of an `AnswerService`.
+/// The configuration of `AnswerService`, the mesh client behind `bored prompt`, `chat`, `serve` and
+/// `batch`.
 public struct ServiceSettings: Sendable {
-    /// The keys with which the service's node signs its requests.
+    /// The keys with which a client's node signs its requests.
     public var keys: NodeKeys
     public var loop: NodeLoopSettings
     public var store: ModelStore
     /// The keys that sign the built-in model's manifest when it is added to the store.
     public var storeKeys: NodeKeys
-    /// Whether this process computes everything itself, as a node without peers.
+    /// Whether the client runs every layer in its own process and contacts no peers (`--alone`).
     public var isAlone = false
-    /// Whether this is the installed system service, whose models only an administrator can change.
+    /// Whether this process is the installed system service, whose models only an administrator can
+    /// change.
     public var isInstalled = false
     /// The bootstrap peers to contact at startup.
     public var contacts: [PeerAddress] = []
-    /// Returns the bootstrap peers. It is called repeatedly while no peer responds, on a thread
-    /// that may block on DNS.
+    /// Finds bootstrap peers for a client. It is called repeatedly while no peer responds, on a
+    /// thread that may block on DNS.
     public var findContacts: @Sendable () -> [PeerAddress] = { [] }
-    /// The model for requests that name none. If nil, `DefaultModel` chooses.
+    /// The model for requests that name none. If nil, the client picks one from the local node's,
+    /// the store's or the mesh's models.
     public var modelName: String?
     /// Returns the node currently running on this computer. It may read a file.
     public var findNode: @Sendable () -> RunningNode? = { nil }
     /// How long a request waits for busy nodes and missing layers.
     public var patience = Interval.seconds(15)
-    /// For requests that name no activation format.
+    /// The number format of the activations between stages, for requests that don't specify one.
     public var activations = ActivationFormat.f32
     public var draft = DraftSource.automatic
     public var privateLayerCount = PrivateLayerCount.none
@@ -39,10 +42,11 @@ public struct ServiceSettings: Sendable {
     /// on a piece that no peer has.
     public var downloadStallTime = Interval.seconds(60)
     /// Whether a request waits for its model's download for as long as that makes progress. If not,
-    /// the request fails after `patience`, and the download continues.
+    /// the request fails after the timeout for finding nodes (`--wait`), and the download
+    /// continues.
     public var waitsForDownloads = true
-    /// Whether the service downloads a model's MTP layer in the background, to speed up later
-    /// requests.
+    /// Whether the client downloads a model's multi-token prediction (MTP) layer in the background,
+    /// so that later requests can use it for speculative decoding.
     public var fetchesMTPLayers = true
 
     /// The handler for SIGTERM and SIGINT. If nil, those signals end the process.
@@ -96,34 +100,38 @@ public struct ServiceSettings: Sendable {
     }
 }
 
-/// Timeouts and limits shared by all services.
+/// Timeouts and limits of the mesh client and the API server that are not configurable.
 extension ServiceSettings {
-    /// How often a service without peers searches for them. It backs off to ten times this
-    /// interval.
+    /// How often a client without peers searches for them. It backs off to ten times this interval.
     static let peerLookInterval = Interval.seconds(1)
-    /// How long a stream's headers wait for its chain, so that an early failure gets an HTTP
-    /// status.
+    /// How long a streaming HTTP response holds back its headers while its chain opens, so that an
+    /// early failure still gets an error status.
     static let streamHeaderTime = Interval.seconds(10)
-    /// The idle time after which a stream gets a keepalive comment, so that proxies don't close it.
+    /// The idle time after which a server-sent event stream gets a keepalive comment, so that
+    /// proxies don't close it.
     static let streamSilenceTime = Interval.seconds(15)
-    /// The grace period for running responses after a signal.
+    /// How long the API server lets running responses continue after SIGTERM or SIGINT.
     static let gatewayStopTime = Interval.seconds(20)
-    /// The time allowed for flushing output at shutdown.
+    /// How long the API server spends flushing output to its HTTP clients at shutdown.
     static let gatewayFarewellTime = Interval.milliseconds(200)
-    /// How often a node's mesh metrics are refreshed.
+    /// How often a node refreshes its Prometheus metrics about the mesh.
     static let metricsMeshInterval = Interval.seconds(1)
-    /// How long a new service waits for peers to name their models before it picks a default model.
+    /// How long a newly started client waits for peers to name their models before it picks a
+    /// default model.
     static let defaultModelTime = Interval.seconds(1)
     /// How long a finished response waits for the signed receipts of its stages.
     static let receiptTime = Interval.milliseconds(250)
-    /// The number of concurrent response slots reserved for clients that hold few.
+    /// How many of a client process's slots for concurrent responses are reserved for API clients
+    /// that have few responses running.
     static let keptPlaceCount = 8
-    /// Rate-limits status lines in the log, because many requests share the same status.
+    /// Rate-limits log lines about waiting requests, because many requests share the same status.
     public static let noticeRate = TokenBucket(burst: 2, each: .minutes(1), at: .origin)
-    /// A first token that takes this long is worth advice about its cause.
+    /// The time to first token from which the user gets advice, if uploading activations caused
+    /// most of the delay.
     static let slowPromptTime = Interval.seconds(3)
-    /// How long a mesh snapshot waits for peers' replies.
+    /// How long a client waits for peers to report their states before it returns a snapshot of the
+    /// mesh.
     static let lookTime = Interval.milliseconds(500)
-    /// The minimum interval between queries for peers' states.
+    /// The minimum interval between a client's queries for node states to build mesh snapshots.
     static let lookInterval = Interval.seconds(1)
 }

@@ -10,7 +10,7 @@ public import Transformers
 public struct TokenPrompt: Sendable {
     var ids: [Int]
     var settings: GenerationSettings
-    /// The minimum time between the tokens of the response, for demos.
+    /// The minimum time between the tokens of a response, which demos use to slow down generation.
     public var pace = Interval.zero
 
     public init(ids: [Int], settings: GenerationSettings) {
@@ -20,7 +20,8 @@ public struct TokenPrompt: Sendable {
 }
 
 extension OpenedModel {
-    /// Tokenizes a request, producing one prompt per response.
+    /// Applies the model's chat template to an API request and tokenizes it, producing one prompt
+    /// for each response that the request asks for.
     func prompts(of request: AnswerRequest) throws(GatewayError) -> [TokenPrompt] {
         let prepared = try grammars.prepare(request, for: traits)
         let matcher = prepared.grammar.map { grammars.matcher(for: $0) }
@@ -93,8 +94,8 @@ extension OpenedModel {
         }
     }
 
-    /// Tokenizes the prompts. If the response continues the last message, that message's terminator
-    /// is removed.
+    /// Tokenizes an API request's prompts. If the response is to continue a chat's last assistant
+    /// message, that message's end-of-turn tokens are removed.
     private func continuedPrompts(
         of request: AnswerRequest
     ) throws(GatewayError) -> [TokenPrompt] {

@@ -11,13 +11,13 @@ public struct Answer: Sendable {
     public enum Finish: String, Sendable {
         case stop
         case length
-        /// The user interrupted it.
+        /// The user interrupted the response before it was complete.
         case cancelled
     }
 
     public var text = ""
     public var ids: [Int] = []
-    /// Log probabilities of each token, if the settings asked for them.
+    /// The logprobs of each generated token, if the request asked for them.
     public var likelihoods: [LogProbabilities] = []
     public var promptIDs: [Int]
     public var finish = Finish.length
@@ -29,7 +29,8 @@ public struct Answer: Sendable {
     public var sampling = SamplingSettings.greedy
     public var activations = ActivationFormat.f32
     public var model: ModelManifest
-    /// Empty if everything was computed in this process.
+    /// The stages that computed a response, in order. Empty if everything was computed in this
+    /// process.
     public var chain: [StageAssignment] = []
     public var stats = AnswerStats()
 
@@ -44,24 +45,28 @@ public struct Answer: Sendable {
 public struct AnswerStats: Hashable, Sendable {
     /// The time to first token, including opening the chain.
     public var firstTokenMicroseconds: UInt64 = 0
-    /// The time from the first token to the last.
+    /// The time from a response's first token to its last.
     public var decodeMicroseconds: UInt64 = 0
-    /// Tokens that `decodeMicroseconds` covers: all but the first.
+    /// The number of a response's tokens that count toward its decoding speed: all but the first.
     public var decodedTokenCount = 0
-    /// The total round-trip time through the chain for decoded tokens.
+    /// The total time that a response's decoding steps spent on round trips through the chain.
     public var chainMicroseconds: UInt64 = 0
-    /// The part of `chainMicroseconds` that the stages report as compute time.
+    /// The part of a response's round-trip time through the chain that the stages report as compute
+    /// time.
     public var computeMicroseconds: UInt64 = 0
-    /// Each token's arrival time since the request started.
+    /// The time at which each token of a response was generated, measured from the start of the
+    /// request.
     public var tokenMicroseconds: [UInt64] = []
-    /// How often lost stages were replaced.
+    /// The number of failovers during a response: how often lost stages were replaced.
     public var repairCount = 0
-    /// The number of draft tokens, and how many of them were accepted.
+    /// The number of tokens that speculative decoding drafted for a response, and how many of them
+    /// were accepted.
     public var draftedCount = 0
     public var acceptedDraftCount = 0
-    /// Stages whose signed receipt arrived.
+    /// The number of a response's stages whose signed receipt arrived.
     public var receiptCount = 0
-    /// The hops that were measured, in the order of the chain. Older stages report none.
+    /// The measured rate, loss and round-trip time of the links along a response's chain, in chain
+    /// order. Stages that run older versions report none.
     public var hops: [HopReport] = []
     /// The estimated time that the chain's slowest uplink took to send the prompt.
     public var uploadTime = Interval.zero
@@ -72,7 +77,8 @@ public struct AnswerStats: Hashable, Sendable {
         return Double(decodedTokenCount) * 1e6 / Double(decodeMicroseconds)
     }
 
-    /// The share of the chain's time in which no stage computed: network, queues, copies.
+    /// The share of a response's round-trip time through the chain in which no stage computed:
+    /// network, queues and copies.
     public var networkShare: Double {
         guard chainMicroseconds > 0 else { return 0 }
         let waited = chainMicroseconds - min(chainMicroseconds, computeMicroseconds)
@@ -81,7 +87,8 @@ public struct AnswerStats: Hashable, Sendable {
 }
 
 extension Answer {
-    /// Copies in the results of a finished generation.
+    /// Fills in a response from a finished generation: its tokens, text, logprobs, settings and
+    /// finish reason.
     mutating func take(_ generation: Generation, _ writer: AnswerText) {
         ids = Array(generation.answerIDs)
         text = writer.text
@@ -96,7 +103,7 @@ extension Answer {
 
 /// Decodes token IDs into streamable text: whole characters, up to the first stop string.
 struct AnswerText {
-    /// A heap box for the stop conditions.
+    /// A heap box for the conditions, such as stop strings, that end a response's text.
     private final class Box {
         var stops: any TextStops
 
@@ -104,8 +111,8 @@ struct AnswerText {
     }
 
     private var decoder: StreamingDecoder
-    /// Boxed because the compiler cannot prove exclusive access to a property of unknown size while
-    /// its neighbors are mutated during sampling.
+    /// A response's stop conditions, boxed because the compiler cannot prove exclusive access to a
+    /// property of unknown size while its neighbors are mutated during sampling.
     private let box: Box
     private let tell: (String) -> Void
     private(set) var text = ""
@@ -113,9 +120,10 @@ struct AnswerText {
         get { box.stops }
         nonmutating set { box.stops = newValue }
     }
-    /// Whether a stop string was found, perhaps only in the text that `finish` released.
+    /// Whether a response's text contains a stop string, perhaps only in the part that was flushed
+    /// after the last token.
     var isStopped: Bool { stops.found != nil }
-    /// The stop string that was found.
+    /// The stop string that was found in a response's text, if any.
     var stopString: String? { stops.found }
 
     init(
@@ -131,7 +139,8 @@ struct AnswerText {
         self.tell = tell
     }
 
-    /// Emits the text that a token adds. Returns false if a stop string was found.
+    /// Decodes a generated token and streams the text that it adds. Returns false if a stop string
+    /// was found.
     mutating func append(_ id: Int) -> Bool {
         show(box.stops.append(decoder.append(id)))
         return !isStopped

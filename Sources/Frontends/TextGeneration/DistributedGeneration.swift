@@ -16,7 +16,7 @@ public enum AnswerError: Error, Hashable, Sendable {
     case promptTooLongForNodes(tokenCount: Int, limit: Int)
     case request(RequestEnd)
     case system(SystemError)
-    /// The user interrupted it before the first token.
+    /// The user interrupted the request before its first token was generated.
     case cancelled
 }
 
@@ -45,30 +45,40 @@ public struct DistributedGeneration {
     private let drafter: (any Drafter)?
     private var writer: AnswerText
     public private(set) var answer: Answer
-    /// The request's ID at the node; nil before `begin`.
+    /// The ID under which the client's node tracks a response's chain; nil before the chain is
+    /// requested.
     public private(set) var request: RequestID?
     private let patience: Interval
     /// The capacity of the chain's KV caches, in positions.
     private var openedPositionCount = 0
-    /// The steps in flight, oldest first, with the times they were sent and their drafting began.
+    /// A response's steps that are passing through its chain, oldest first, with the times they
+    /// were sent and their drafting began.
     private var inFlight: [(rows: Generation.Rows, sentAt: Instant, begunAt: Instant)] = []
-    /// Whether embeddings are sent to another node, which makes packing them worthwhile.
+    /// Whether a response's first stage is another node, which makes it worthwhile to send token
+    /// embeddings in the model's compact storage format.
     private var packsEmbeddings = false
-    /// Tokens that the chain has no room for yet.
+    /// The tokens of a response's next step, held back because its chain has too many steps in
+    /// flight.
     private var waiting: Generation.Rows?
     private var startedAt = Instant.origin
     private var firstAt: Instant?
     private let pace: Interval
-    /// The earliest time at which `pace` allows the next step to be sent.
+    /// The earliest time for a response's next step, if a demo has set a minimum time between
+    /// tokens.
     private var nextAt = Instant.origin
-    /// Whether the next step is waiting for `nextAt`.
+    /// Whether a response's next step is delayed to keep a demo's minimum time between tokens.
     private var isResting = false
     private let localLayers: LocalLayers
-    /// The response's steps and KV caches in the private layers; nil if the model has none.
+    /// A response's steps and KV caches in the first and last layers, which `--private` runs in
+    /// this process; nil without such layers.
     private var privateSequence: PrivateSequence?
-    /// Backpressure: while set, nothing more is sent, because the consumer of the text is slow.
+    /// Backpressure: while set, a response sends no more steps to its chain, because the consumer
+    /// of its text is slow.
     public var isHeld = false
 
+    /// Prepares to generate a response to a tokenized prompt on a chain. Throws if the prompt is
+    /// invalid or too long.
+    ///
     /// - Parameters:
     ///   - patience: how long to wait, each time, for layers that no node holds.
     ///   - pace: the minimum time between tokens, for demos.
@@ -110,34 +120,36 @@ public struct DistributedGeneration {
 
     /// Whether every layer of the response runs in this process.
     public var isLocal: Bool { if case .all = localLayers { true } else { false } }
-    /// Whether the response needs a call of `poll` after every turn of the loop, because it has
+    /// Whether a response must be polled in every iteration of the event loop, because it has
     /// private layers or a minimum time between tokens.
     public var needsPolling: Bool { privateLayers != nil || pace > .zero }
-    /// When a paced response needs its next call of `poll`.
+    /// When a response with a minimum time between tokens must be polled to send its next step.
     public var nextDeadline: Instant { isResting && !isHeld ? nextAt : .never }
 
     private var privateLayers: PrivateLayers? {
         if case .ends(let layers) = localLayers { layers } else { nil }
     }
 
-    /// Whether the response is complete, in which case the caller should `close` it.
+    /// Whether a response has generated its last token, in which case the caller should close it.
     public var isFinished: Bool { generation.finishReason != nil }
     public var hasFirstToken: Bool { firstAt != nil }
     /// The logprobs of the tokens generated so far, if the settings request them.
     public var likelihoods: [LogProbabilities] { generation.likelihoods }
     /// The logprobs of the prompt's tokens from the second on, if the settings request them.
     public var promptLikelihoods: [LogProbabilities] { generation.promptLikelihoods }
-    /// The grammar state of constrained decoding.
+    /// A response's current position in its grammar, if it uses constrained decoding.
     public var matcher: GrammarMatcher? { generation.matcher }
-    /// The text-based stop conditions: the settings' stop strings, unless replaced before `begin`.
+    /// The conditions on a response's text that end generation: the request's stop strings, unless
+    /// the caller replaces them before generation starts.
     public var stops: any TextStops {
         get { writer.stops }
         set { writer.stops = newValue }
     }
-    /// The stop string that ended the text.
+    /// The stop string that ended a response, if any.
     public var stopString: String? { writer.stopString }
 
-    /// Opens a chain, replacing any previous one.
+    /// Asks the node for a chain to generate a response on, and closes the response's previous
+    /// chain, if any.
     public mutating func begin(on loop: inout NodeLoop) {
         if startedAt == .origin { startedAt = SystemClock.now() }
         let (digest, old, patience) = (model.manifest.digest, request, patience)
@@ -176,8 +188,8 @@ public struct DistributedGeneration {
         return nil
     }
 
-    /// Handles one of the node's events, and returns any hidden states that need logits. Events
-    /// of other requests are ignored.
+    /// Advances a response with a node event, such as an opened chain or a completed step, and
+    /// returns any hidden states that need logits. Events of other requests are ignored.
     public mutating func take(
         _ event: NodeEvent, on loop: inout NodeLoop, _ buffers: inout HeadBuffers
     ) throws(AnswerError) -> ReturnedRows? {
@@ -232,7 +244,8 @@ public struct DistributedGeneration {
         return ReturnedRows(rows: rows, bytes: step.rows, begunAt: begunAt)
     }
 
-    /// Samples tokens from the logits of the hidden states that `take` returned.
+    /// Samples a response's next tokens from the logits of the hidden states that its chain
+    /// returned.
     public mutating func accept(_ returned: ReturnedRows, logits: Span<Float>) {
         drafter?.read(returned.numbers, start: returned.rows.firstYieldingPosition)
         generation.accept(
@@ -247,7 +260,8 @@ public struct DistributedGeneration {
         }
     }
 
-    /// Sends as many steps as the chain accepts, so that a long prompt keeps all stages busy.
+    /// Sends as many of a response's steps as its chain accepts, so that a long prompt keeps all
+    /// stages busy.
     public mutating func goOn(on loop: inout NodeLoop, _ buffers: inout HeadBuffers) {
         guard !isFinished, !isHeld, let request else { return }
         guard generation.cachePositionCount == openedPositionCount else {
@@ -284,7 +298,8 @@ public struct DistributedGeneration {
         }
     }
 
-    /// Sends a step. Returns false if the maximum number of steps is already in flight.
+    /// Sends a step to the chain, by way of any private first layers. Returns false if the maximum
+    /// number of steps is already in flight.
     private func send(_ step: Step, mayBeCached: Bool, on loop: inout NodeLoop) -> Bool {
         guard let privateSequence else {
             return loop.with { node, now, outbox in
@@ -311,7 +326,8 @@ public struct DistributedGeneration {
         loop.with { node, now, outbox in node.cancelRequest(old, at: now, into: &outbox) }
     }
 
-    /// Closes the request and returns the response. The stages' signed receipts arrive later.
+    /// Releases a response's chain and returns the finished response. The stages' signed receipts
+    /// arrive later.
     public mutating func close(on loop: inout NodeLoop) -> Answer {
         privateSequence.take()?.end(on: loop)
         writer.finish()

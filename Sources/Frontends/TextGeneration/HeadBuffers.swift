@@ -9,11 +9,15 @@ import Transformers
 public struct HeadBuffers: ~Copyable {
     private let ends: EmbeddingAndHead
     private let kernels: Kernels
-    /// The embeddings being sent, or the hidden states being turned into logits.
+    /// A scratch buffer for token embeddings on their way to a chain, or for final hidden states on
+    /// their way into the output head.
     private var hidden: FloatBuffer
     private var scratch: HeadScratch
 
-    /// - Parameter rowCountMaximum: the most tokens per batch of logits; at least one short step's.
+    /// Allocates the buffers for running a model's embedding and output head.
+    ///
+    /// - Parameter rowCountMaximum: the most tokens per batch of logits; at least
+    ///   `Limits.shortStepRowCount`.
     public init(
         _ model: TextModel, kernels: Kernels, rowCountMaximum: Int = Limits.shortStepRowCount
     ) {
@@ -31,7 +35,8 @@ public struct HeadBuffers: ~Copyable {
         return hidden.littleEndianBytes(numberCount: ids.count * ends.shape.rowSize)
     }
 
-    /// The same embeddings in the model's storage format; empty if that format is unavailable.
+    /// Returns tokens' embeddings in the model's storage format, for sending to the first stage;
+    /// empty if that format is unavailable.
     func packedEmbeddings(of ids: [Int], rows: [UInt8]) -> [PackedRow] {
         let width = rows.count / ids.count
         var packed: [PackedRow] = []
@@ -43,8 +48,8 @@ public struct HeadBuffers: ~Copyable {
         return packed
     }
 
-    /// Computes the logits for several steps and calls `tell` with each step's index and logits, in
-    /// parallel if `pool` has several threads.
+    /// Runs the output head on the hidden states of several steps, and passes each step's index and
+    /// logits to a callback, in parallel if the pool has several threads.
     public mutating func computeLogits(
         of returned: [DistributedGeneration.ReturnedRows], pool: some ParallelFor,
         tell: @Sendable (Int, Span<Float>) -> Void
@@ -77,7 +82,7 @@ public struct HeadBuffers: ~Copyable {
         }
     }
 
-    /// Computes the logits for the first `rowCount` hidden states in `hidden`.
+    /// Runs the output head on the first `rowCount` buffered hidden states to compute their logits.
     private mutating func computeLogits(rowCount: Int, pool: some ParallelFor) {
         hidden.withSpan { span in
             ends.computeLogits(

@@ -21,7 +21,7 @@ public enum LocalGeneration {
         }
     }
 
-    /// Runs a generation to completion, streaming its text to `tell`.
+    /// Generates a complete response in this process, streaming its text to a callback.
     ///
     /// - Parameter drafter: drafts tokens for speculative decoding; nil for none.
     public static func run(

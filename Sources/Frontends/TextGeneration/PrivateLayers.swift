@@ -14,7 +14,8 @@ public import Wire
 /// The layers of a model that must run in this process, whatever the mesh offers.
 public enum LocalLayers: Sendable {
     case none
-    /// The first and last layers run in this process, and a chain runs those in between.
+    /// A model's first and last layers run in the client's process for privacy, and a chain runs
+    /// those in between.
     case ends(PrivateLayers)
     /// The client's own node is the only stage, so nothing about the request leaves the process.
     case all
@@ -25,14 +26,15 @@ public enum LocalLayers: Sendable {
 ///
 /// They run outside the chain, because a node holds one range of layers and appears in a chain once.
 public final class PrivateLayers: Sendable {
-    /// The layers that are left for a chain of peers to run.
+    /// The middle layers of a model, which a chain of peers runs while the private first and last
+    /// layers stay in this process.
     let between: LayerRange
     fileprivate let first: LocalStage
     fileprivate let last: LocalStage
     private let sequenceCount = Atomic<UInt64>(0)
 
-    /// Loads `count` layers at each end of a model. Throws if one is missing from the store or
-    /// damaged.
+    /// Loads a model's first and last `count` layers to run privately in this process. Throws if
+    /// one is missing from the store or damaged.
     ///
     /// - Parameter cacheByteLimit: the memory for the KV caches of both ends together.
     public init(
@@ -62,13 +64,17 @@ final class PrivateSequence {
     private let number: UInt64
     private let positionLimit: Int
     private let activations: ActivationFormat
-    /// Steps that the compute thread has finished; nil for one that did not fit in memory.
+    /// Steps that the compute thread has run through the private first or last layers; nil for one
+    /// that did not fit in memory.
     private let outputs: Mailbox<Step?>
-    /// Steps that wait for the compute thread. Those for the last layers have `isLast` set.
+    /// Steps that wait for the compute thread to run them through private layers. Those for the
+    /// model's last layers have `isLast` set.
     private var queued: [Step] = []
-    /// Steps that have passed the first layers, and wait for room in the chain.
+    /// Steps that have passed the private first layers, and wait because the chain has too many in
+    /// flight.
     private var unsent: [Step] = []
-    /// How many rows of each step in the chain need logits, oldest step first.
+    /// For each step that has yet to reach the private last layers, how many of its tokens need
+    /// logits. The oldest step comes first.
     private var resultCounts: [Int] = []
     private var isComputing = false
     private var hasCaches = false
@@ -88,7 +94,8 @@ final class PrivateSequence {
         queued.append(step)
     }
 
-    /// Queues activations that the chain returned for the last private layers.
+    /// Queues activations that the chain returned, to run them through the model's private last
+    /// layers.
     func receive(_ result: Step) {
         var step = result
         (step.isLast, step.resultCount) = (true, resultCounts.removeFirst())
@@ -119,8 +126,8 @@ final class PrivateSequence {
         return done
     }
 
-    /// Hands the oldest queued step to the compute thread. If that thread's queue is full, the step
-    /// stays queued until another job's result wakes the loop.
+    /// Hands the oldest step that waits for private layers to the compute thread. If that thread's
+    /// queue is full, the step stays queued until another job's result wakes the event loop.
     private func computeNext(on loop: borrowing NodeLoop) {
         guard !isComputing, let step = queued.first else { return }
         let stage = step.isLast ? layers.last : layers.first

@@ -12,7 +12,8 @@ public import Wire
 public struct TextModel: Sendable {
     public let manifest: ModelManifest
     public let ends: EmbeddingAndHead
-    /// The MTP layer for speculative decoding; nil if the model has none or it is not in the store.
+    /// The model's multi-token prediction (MTP) layer for speculative decoding; nil if it has none
+    /// or the layer is not in the store.
     public let mtpLayer: MTPLayer?
     public let tokenizer: Tokenizer
     /// The chat template; nil if the model has none and its special tokens match no known family.
@@ -56,7 +57,7 @@ public struct TextModel: Sendable {
             pool: pool)
     }
 
-    /// The tokenizer of a stored model, which may be an encoder.
+    /// Reads the tokenizer data of a stored model, which may be an embedding model.
     public static func tokenizerModel(
         of manifest: ModelManifest, store: ModelStore
     ) throws(DataError) -> TokenizerModel {
@@ -115,7 +116,8 @@ public struct TextModel: Sendable {
         }
     }
 
-    /// Picks a Unicode noncharacter that does not occur in the messages.
+    /// Picks a Unicode noncharacter that occurs in none of a chat's messages. It is inserted into
+    /// text that looks like a control token, so that the tokenizer treats that as plain text.
     private static func mark(for messages: [JSONValue]) -> Unicode.Scalar {
         let candidates = (0xFDD0...0xFDEF).compactMap { Unicode.Scalar(UInt32($0)) }
         return candidates.first { candidate in
@@ -129,7 +131,8 @@ public struct TextModel: Sendable {
         tokenizer.decode(ids.suffix(16), skipSpecial: false)
     }
 
-    /// Whether both models have the same vocabulary, so that one can draft for the other.
+    /// Whether two models have the same vocabulary, so that one can draft tokens for the other in
+    /// speculative decoding.
     public func hasVocabulary(of other: TextModel) -> Bool {
         tokenizer.model.kind == other.tokenizer.model.kind
             && tokenizer.model.tokens == other.tokenizer.model.tokens
@@ -140,7 +143,7 @@ public struct TextModel: Sendable {
 }
 
 extension JSONValue {
-    /// A copy with every string value replaced. Object keys are unchanged.
+    /// A copy of a JSON value with every nested string transformed. Object keys are unchanged.
     fileprivate func replacingStrings(_ replacement: (String) -> String) -> JSONValue {
         switch self {
         case .string(let text): return .string(replacement(text))

@@ -2,7 +2,7 @@ import Gateway
 import JSON
 import Platform
 
-/// An in-flight batch request, which collects its response body from the service's events.
+/// An in-flight batch request, which builds its HTTP response body from generation events.
 struct BatchAnswer {
     let line: Int
     let request: BatchRequest
@@ -39,14 +39,15 @@ extension BatchRequest {
         BatchResult(digest: digest, customID: customID, response: (status, body))
     }
 
-    /// The error response that an HTTP client would get from the same route.
+    /// The result of a failed batch request: the error response that an HTTP client would get from
+    /// the same route.
     func result(_ error: GatewayError) -> BatchResult {
         let reply = Gateway.reply(to: url, error)
         return result(reply.status, reply.text)
     }
 
-    /// Translates the request into a gateway action. A request without a seed gets one derived from
-    /// its text, so the same line yields the same response in every run.
+    /// Parses a batch request as the API server would parse the same HTTP call. A request without a
+    /// seed gets one derived from its text, so the same line yields the same response in every run.
     func action() throws(GatewayError) -> GatewayAction {
         try Gateway.action(
             for: GatewayCall(

@@ -59,7 +59,8 @@ enum BatchCommand: Command {
         return try runner.run()
     }
 
-    /// Throws if the input or output has a problem that must be fixed before any request is sent.
+    /// Throws if a batch's input or output file has a problem that must be fixed before any request
+    /// is sent.
     private static func refuse(_ plan: BatchPlan, input: String, output: String) throws {
         if plan.problemCount > 0 {
             for problem in plan.problems { Console.note("\(input), \(problem)") }

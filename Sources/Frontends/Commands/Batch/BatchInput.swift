@@ -11,7 +11,8 @@ struct BatchRequest: Sendable {
     var method: String
     var url: String
     var body: JSONObject
-    /// A hash of the input line. Results carry it so that an edited line can be detected.
+    /// A hash of a batch request's input line. Results carry it so that an edited line can be
+    /// detected.
     var digest: BatchDigest
 
     init(_ line: BatchLine) throws(BatchProblem) {
@@ -48,7 +49,7 @@ struct BatchRequest: Sendable {
     }
 }
 
-/// The reason that an input line is invalid.
+/// The reason that a line of a batch's input file is invalid.
 struct BatchProblem: Error, Hashable, CustomStringConvertible {
     var line: Int
     var sentence: String
@@ -74,9 +75,9 @@ struct BatchDigest: Hashable, Sendable {
 
 /// A non-blank line of a batch file.
 struct BatchLine: Hashable, Sendable {
-    /// The 1-based line number.
+    /// A line's number in its batch file, starting at 1.
     var number: Int
-    /// The line without leading and trailing whitespace.
+    /// The bytes of a batch file's line, without leading and trailing whitespace.
     var bytes: [UInt8]
 }
 
@@ -89,10 +90,10 @@ struct BatchLines {
     private var start = 0
     private var number = 0
     private var isAtEnd = false
-    /// Whether the last line read had no trailing newline.
+    /// Whether the last line read from a batch file had no trailing newline.
     private(set) var isCutOff = false
 
-    /// The number of bytes consumed so far. Only meaningful for a UTF-8 file.
+    /// The number of bytes of a batch file consumed so far. Only meaningful for a UTF-8 file.
     var byteCount: Int { offset - (rest.count - start) }
     var isUTF16: Bool { reader.isUTF16 }
 
@@ -143,7 +144,7 @@ struct BatchLines {
 }
 
 extension JSONObject {
-    /// Copies the members of `object` that satisfy `isWanted`.
+    /// Creates a JSON object with those members of another that satisfy a predicate.
     init(_ object: JSONObject, where isWanted: (String, JSONValue) -> Bool) {
         self.init()
         for (name, value) in zip(object.keys, object.values) where isWanted(name, value) {

@@ -7,17 +7,18 @@ import Primitives
 struct BatchResult: Sendable {
     var digest: BatchDigest
     var customID: String
-    /// The HTTP status and body, or nil if there is no response.
+    /// The HTTP status and body of a batch request's result, or nil if it got no response.
     var response: (status: Int, body: String)?
     var error: (code: String, message: String)?
 
-    /// The error code for two chains that computed different responses.
+    /// The error code in a batch result when two chains computed different responses to the
+    /// request.
     static let differenceCode = "answers_differ"
 
-    /// Whether the request succeeded.
+    /// Whether a batch request succeeded: its response has a 2xx status.
     var isGood: Bool { response.map { (200..<300).contains($0.status) } ?? false }
 
-    /// The result as a line in OpenAI's batch output format.
+    /// A batch request's result as a line in OpenAI's batch output format.
     var json: String {
         let name = BatchOutput.name(of: digest)
         var line = JSONLine()
@@ -45,15 +46,15 @@ struct BatchResult: Sendable {
     }
 }
 
-/// The results file, which doubles as the journal for resuming: a request is done once it has a
-/// line here. Each line carries the digest of its input line.
+/// The results file of `bored batch`, which doubles as the journal for resuming: a request is done
+/// once it has a line here. Each line carries the digest of its input line.
 struct BatchOutput {
     static let prefix = "batch_req_"
     private static let start = "{\"id\":\"" + prefix
 
     private let file: TerminalFile
     private var byteCount: Int
-    /// The digests of the input lines that earlier runs completed.
+    /// The digests of the input lines that earlier runs of a batch completed.
     private(set) var answered: Set<BatchDigest> = []
     private(set) var failedCount = 0
 
@@ -62,8 +63,8 @@ struct BatchOutput {
         return String(repeating: "0", count: 16 - digits.utf8.count) + digits
     }
 
-    /// Opens or creates the file, and drops a partial last line left by a killed run. Throws if
-    /// another run is writing to the file or if it contains anything but results.
+    /// Opens or creates a batch's results file, and drops a partial last line left by a killed run.
+    /// Throws if another run is writing to the file or if it contains anything but results.
     init(path: String) throws {
         do throws(SystemError) {
             file = try TerminalFile(path, O_RDWR | O_CREAT | O_APPEND)
@@ -97,7 +98,7 @@ struct BatchOutput {
         if byteCount < file.byteCount { try file.cut(to: byteCount) }
     }
 
-    /// Appends a result. A failed write leaves no partial line.
+    /// Appends a result to a batch's output file. A failed write leaves no partial line.
     mutating func add(_ result: BatchResult) throws(CommandError) {
         let line = result.json + "\n"
         do throws(SystemError) { try file.write(line) } catch {
@@ -110,7 +111,8 @@ struct BatchOutput {
 
     func synchronize() { file.synchronize() }
 
-    /// Whether the bytes are a result or a truncated result.
+    /// Whether a line of a batch's output file could be the start of a result, possibly cut short
+    /// by a crash.
     private static func mayBegin(_ line: [UInt8]) -> Bool {
         line.first == 0 || line.starts(with: start.utf8) || start.utf8.starts(with: line)
     }
@@ -122,7 +124,8 @@ struct BatchOutput {
             .map { BatchDigest(value: $0) }
     }
 
-    /// Quotes inside strings are escaped, so the first match is the real status key.
+    /// Whether a line of a batch's output file has a 2xx status. Quotes inside JSON strings are
+    /// escaped, so the first `"status_code":` is the real key.
     private static func isGood(_ line: [UInt8]) -> Bool {
         guard let name = line.firstRange(of: Array("\"status_code\":".utf8)) else { return false }
         return line[name.upperBound...].first == UInt8(ascii: "2")

@@ -3,15 +3,17 @@ public import Primitives
 
 /// The work remaining in a batch, determined by a first pass over the input.
 struct BatchPlan {
-    /// Whether each request already has a result, in input order.
+    /// Whether each request of a batch already has a result from an earlier run, in input order.
     private(set) var isAnswered: [Bool] = []
     private(set) var problemCount = 0
-    /// The first few problems.
+    /// The first few invalid lines of a batch's input file, to show to the user.
     private(set) var problems: [BatchProblem] = []
-    /// Results from earlier runs that match no request in the input.
+    /// Results from earlier runs of a batch that match no request in its input file.
     private(set) var strangers: Set<BatchDigest>
     private var linesByID: [BatchDigest: Int] = [:]
 
+    /// Starts an empty plan of a batch's remaining work, to which the input lines are then added.
+    ///
     /// - Parameter answered: The requests that earlier runs completed.
     init(answered: Set<BatchDigest>) { strangers = answered }
 
@@ -58,7 +60,8 @@ public struct BatchProgress {
 
     var share: Double { requestCount == 0 ? 1 : Double(doneCount) / Double(requestCount) }
 
-    /// For example `120 of 1000, 14 min left`. The time is omitted until it can be estimated.
+    /// A batch's progress as text, such as `120 of 1000, 14 min left`. The time is omitted until it
+    /// can be estimated.
     public func words(at now: Instant) -> String {
         let words = "\(doneCount) of \(requestCount)"
         let (fresh, left) = (doneCount - doneBefore, requestCount - doneCount)

@@ -7,11 +7,11 @@ import Service
 
 /// The user's options for a batch run.
 struct BatchChoice {
-    /// The number of concurrent requests.
+    /// The maximum number of a batch's requests that run concurrently.
     var atOnce: Int
-    /// Whether the service's default model overrides the model named in each request.
+    /// Whether `--model` overrides the model named in each request of a batch.
     var isOneModel: Bool
-    /// Whether each request is verified on a second chain.
+    /// Whether each request of a batch is verified on a second chain.
     var isTwice: Bool
 }
 
@@ -32,11 +32,12 @@ struct BatchRunner {
     private var bar = ProgressBar()
     private var notices = ServiceSettings.noticeRate
     private var noteTime: Instant
-    /// Requests read from the input so far.
+    /// The number of requests read from a batch's input file so far.
     private var readCount = 0
     private var askedCount: UInt64 = 0
     private var running: [ClientRequestID: BatchAnswer] = [:]
-    /// Requests that the mesh rejected, which are retried after the backoff.
+    /// Batch requests that failed because the mesh was busy or unavailable, and are retried after a
+    /// backoff.
     private var refused: ArraySlice<BatchAnswer> = []
     private var rest: BatchBackoff
 
@@ -60,7 +61,8 @@ struct BatchRunner {
         rest = BatchBackoff(at: now)
     }
 
-    /// Returns the exit code.
+    /// Runs a batch's unfinished requests until all have a result or a signal arrives, and returns
+    /// the exit code.
     mutating func run() throws -> Int32 {
         defer {
             bar.clear()
@@ -222,12 +224,13 @@ struct BatchBackoff {
 
     func lasts(at now: Instant) -> Bool { now < end }
 
-    /// Resets the backoff after a successful response.
+    /// Resets a batch's retry backoff after a successful response.
     mutating func end(at now: Instant) {
         (seconds, lastSuccess, reason) = (1, now, nil)
     }
 
-    /// Starts a backoff period. Returns the reason if it differs from the previous one.
+    /// Pauses a batch's retries after the mesh rejected a request. Returns the error message if it
+    /// differs from the previous one, and throws if no request has succeeded for a day.
     mutating func begin(after error: GatewayError, at now: Instant) throws(CommandError) -> String?
     {
         guard now.since(lastSuccess) < Limits.batchPatience else {

@@ -11,13 +11,14 @@ struct ChatAnswer {
     private let start = SystemClock.now()
     private var showsWaiting = false
 
-    /// The response text, excluding reasoning.
+    /// The text of a chat response so far, excluding the model's reasoning.
     var text: String { spoken.text }
 
-    /// Milliseconds to wait for the next event before calling `showWaiting`, or -1 for no timeout.
+    /// How many milliseconds a chat waits for a response's first text before it shows a waiting
+    /// indicator, or -1 for no timeout.
     var patience: Int32 { Console.isScreen && spoken.last.isEmpty && !showsWaiting ? 1_000 : -1 }
 
-    /// Shows a waiting indicator if no text has arrived after one second.
+    /// Shows a waiting indicator in the chat if a response has produced no text after one second.
     mutating func showWaiting() {
         guard patience > 0, SystemClock.now().since(start) >= .seconds(1) else { return }
         showsWaiting = true
@@ -56,7 +57,8 @@ struct ChatAnswer {
         spoken.show(parts)
     }
 
-    /// Ends the last line on the terminal.
+    /// Ends a chat response on the terminal with a newline, and notes if the token limit truncated
+    /// it.
     mutating func close() {
         hideWaiting()
         let last = spoken.last
@@ -65,7 +67,7 @@ struct ChatAnswer {
         Console.note("(response truncated after \(end.tokenCount) tokens)")
     }
 
-    /// The speed, length and seed, if known.
+    /// A chat response's speed, length and seed, as far as they are known, as one line of text.
     var stats: String {
         var words: [String] = []
         if let end {

@@ -10,8 +10,8 @@ struct ChatHistory {
 
     init(in directory: DataDirectory) { path = directory.path + "/chat-history" }
 
-    /// The most recent lines, oldest first. Trims the file to these lines if it has grown too
-    /// large.
+    /// Reads the most recent lines of the chat's input history, oldest first. Trims the history
+    /// file to these lines if it has grown too large.
     func lines() -> [String] {
         let limit = Limits.historyByteCount
         guard let file = try? TerminalFile(path, O_RDONLY), file.isRegular else { return [] }

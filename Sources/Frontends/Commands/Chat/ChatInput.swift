@@ -2,12 +2,12 @@
 public enum ChatInput: Hashable, Sendable {
     case message(String)
     case command(SlashCommand, argument: String)
-    /// Text that looks like a command but matches none.
+    /// Chat input that looks like a slash command but matches none.
     case unknown(String)
 
-    /// A slash followed only by letters starts a command. Anything else, such as the path
-    /// `/etc/hosts`, a comment or a fraction, is a message, as is any line with a space before the
-    /// slash.
+    /// Classifies a line of chat input. A slash followed only by letters starts a command. Anything
+    /// else, such as the path `/etc/hosts`, a comment or a fraction, is a message, as is any line
+    /// with a space before the slash.
     public init(_ text: String) {
         let word = text.prefix { !$0.isWhitespace }
         let name = word.dropFirst().lowercased()
@@ -35,7 +35,7 @@ public enum ChatInput: Hashable, Sendable {
 public enum SlashCommand: String, CaseIterable, Sendable {
     case help, system, model, seed, retry, clear, save, load, stats, exit
 
-    /// Looks up a command by its name or by an alias familiar from other programs.
+    /// Looks up a chat's slash command by its name or by an alias familiar from other programs.
     static func of(_ name: String) -> SlashCommand? {
         switch name {
         case "?": .help
@@ -83,17 +83,18 @@ public enum SlashCommand: String, CaseIterable, Sendable {
     }
 }
 
-/// Assembles a multi-line message typed between `"""` delimiters.
+/// Assembles a multi-line chat message typed between `"""` delimiters.
 public struct ChatLines {
     private static let mark = "\"\"\""
     private var lines: [String]?
 
     public init() {}
 
-    /// Whether a multi-line message is in progress.
+    /// Whether the user has begun a multi-line chat message with `"""` and not yet closed it.
     public var isOpen: Bool { lines != nil }
 
-    /// Returns the message that this line completes, or nil if more lines are expected.
+    /// Takes a line of chat input and returns the message that it completes, or nil if a multi-line
+    /// message continues.
     public mutating func add(_ line: String) -> String? {
         if lines != nil {
             guard line.hasSuffix(Self.mark) else {
@@ -114,13 +115,14 @@ public struct ChatLines {
         return nil
     }
 
-    /// Ends the message in progress and returns it, or nil if there is none.
+    /// Ends the multi-line chat message being typed and returns it, or nil if there is none.
     public mutating func close() -> String? {
         defer { lines = nil }
         return lines?.joined(separator: "\n")
     }
 
-    /// Finds an opening delimiter at the start of the line or right after a command.
+    /// Finds the `"""` that opens a multi-line chat message, at the start of a line or right after
+    /// a slash command.
     private static func start(_ line: String) -> Range<String.Index>? {
         guard let range = line.firstRange(of: mark) else { return nil }
         let before = line[..<range.lowerBound]

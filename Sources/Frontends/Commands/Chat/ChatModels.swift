@@ -5,8 +5,8 @@ import Service
 import Store
 
 extension AnswerService {
-    /// Resolves a typed name to the model's exact name. The error for an unknown model lists the
-    /// available ones.
+    /// Resolves a model name that the user typed in a chat to the exact name. The error for an
+    /// unknown model lists the available ones.
     func nameOfModel(meantBy typed: String, signals: SignalPipe) throws -> String {
         let doorbell = try Doorbell()
         let answers = Mailbox<[ModelTraits]>(capacity: 1, doorbell: doorbell)

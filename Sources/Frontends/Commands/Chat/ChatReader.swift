@@ -17,8 +17,8 @@ final class ChatReader {
         if let editor { history.lines().forEach(editor.remember) }
     }
 
-    /// Waits for a line. The prompt appears only in interactive use, and input is colored to set it
-    /// apart from responses.
+    /// Waits for a line of chat input. The input prompt appears only in interactive use, and typed
+    /// text is colored to set it apart from responses.
     func read(_ prompt: String) throws -> TypedLine {
         guard let editor else {
             Console.flush()
@@ -32,7 +32,7 @@ final class ChatReader {
         return editor.read(prompt)
     }
 
-    /// Adds a line to the history of this chat and later ones.
+    /// Adds a typed line to the input history of this chat and later ones.
     func remember(_ text: String) {
         guard let editor, text != last else { return }
         last = text

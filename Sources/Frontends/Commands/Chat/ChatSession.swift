@@ -24,11 +24,12 @@ final class ChatSession {
     private let doorbell: Doorbell
     private let events: Mailbox<Told>
     private var conversation = Conversation()
-    /// The selected model. Empty means the one from `--model`.
+    /// The model that a chat uses. Empty means the one from `--model`, or else the default.
     private var model: String
-    /// Nil picks a random seed for each response.
+    /// The sampling seed for a chat's responses, or nil to pick a random one for each.
     private var seed: UInt64?
-    /// A message that got no response and is therefore not in the conversation.
+    /// The user's last chat message if it got no response. It is left out of the conversation, but
+    /// `/retry` sends it again.
     private var unanswered: String?
     private var last: ChatAnswer?
     private var answerCount: UInt64 = 0
@@ -51,7 +52,7 @@ final class ChatSession {
         _ = try request()
     }
 
-    /// Returns the exit code.
+    /// Reads and responds to chat input until the user exits, and returns the exit code.
     func run() throws -> Int32 {
         if reader.isInteractive { Console.note("(type /help for commands, Ctrl-D to exit)") }
         var lines = ChatLines()
@@ -134,12 +135,13 @@ extension ChatSession {
         }
     }
 
-    /// Prints a note in interactive use only. Scripts get nothing but the responses.
+    /// Prints a chat's status note in interactive use only. Scripts get nothing but the responses.
     private func note(_ text: String) {
         if reader.isInteractive { Console.note("(\(TerminalText.shown(text)))") }
     }
 
-    /// Expands `~`, because no shell has processed the argument.
+    /// Returns the file path given to a chat's slash command, with `~` expanded because no shell
+    /// has processed it.
     private func path(_ argument: String, for word: SlashCommand) throws -> String {
         guard !argument.isEmpty else { throw CommandError("Usage: \(word.form)") }
         guard argument.hasPrefix("~/"), let home = environmentValue("HOME") else { return argument }
@@ -192,7 +194,8 @@ extension ChatSession {
         return try answer(orElse: before) {}
     }
 
-    /// Warns once about the limits of the demo model.
+    /// Warns once per chat if the tiny built-in demo model is responding, because its quality is
+    /// low.
     private func introduceModel(_ answer: inout ChatAnswer) {
         guard answer.beginning?.model.name == EmbeddedModel.name, !isIntroduced else { return }
         isIntroduced = true
@@ -212,8 +215,8 @@ extension ChatSession {
         return request
     }
 
-    /// Streams a response and adds it to the conversation, even if it is incomplete. If no text
-    /// arrives, restores the conversation to `before`.
+    /// Streams a chat response to the terminal and adds it to the conversation, even if it is
+    /// incomplete. If no text arrives, restores the earlier conversation.
     private func answer(orElse before: Conversation, _ fail: () -> Void) throws -> Next {
         var answer = ChatAnswer()
         defer {

@@ -4,9 +4,9 @@ import Tokenizers
 
 /// The messages of a chat: an optional system message followed by complete turns.
 struct Conversation: Hashable, Sendable {
-    /// The messages, in the format that chat templates expect.
+    /// A conversation's messages, in the format that chat templates expect.
     private(set) var messages: [JSONValue]
-    /// Other variables of the template, such as `enable_thinking`.
+    /// A conversation's chat template variables other than its messages, such as `enable_thinking`.
     private(set) var variables: JSONObject
 
     init(_ messages: [JSONValue] = [], variables: JSONObject = JSONObject()) {
@@ -14,7 +14,7 @@ struct Conversation: Hashable, Sendable {
         self.variables = variables
     }
 
-    /// The system message. Setting nil removes it.
+    /// A conversation's system message. Setting nil removes it.
     var system: String? {
         get { hasSystem ? messages[0]["content"]?.string : nil }
         set {
@@ -24,7 +24,7 @@ struct Conversation: Hashable, Sendable {
         }
     }
 
-    /// Whether the last message is waiting for a response.
+    /// Whether a conversation ends with a user or tool message, which awaits the model's response.
     var isQuestion: Bool { ["user", "tool"].contains(messages.last?["role"]?.string) }
 
     mutating func ask(_ text: String) {
@@ -35,17 +35,17 @@ struct Conversation: Hashable, Sendable {
         messages.append(ChatMessage(role: "assistant", content: text).json)
     }
 
-    /// Removes the last message.
+    /// Removes the last message of a conversation.
     mutating func takeBack() { messages.removeLast() }
 
-    /// Removes the last response so that it can be regenerated. Returns false if no message is left
-    /// to respond to.
+    /// Removes a conversation's last response so that it can be regenerated. Returns false if no
+    /// message is left to respond to.
     mutating func reopen() -> Bool {
         if messages.last?["role"]?.string == "assistant" { takeBack() }
         return isQuestion
     }
 
-    /// Removes everything but the system message.
+    /// Removes all messages of a conversation except the system message.
     mutating func clear() { messages.removeSubrange((hasSystem ? 1 : 0)...) }
 
     var chat: Chat {

@@ -13,10 +13,11 @@ struct ClientIdentity: ~Copyable {
     private let lock: DataLock?
     private let startedAt = SystemClock.now()
 
-    /// Whether the keys persist, which lets nodes keep KV caches for the next prompt.
+    /// Whether a client's keys persist between commands, which lets nodes keep KV caches for its
+    /// next prompt.
     var isLasting: Bool { directory != nil }
 
-    /// The identity named by `--as`, or else an ephemeral one.
+    /// The client identity (signing keys) named by `--as`, or else an ephemeral one.
     static func of(_ settings: Settings) throws -> ClientIdentity {
         guard let name = settings.string("as"), !settings.flag("alone") else {
             return ClientIdentity()
@@ -28,7 +29,7 @@ struct ClientIdentity: ~Copyable {
         return try ClientIdentity(named: name, in: try settings.dataDirectory())
     }
 
-    /// Creates an ephemeral identity.
+    /// Creates an ephemeral client identity with new random keys.
     init() {
         keys = NodeKeys.make(entropy: SystemEntropy.bytes(64))
         firstSequence = wallMilliseconds()
@@ -36,7 +37,8 @@ struct ClientIdentity: ~Copyable {
         lock = nil
     }
 
-    /// Loads a named identity, creating it on first use. Throws if another command is using it.
+    /// Loads a named client identity's keys from the data directory, creating them on first use.
+    /// Throws if another command is using them.
     init(named name: String, in data: DataDirectory) throws(DataError) {
         let directory = try data.clientIdentity(named: name)
         let held = try directory.lock(
@@ -51,7 +53,8 @@ struct ClientIdentity: ~Copyable {
         lock = consume held
     }
 
-    /// Records the sequence numbers that the command used.
+    /// Saves the highest sequence number that a persistent client identity may have signed, so that
+    /// the next command starts above it.
     func leave() {
         // If the write fails, the clock alone keeps later sequence numbers increasing.
         try? directory?.noteSequence(

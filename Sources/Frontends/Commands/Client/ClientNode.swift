@@ -14,6 +14,8 @@ import Wire
 /// as `bored health` observe the mesh. The node serves no layers and is marked transient, so peers
 /// keep it out of their tables.
 enum ClientNode {
+    /// Starts a client-only node for a command, and connects it to bootstrap peers.
+    ///
     /// - Parameters:
     ///   - identity: The keys that sign requests.
     ///   - neighbourhoodLimit: The number of node states to keep. Defaults to that of a regular
@@ -58,8 +60,8 @@ enum ClientNode {
             exitCode: exitCode(settings))
     }
 
-    /// Like `contacts`, but returns nil if there are none. Skips the local network if this machine
-    /// has the requested or imported model, so that the prompt stays private.
+    /// A command's bootstrap peers, or nil if there are none. The local network is not searched if
+    /// this machine can run the model itself, so that the prompt stays private.
     static func contactsIfAny(
         _ settings: Settings, _ directory: DataDirectory?
     ) throws -> BootstrapPeers? {
@@ -113,7 +115,8 @@ enum ClientNode {
 }
 
 extension ClientNode {
-    /// The same error for bare addresses, when the swarm is public or its name is irrelevant.
+    /// The error for when no bootstrap peer responds, for callers that have only addresses because
+    /// the swarm is public or its name is irrelevant.
     static func nobodyAnswers(at addresses: [PeerAddress], exitCode: Int32 = 1) -> CommandError {
         nobodyAnswers(
             at: BootstrapPeers(addresses: addresses, swarm: "public"), exitCode: exitCode)
@@ -125,7 +128,7 @@ struct BootstrapPeers {
     var addresses: [PeerAddress]
     var swarm: String
 
-    /// Explains why no peer responded and what to do, based on probing the addresses.
+    /// Explains why no bootstrap peer responded and what to do, based on probing their UDP ports.
     ///
     /// - Parameter state: Probes one address.
     func whyNobodyAnswers(state: (PeerAddress) -> PortState) -> String {
@@ -153,7 +156,7 @@ struct BootstrapPeers {
         }
     }
 
-    /// Lists the first few addresses and counts the rest.
+    /// Formats peer addresses for a message: lists the first three and counts the rest.
     static func list(_ addresses: [PeerAddress]) -> String {
         let shown = addresses.prefix(3).map(\.description).joined(separator: ", ")
         let others = addresses.count - 3
@@ -162,13 +165,14 @@ struct BootstrapPeers {
 }
 
 extension RunningNode {
-    /// The address to connect to, which is loopback if the node is bound to all interfaces.
+    /// The address at which a client reaches the local node, which is loopback if the node is bound
+    /// to all interfaces.
     var reachableAddress: PeerAddress {
         address.isWildcard ? PeerAddress(127, 0, 0, 1, port: address.port) : address
     }
 }
 
-/// Unix time in milliseconds, the starting point for sequence numbers.
+/// Unix time in milliseconds, the starting point for the sequence numbers that a node signs.
 func wallMilliseconds() -> UInt64 {
     var time = timespec()
     // The pointer refers to a local variable.

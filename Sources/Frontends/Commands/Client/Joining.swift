@@ -92,15 +92,15 @@ enum Joining {
 }
 
 extension Settings {
-    /// Whether local network discovery is enabled.
+    /// Whether a command may use mDNS to discover nodes on the local network.
     var looksAround: Bool { !flag("no-local-discovery") }
 
-    /// The invitation passed with `--join`.
+    /// The decoded invite code passed with `--join`, if any.
     func invitation() -> Invitation? {
         string("join").flatMap { try? Invitation(in: $0) }
     }
 
-    /// The invitation passed with `--join`, or else the one saved in the data directory.
+    /// The decoded invite code passed with `--join`, or else the one saved in the data directory.
     func joined() -> Invitation? {
         invitation() ?? string("joined").flatMap { try? Invitation(in: $0) }
     }
@@ -118,7 +118,8 @@ extension Settings {
             environment: { _ in nil }, readFile: { try? FileBytes.read($0) })
     }
 
-    /// Gives a node its pass if the swarm is a fleet. Throws if this machine is not a member.
+    /// Gives a node the credentials that prove its membership, if the swarm is a fleet. Throws if
+    /// this machine is not a member.
     func addMembership(to loop: inout NodeLoopSettings, for bearer: NodeID) throws {
         guard let fleet = Fleet(swarm: try swarmName()) else { return }
         guard let invitation = joined(), let certificate = invitation.certificate else {

@@ -7,7 +7,7 @@ import Runtime
 import Service
 import TextGeneration
 
-/// A blocking interface to an `AnswerService`, for commands that run one prompt at a time: `bored
+/// A blocking interface to the mesh client, for commands that run one prompt at a time: `bored
 /// prompt` and the demos. SIGINT and SIGTERM interrupt the current request.
 final class PromptClient {
     /// The ID of the client's node, which appears in a chain if this process runs layers itself.
@@ -19,9 +19,11 @@ final class PromptClient {
     private let events: Mailbox<GenerationEvent>
     private var requestCount: UInt64 = 0
 
+    /// Starts a mesh client for a command that runs one prompt at a time.
+    ///
     /// - Parameters:
     ///   - peers: The nodes through which to join the mesh, or nil to run without one.
-    ///   - adjust: Changes the service's settings before it starts.
+    ///   - adjust: Changes the client's settings before it starts.
     init(
         _ settings: Settings, as identity: borrowing ClientIdentity, peers: BootstrapPeers?,
         adjust: (inout ServiceSettings) -> Void = { _ in }
@@ -64,10 +66,12 @@ final class PromptClient {
         }
     }
 
-    /// Says goodbye to the client's peers. The process is expected to exit soon.
+    /// Shuts the client down and tells its peers that it is leaving. The process is expected to
+    /// exit soon.
     func leave() { service.finish(waitsForWorkers: false) }
 
-    /// Starts a request, and passes its events to `take` until that returns a value.
+    /// Starts a request on the mesh client and blocks, passing each progress event to a callback
+    /// until that returns a result. Throws if the request fails.
     private func wait<Value>(
         for start: (ClientRequestID, @escaping AnswerService.Watch) -> Void,
         _ take: (GenerationEvent) -> Value?

@@ -8,8 +8,8 @@ import Service
 import Store
 import Wire
 
-/// The options that `prompt`, `chat`, `serve` and `batch` share, and the `AnswerService` settings
-/// that they produce.
+/// The command-line options that `bored prompt`, `chat`, `serve` and `batch` share, and the mesh
+/// client settings that they produce.
 enum ServiceOptions {
     static let all: [OptionSpecification] = OptionSpecification.joined(
         [
@@ -32,8 +32,8 @@ enum ServiceOptions {
             .threads, .kernel, .config,
         ])
 
-    /// The settings of a service that keeps looking for peers: those of `--peer`, the local node,
-    /// or nodes on the local network. With `--alone` it looks for none.
+    /// Builds the settings of a mesh client that keeps looking for peers: those of `--peer`, the
+    /// local node, or nodes on the local network. With `--alone` it looks for none.
     ///
     /// - Parameter word: The first model to be used, or nil for the default.
     static func service(
@@ -55,7 +55,8 @@ enum ServiceOptions {
         return service
     }
 
-    /// The settings of a service without bootstrap peers, which the caller supplies.
+    /// Builds a mesh client's settings from the command-line options, except for its bootstrap
+    /// peers, which the caller supplies.
     static func service(
         _ settings: Settings, as identity: borrowing ClientIdentity, isAlone: Bool
     ) throws -> ServiceSettings {

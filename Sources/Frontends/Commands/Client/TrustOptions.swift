@@ -47,7 +47,8 @@ extension Settings {
         return count.map(PrivateLayerCount.local) ?? .fitting
     }
 
-    /// Applies the trust options and the peer reputation stored in the data directory.
+    /// Applies options such as `--check` and `--trust`, and the peer reputations stored in the data
+    /// directory, to a client node's settings.
     func addTrust(to loop: inout NodeLoopSettings) throws {
         guard let check = try check() else { return }
         let directory = try dataDirectory()
@@ -85,7 +86,7 @@ extension NodeID {
 }
 
 extension CheckOutcome {
-    /// The value used in JSON output.
+    /// How a response was verified, as the value of `check` in JSON output.
     var word: String {
         switch self {
         case .unchecked: "unchecked"

@@ -120,7 +120,8 @@ struct Reader {
         try EmbeddedModel.add(to: store, keys: try directory.keys())
     }
 
-    /// Returns each response from the mesh, paired with the one generated locally.
+    /// Generates the commute demo's responses on the mesh, and returns each paired with the same
+    /// response generated in this process.
     func run(prompt: String, count: Int) throws -> [(mesh: Answer, alone: Answer)] {
         let peers = BootstrapPeers(addresses: [try fleet.address()], swarm: fleet.swarm)
         let mesh = try PromptClient(client, as: ClientIdentity(), peers: peers) {
@@ -156,9 +157,10 @@ struct Reader {
     }
 }
 
-/// Decides which node leaves when, and measures how long generation stalls.
+/// Decides which node of the commute demo leaves when, and measures how long generation stalls.
 final class CommuteDrive {
-    /// The ways in which a node can leave, used in rotation.
+    /// The ways in which the commute demo makes a node leave, used in rotation: a pause, SIGTERM or
+    /// SIGKILL.
     enum Way: String, CaseIterable {
         case pause = "bored pause"
         case term = "SIGTERM"
@@ -178,13 +180,13 @@ final class CommuteDrive {
         var car: Int
         var layers: LayerRange
         var way: Way
-        /// The number of tokens generated before the node left.
+        /// The number of a response's tokens generated before a demo node left its chain.
         var tokenCount: Int
-        /// The number of tokens generated before the node was replaced.
+        /// The number of a response's tokens generated before a departed demo node was replaced.
         var continuedAt: Int?
         var successors: [Int] = []
-        /// The longest gap between tokens around the departure, minus the median gap. Nil if the
-        /// response had already ended.
+        /// How long generation stalled when a demo node left: the longest gap between tokens around
+        /// then, minus the median gap. Nil if the response had already ended.
         var stall: Interval?
     }
 
@@ -239,21 +241,24 @@ final class CommuteDrive {
         }
     }
 
-    /// Marks the end of a response. A node that left just before the end caused no stall.
+    /// Marks the end of a response in the commute demo. A node that left just before the end caused
+    /// no stall.
     func end() {
         if let open { departures.append(open) }
         open = nil
         moveAt = .never
     }
 
-    /// Called between words, where status lines can be printed.
+    /// Reports a finished stall of the commute demo, and makes the next node leave if that is due.
+    /// It runs between words of the response, where status lines can be printed.
     private func betweenWords() {
         let now = SystemClock.now()
         if let departure = open { conclude(departure) }
         if open == nil, moveAt <= now { depart(at: now) }
     }
 
-    /// Measures the stall, two tokens after a node was replaced.
+    /// Measures and prints how long generation stalled after a demo node left, once two tokens have
+    /// followed its replacement.
     private func conclude(_ departure: Departure) {
         guard let continuedAt = departure.continuedAt, tokens.count >= continuedAt + 2 else {
             return
@@ -293,7 +298,7 @@ final class CommuteDrive {
         if way == .pause { paused.append(car) }
     }
 
-    /// Resumes a paused node, or starts a new one.
+    /// Simulates a car parking in the commute demo: resumes a paused node, or starts a new one.
     private func arrive() -> String {
         if let car = paused.first, (try? car.data.resume()) != nil {
             paused.removeFirst()
@@ -312,23 +317,25 @@ final class CommuteDrive {
 
     // MARK: Results
 
-    /// The median time between two tokens.
+    /// The median time between two generated tokens in the commute demo.
     var usual: Interval {
         let sorted = gaps.sorted()
         return sorted.isEmpty ? .zero : sorted[sorted.count / 2]
     }
 
-    /// The stalls in milliseconds, shortest first, optionally for only one way of leaving.
+    /// How long generation stalled each time a demo node left, in milliseconds and shortest first,
+    /// optionally for only one way of leaving.
     func stalls(_ way: Way? = nil) -> [Double] {
         departures.filter { way == nil || $0.way == way }
             .compactMap { $0.stall.map { $0.seconds * 1_000 } }.sorted()
     }
 }
 
-/// Prints the generated text interleaved with node events.
+/// Prints the commute demo's generated text, interleaved with lines about nodes leaving and
+/// joining.
 final class CommuteScreen {
     private static let indent = "         "
-    /// The column after which a line wraps at the next space.
+    /// The terminal column after which the commute demo wraps generated text at the next space.
     private static var fullColumn: Int { min(70, width - 10) }
     private static var width: Int { Terminal.columnCount() ?? Terminal.usualColumnCount }
     private let isJSON: Bool
@@ -338,7 +345,7 @@ final class CommuteScreen {
 
     init(isJSON: Bool) { self.isJSON = isJSON }
 
-    /// Prints the next chunk of text, wrapping between words.
+    /// Prints the next chunk of the commute demo's generated text, wrapping between words.
     func text(_ piece: String) {
         guard !isJSON else { return }
         for character in piece {
@@ -354,7 +361,8 @@ final class CommuteScreen {
         }
     }
 
-    /// Prints an event with its time.
+    /// Prints an event of the commute demo, such as a node leaving, with the seconds since the
+    /// start.
     func event(_ sentence: String) {
         guard !isJSON else { return }
         endLine()
@@ -366,7 +374,8 @@ final class CommuteScreen {
         for line in lines { Console.line(isTerminal ? "\u{1B}[2m\(line)\u{1B}[0m" : line) }
     }
 
-    /// Prints a line.
+    /// Prints a sentence of the commute demo's narration on its own line, unless the output is
+    /// JSON.
     func line(_ sentence: String) {
         guard !isJSON else { return }
         endLine()

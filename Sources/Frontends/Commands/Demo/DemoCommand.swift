@@ -58,7 +58,8 @@ enum DemoCommand: Command {
         if !settings.wantsJSON { Console.sentence(text) }
     }
 
-    /// Waits until every node is known and every layer is loaded by `holderCount` of them.
+    /// Waits until every node of a demo is known and every layer is loaded by at least
+    /// `holderCount` of them.
     static func waitUntilCovered(
         _ client: Settings, _ fleet: DemoNodes, _ address: PeerAddress, holderCount: Int
     ) throws -> HealthReport {
@@ -157,7 +158,7 @@ enum DemoCommand: Command {
 
 /// Starts and stops the local node processes of a demo.
 final class DemoNodes {
-    /// One node process, numbered from 1 in start order.
+    /// One node process of a demo, numbered from 1 in start order.
     final class Member {
         let number: Int
         let data: DataDirectory
@@ -190,7 +191,8 @@ final class DemoNodes {
         self.layers = layers
     }
 
-    /// Starts `count` nodes. Each node after the first bootstraps from a running one.
+    /// Starts a number of node processes for a demo. Each after the first bootstraps from a running
+    /// one.
     func start(count: Int) throws {
         for _ in 0..<count { try start() }
     }
@@ -214,7 +216,7 @@ final class DemoNodes {
         return member
     }
 
-    /// Waits until a node is running and returns its address.
+    /// Waits until any of a demo's nodes is running, and returns its address for bootstrapping.
     func address() throws -> PeerAddress {
         let deadline = SystemClock.now() + .seconds(20)
         while SystemClock.now() < deadline {
@@ -226,7 +228,7 @@ final class DemoNodes {
         throw CommandError("No node started. Their last log lines:\n\(lastWords)")
     }
 
-    /// The last lines of some nodes' logs, for an error message.
+    /// The last log lines of up to three of a demo's nodes, for an error message.
     var lastWords: String {
         members.prefix(3).map { member in
             let bytes = (try? FileBytes.read(member.data.path + ".log")) ?? []
@@ -235,7 +237,7 @@ final class DemoNodes {
         }.joined(separator: "\n")
     }
 
-    /// The `bored prompt` settings for a client of these nodes.
+    /// The `bored prompt` settings for a client of a demo's nodes.
     func clientSettings(_ settings: Settings, text: String, peer: PeerAddress) throws -> Settings {
         try Settings(
             PromptCommand.specification,
@@ -246,7 +248,7 @@ final class DemoNodes {
             ], environment: { _ in nil }, readFile: { _ in nil })
     }
 
-    /// The node with this ID, whether running or stopped.
+    /// The demo's node process with a given node ID, whether running or stopped.
     func member(_ id: NodeID) -> Member? { (members + ended).first { $0.id == id } }
 
     /// Stops a node gracefully (SIGTERM) or abruptly (SIGKILL).
@@ -256,7 +258,7 @@ final class DemoNodes {
         ended.append(member)
     }
 
-    /// Asks every node to leave, and waits for them.
+    /// Sends SIGTERM to all of a demo's node processes, and waits for them to exit.
     func stop() {
         for member in members { member.process.terminate() }
         for member in members + ended { member.process.wait() }

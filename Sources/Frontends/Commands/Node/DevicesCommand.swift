@@ -80,7 +80,8 @@ enum DevicesCommand: Command {
 }
 
 extension OptionSpecification {
-    /// The compute options. Every command that takes `--kernel` takes all of them.
+    /// The options that choose the CPU kernels and the GPU. Every command that takes `--kernel`
+    /// takes all of them.
     static let computing: [OptionSpecification] = [
         .kernel,
         .init(
@@ -92,10 +93,11 @@ extension OptionSpecification {
 }
 
 extension Settings {
-    /// The process's single device, shared by all callers. The outer nil means not chosen yet.
+    /// The one GPU that this process runs layers on, if any, shared by all callers. The outer nil
+    /// means not chosen yet.
     private static let chosen = Mutex<Device??>(nil)
 
-    /// The kernels selected by `--kernel` and `--device`.
+    /// The compute kernels selected by `--kernel` (CPU instruction set) and `--device` (GPU).
     func kernels() throws -> Kernels {
         let word = string("device")?.trimmingSpaces.lowercased() ?? "none"
         let device = try Self.chosen.withLock { chosen -> Device? in
@@ -109,7 +111,8 @@ extension Settings {
         return Kernels(level: try kernelLevel(), device: device)
     }
 
-    /// Picks the matching device with the most memory that passes the self-test.
+    /// Among the GPUs that match `--device`, picks the one with the most memory that passes the
+    /// self-test for bit-identical results.
     private func choose(_ word: String) throws -> Device? {
         let all = DeviceDescription.all(program: DevicesCommand.program)
         let meant = all.filter { device in

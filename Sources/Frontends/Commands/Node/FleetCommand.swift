@@ -37,7 +37,7 @@ enum FleetNewCommand: Command {
     }
 }
 
-/// `bored fleet admit`: issues a certificate for an existing node.
+/// `bored fleet admit`: issues a fleet membership certificate for an existing node's key.
 enum FleetAdmitCommand: Command {
     static let specification = CommandSpecification(
         "fleet admit", "admit a node to the fleet, or extend its membership", operands: "NODE",
@@ -55,7 +55,8 @@ enum FleetAdmitCommand: Command {
     }
 }
 
-/// `bored fleet invite`: issues a certificate together with a new member key.
+/// `bored fleet invite`: prints an invite code that contains a new member key and its fleet
+/// certificate.
 enum FleetInviteCommand: Command {
     static let specification = CommandSpecification(
         "fleet invite", "print an invite code that adds a computer to the fleet",
@@ -72,7 +73,7 @@ enum FleetInviteCommand: Command {
     }
 }
 
-/// `bored fleet join`: saves an invitation without starting a node.
+/// `bored fleet join`: joins a fleet by saving its invite code, without starting a node.
 enum FleetJoinCommand: Command {
     static let specification = CommandSpecification(
         "fleet join", "join a fleet without starting a node", operands: "CODE",
@@ -190,8 +191,9 @@ enum FleetRevokeCommand: Command {
         return 0
     }
 
-    /// Sends the revocation list to the peers it reaches, which forward it. The fleet key certifies
-    /// a temporary member for this, so it works whatever the state of this machine's membership.
+    /// Sends a fleet's revocation list to the reachable peers, which forward it. The fleet key
+    /// certifies a temporary member for this, so it works whatever the state of this machine's
+    /// membership.
     private static func tell(_ roster: Roster, _ settings: Settings) throws {
         let (directory, secret) = (try settings.dataDirectory(), Bytes32(SystemEntropy.bytes(32)))
         var invitation = Invitation(swarm: roster.fleet.swarmName, addresses: [])
@@ -274,7 +276,8 @@ private enum Admission {
         return name
     }
 
-    /// Admits a node. An existing member keeps its name and region unless new ones are given.
+    /// Adds a node to a fleet's member list and issues its certificate. An existing member keeps
+    /// its name and region unless new ones are given.
     static func admit(_ id: NodeID, to roster: inout Roster, _ settings: Settings) throws
         -> Invitation
     {

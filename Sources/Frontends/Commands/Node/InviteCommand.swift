@@ -75,8 +75,8 @@ enum InviteCommand: Command {
     private struct Place {
         var address: PeerAddress
         var swarm: String
-        /// Nil if only the port is known, because the service's node answers only members of its
-        /// group.
+        /// The local node's ID. Nil if only its port is known, because the installed service's
+        /// control socket answers only members of its Unix group.
         var id: NodeID?
     }
 
@@ -94,7 +94,8 @@ enum InviteCommand: Command {
             "No local node is running. Start one with bored node, or pass --data DIR.")
     }
 
-    /// The addresses in the node's record, preceded by its home relays if it is behind NAT.
+    /// The addresses for an invite code: those in the local node's signed record, preceded by its
+    /// home relays if it is behind NAT.
     private static func addresses(of place: Place, _ given: Settings) throws -> [PeerAddress] {
         let settings = try Settings.visiting(place.swarm, from: given.string("data"))
         let patience = try given.seconds("wait")

@@ -164,7 +164,8 @@ enum NodeCommand: Command {
         return loop
     }
 
-    /// Adds the models from `--model`, using the store or else peers, and returns their names.
+    /// Makes a node serve the models from `--model`, found in the store or else on peers, and
+    /// returns their names.
     private static func addModels(
         _ settings: Settings, keys: NodeKeys, store: ModelStore, log: NodeLog,
         loop: inout NodeLoop
@@ -201,7 +202,8 @@ enum NodeCommand: Command {
         }
     }
 
-    /// Saves the invitation so that the next start does not need `--join`.
+    /// Saves a node's invite code in its data directory, so that the next start does not need
+    /// `--join`.
     private static func remember(
         _ invitation: Invitation?, in directory: DataDirectory, _ log: NodeLog
     ) {
@@ -213,7 +215,8 @@ enum NodeCommand: Command {
         }
     }
 
-    /// Starts local discovery. Returns nil if it is disabled or the node listens only on loopback.
+    /// Starts mDNS discovery on the local network. Returns nil if it is disabled or the node
+    /// listens only on loopback.
     private static func localNetwork(
         _ settings: Settings, swarm: String, log: NodeLog, _ loop: borrowing NodeLoop
     ) -> LocalNetwork? {
@@ -267,7 +270,7 @@ struct ContactSearch: ~Copyable {
     private var wait = Interval.milliseconds(200)
     private var hasComplained = false
 
-    /// The result of resolving all names once.
+    /// The result of one round of DNS lookups for all `--peer` names.
     private struct Answer: Sendable {
         var addresses: [PeerAddress] = []
         var error: ResolveError?
@@ -275,8 +278,8 @@ struct ContactSearch: ~Copyable {
 
     init(_ names: [PeerName]) { self.names = names }
 
-    /// Starts resolving if it is time, passes new addresses to the node, and returns when to call
-    /// this again.
+    /// Starts DNS lookups of the `--peer` names if they are due, passes resolved addresses to the
+    /// node, and returns when to call this again.
     mutating func advance(_ loop: inout NodeLoop, _ log: NodeLog) throws -> Instant {
         if let answer = answers.next() { take(answer, &loop, log) }
         let now = SystemClock.now()
@@ -288,7 +291,8 @@ struct ContactSearch: ~Copyable {
         return question == nil ? nextQuestion : now + Self.lookInterval
     }
 
-    /// Retries immediately after a network change, when the names may have become resolvable.
+    /// Retries the DNS lookups of the `--peer` names immediately, because a network change may have
+    /// made them resolvable.
     mutating func hurry() {
         nextQuestion = SystemClock.now()
         wait = .milliseconds(200)
@@ -343,7 +347,8 @@ struct NetworkChangeLog {
 
     init(_ node: borrowing Node) { addresses = node.record.addresses }
 
-    /// Logs any changes. Returns true if the node's addresses changed.
+    /// Logs changes in a node's addresses and reachability, and another node's use of its key.
+    /// Returns true if the addresses changed.
     mutating func write(_ node: borrowing Node, to log: NodeLog) -> Bool {
         if node.findings.isKeyUsedElsewhere, !isKeyUsedElsewhere {
             isKeyUsedElsewhere = true
@@ -369,8 +374,8 @@ struct NodeLog {
     let isJSON: Bool
     let swarm: String
 
-    /// Writes `12:34:56 event  text` or one JSON object. The text form omits the time under
-    /// journald.
+    /// Writes a line to a node's log, as `12:34:56 event  text` or as one JSON object. The text
+    /// form omits the time under journald.
     func write(_ event: String, _ text: String) {
         let time = clockText()
         if isJSON {
@@ -433,7 +438,7 @@ struct NodeLog {
         }
     }
 
-    /// The local time of day.
+    /// The local time of day as `HH:MM:SS`, for log lines.
     private func clockText() -> String {
         var seconds = time(nil)
         var parts = unsafe tm()

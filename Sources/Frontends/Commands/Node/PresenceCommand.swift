@@ -76,7 +76,8 @@ enum PresenceCommand: Command {
 }
 
 extension SignalReading {
-    /// Whether the signal is worth showing. Most computers receive no vehicle signals.
+    /// Whether `bored presence` shows a sensor reading by default. The count of vehicle signals is
+    /// hidden if none arrived, as on most computers.
     fileprivate var isTelling: Bool { name != "vehicle lines" || !value.hasPrefix("0 taken, 0 ") }
 }
 
@@ -123,7 +124,7 @@ enum PauseCommand: Command {
     }
 }
 
-/// `bored resume`: ends a pause.
+/// `bored resume`: ends a pause, so that the local node serves others again.
 enum ResumeCommand: Command {
     static let specification = CommandSpecification(
         "resume", "let the local node serve others again", options: [.data, .config, .json])
@@ -157,8 +158,8 @@ enum TargetNode {
 }
 
 extension Settings {
-    /// The node of `--data`. Without that option, the node of the default directory, unless only
-    /// the installed service is running.
+    /// The node that a control command, such as `bored pause`, acts on: that of `--data`, or else
+    /// that of the default directory, unless only the installed service is running.
     ///
     /// - Parameter toChange: Whether to throw if the service denies this user access, rather than
     ///   change the wrong node.
@@ -224,7 +225,7 @@ extension OptionSpecification {
     ]
 }
 
-/// Reads the options of `policy`.
+/// Parses the command-line options for idle detection, which control when a node serves others.
 extension Settings {
     func presence() throws -> PresenceSettings {
         var policy = PresencePolicy()

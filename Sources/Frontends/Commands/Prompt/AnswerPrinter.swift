@@ -26,7 +26,8 @@ final class AnswerPrinter {
         isRaw = settings.flag("raw")
     }
 
-    /// On a terminal, separates reasoning from the response. Piped output is the model's raw text.
+    /// Prepares to show a model's reasoning apart from its response, on a terminal only. Piped
+    /// output is the model's raw text.
     func expectAnswer(of model: TextModel, to promptIDs: [Int]) {
         guard Console.isScreen, !isRaw else { return }
         thoughts = ReasoningParser(
@@ -55,7 +56,7 @@ final class AnswerPrinter {
         }
     }
 
-    /// Prints the chain when it opens and after each failover.
+    /// With `--stats`, prints a request's chain when it opens and after each failover.
     private func show(chain: [StageAssignment]) {
         guard wantsStats else { return }
         guard isJSON else { return Console.note("(chain: \(text(of: chain)))") }
@@ -135,7 +136,7 @@ final class AnswerPrinter {
         return object
     }
 
-    /// With --json, prints the last line of a prompt that failed.
+    /// With `--json`, prints the error of a failed prompt as the final JSON line.
     func fail(_ sentence: String) {
         guard isJSON else { return }
         var line = JSONLine()

@@ -21,7 +21,8 @@ enum AuditCommand: Command {
             "exit codes: 0 the node signed a wrong result, 2 not proven, 1 could not check.",
         ])
 
-    /// The outcome of an audit. The raw values appear in JSON output.
+    /// The outcome of recomputing a result that a node signed, in `bored audit`. The raw values
+    /// appear in JSON output.
     private enum Verdict: String {
         case lied, right, unsigned, unrelated
     }

@@ -66,8 +66,9 @@ enum PromptCommand: Command {
         return answer.finish == .cancelled ? 130 : 0
     }
 
-    /// Decides where a prompt runs. `peers` is nil with `--alone`, or if no node is available and
-    /// this machine can run the model itself. `model` is nil for the service's default.
+    /// Decides where `bored prompt` runs. The returned bootstrap peers are nil with `--alone`, or
+    /// if no node is available and this machine can run the model itself. The returned model name
+    /// is nil for the default model.
     private static func route(
         _ settings: Settings
     ) throws -> (peers: BootstrapPeers?, model: String?) {
@@ -99,7 +100,8 @@ enum PromptCommand: Command {
         return generation
     }
 
-    /// Warns about the limits of the demo model, and about a missing chat template.
+    /// Warns the user if a prompt runs on the tiny built-in demo model, or on a model without a
+    /// chat template.
     private static func introduce(_ model: TextModel, _ settings: Settings) {
         if model.manifest.name == EmbeddedModel.name {
             Console.note(

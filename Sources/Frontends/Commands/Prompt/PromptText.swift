@@ -8,7 +8,8 @@ enum PromptText {
     case raw(String)
     case chat(ChatFile)
 
-    /// Builds the prompt from TEXT, `--messages`, `--system` and `--raw`.
+    /// Builds the input of `bored prompt` from its text operand, `--messages`, `--system` and
+    /// `--raw`.
     init(_ settings: Settings) throws {
         let text = try settings.operands.first.map(Self.read)
         let (path, system) = (settings.string("messages"), settings.string("system"))
@@ -38,7 +39,8 @@ enum PromptText {
         operand == "-" ? try TextFile.read(operand) : operand
     }
 
-    /// Tokenizes the prompt for a model.
+    /// Tokenizes the input of `bored prompt`, applying the model's chat template unless the text is
+    /// raw.
     func ids(for model: TextModel) throws -> [Int] {
         switch self {
         case .raw(let text): try model.promptIDs(for: text, isRaw: true)
@@ -60,7 +62,8 @@ struct ChatFile {
 
     init(_ messages: [JSONValue]) { self.messages = messages }
 
-    /// Reads a file; `-` means standard input.
+    /// Reads a chat's messages and template variables from a JSON file; the path `-` means standard
+    /// input.
     init(path: String) throws {
         let json = try TextFile.json(path)
         guard let messages = json.array ?? json["messages"]?.array,

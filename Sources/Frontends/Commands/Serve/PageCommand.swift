@@ -40,7 +40,8 @@ enum PageCommand: Command {
         return 0
     }
 
-    /// The server's first address, with a wildcard address replaced by loopback.
+    /// The address at which a browser reaches the API server: the first of `--listen` or the
+    /// default, with a wildcard replaced by loopback.
     private static func address(_ settings: Settings) throws -> PeerAddress {
         guard let text = settings.list("listen").first else {
             return PeerAddress(127, 0, 0, 1, port: 7777)
@@ -62,7 +63,8 @@ enum PageCommand: Command {
         return screens.contains { !$0.isEmpty } ? "xdg-open" : nil
     }
 
-    /// Starts the browser and returns whether that succeeded. The browser may outlive this process.
+    /// Opens a URL in a browser and returns whether that succeeded. The browser may outlive this
+    /// process.
     private static func open(_ page: String, with browser: String) -> Bool {
         guard
             let process = try? ChildProcess(

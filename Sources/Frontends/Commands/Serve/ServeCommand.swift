@@ -65,7 +65,8 @@ enum ServeCommand: Command {
         return 0
     }
 
-    /// Starts the server. Without IPv6, falls back to the first of the default addresses.
+    /// Starts the API server. If the default IPv6 address can't be bound, it listens only on the
+    /// default IPv4 address.
     private static func open(
         _ settings: GatewaySettings, isChosen: Bool
     ) throws -> GatewayServer {
