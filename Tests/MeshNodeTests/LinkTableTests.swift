@@ -39,11 +39,11 @@ import Testing
     @Test mutating func `prompt steps are limited only beyond the local network`() {
         add(MeshSketch.record(1), milliseconds: 1)
         add(MeshSketch.record(2), milliseconds: 40)
-        // A quarter of a second carries 64 tokens of 4,096 bytes each.
+        // A quarter of a second carries 64 tokens of 4,096 bytes each, or ten whole passes of six.
         origin.uplinkRate = 1 << 20
         #expect(links.stepRowLimit(of: mesh.request, on: [id(1)], rowsPerSecond: 0) == .max)
-        #expect(links.stepRowLimit(of: mesh.request, on: [id(2)], rowsPerSecond: 0) == 64)
-        #expect(links.stepRowLimit(of: mesh.request, on: [id(2)], rowsPerSecond: 512) == 128)
+        #expect(links.stepRowLimit(of: mesh.request, on: [id(2)], rowsPerSecond: 0) == 60)
+        #expect(links.stepRowLimit(of: mesh.request, on: [id(2)], rowsPerSecond: 512) == 126)
     }
 
     @Test mutating func `the upload time counts uncached tokens on measured uplinks`() {
