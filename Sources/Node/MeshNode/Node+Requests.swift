@@ -9,7 +9,7 @@ internal import Sessions
 internal import Wire
 
 /// The driver's interface to this node's own requests and to its work as a stage, and the handling
-/// of pipeline events. Node+Chains.swift chooses the stages.
+/// of pipeline events.
 extension Node {
     // MARK: driver interface, as a client
 
