@@ -237,6 +237,7 @@ let package = Package(
         // MARK: Tests
         support("TestFigures", []),
         support("TestNetwork", ["Primitives", "Identity"]),
+        support("TestModels", ["JSON", "Checkpoints"]),
         support("ModelFiles", ["Checkpoints"]),
         tests("JSON", ["Primitives", "JSON"]),
         tests("Primitives", ["Primitives"]),
@@ -258,7 +259,7 @@ let package = Package(
                 "Trust", "MeshNode", "Simulation", "TestNetwork",
             ]),
         tests("Simulation", ["Primitives", "Identity", "Wire", "Trust", "MeshNode", "Simulation"]),
-        tests("Tensors", ["Primitives", "Tensors"]),
+        tests("Tensors", ["Primitives", "Tensors", "TestModels"]),
         tests("Grammars", ["Primitives", "JSON", "Grammars"]),
         tests("Gateway", ["Primitives", "JSON", "Grammars", "Transformers", "Gateway"]),
         tests("HTTP", ["Primitives", "Mailboxes", "HTTP"]),
@@ -271,21 +272,23 @@ let package = Package(
             ]),
         support("TestServer", []),
         tests("Downloads", ["Primitives", "Downloads", "TestServer"]),
-        tests("Checkpoints", ["Primitives", "JSON", "Checkpoints", "ModelFiles"]),
+        tests("Checkpoints", ["Primitives", "JSON", "Checkpoints", "ModelFiles", "TestModels"]),
         tests("Templates", ["Primitives", "JSON", "Templates"]),
-        tests("Tokenizers", ["Primitives", "JSON", "Checkpoints", "Templates", "Tokenizers"]),
+        tests(
+            "Tokenizers",
+            ["Primitives", "JSON", "Checkpoints", "Templates", "Tokenizers", "TestModels"]),
         tests(
             "Transformers",
             [
                 "Primitives", "Tensors", "JSON", "Checkpoints", "Tokenizers", "Grammars",
-                "Transformers", "CModel", "CAllocations", "ModelFiles",
+                "Transformers", "CModel", "CAllocations", "ModelFiles", "TestModels",
             ]),
         tests(
             "Runtime",
             [
                 "Primitives", "Identity", "Wire", "JSON", "Presence", "Pipelines", "MeshNode",
                 "Tensors", "Checkpoints", "Transformers", "Mailboxes", "Platform", "Networking",
-                "Store", "Sensors", "Engine", "Runtime", "TextGeneration",
+                "Store", "Sensors", "Engine", "Runtime", "TextGeneration", "TestModels",
             ]),
         tests(
             "Commands",
@@ -293,7 +296,7 @@ let package = Package(
                 "Primitives", "Identity", "Wire", "JSON", "Discovery", "Sessions", "Pipelines",
                 "MeshNode", "Tensors", "Checkpoints", "Tokenizers", "Transformers", "Platform",
                 "Networking", "Store", "Sensors", "Engine", "Runtime", "Devices", "Commands",
-                "BoredInference", "BoredClient", "TestServer",
+                "BoredInference", "BoredClient", "TestServer", "TestModels",
             ]),
     ]
 )

@@ -1,9 +1,10 @@
 import Checkpoints
+import TestModels
 import Testing
 
 /// Tests that safetensors directories read the same as the GGUF files that llama.cpp converts them
 /// to.
-@Suite(.enabled(if: ReferenceData.isPresent, "needs the models of BORED_REFERENCE"))
+@Suite(.reference)
 struct FamilyFilesTests {
     static let models = [
         "glm4moe", "minimax2", "qwen35", "qwen35moe", "gptoss", "glmflash", "deepseek3", "gemma4",
@@ -47,8 +48,8 @@ struct FamilyFilesTests {
     }
 
     @Test func `blocks of MXFP4 are those of a GGUF file`() throws {
-        let gguf = try ReferenceData.gguf("random/rand-gptoss/rand-gptoss-MXFP4.gguf")
-        let folder = try ReferenceData.directory("random/rand-gptoss/hf")
+        let gguf = try ReferenceModels.gguf("random/rand-gptoss/rand-gptoss-MXFP4.gguf")
+        let folder = try ReferenceModels.directory("random/rand-gptoss/hf")
         let tensors = gguf.tensors.filter { $0.type == .mxfp4 }
         #expect(tensors.count == 9)
         for tensor in tensors {
@@ -79,8 +80,8 @@ struct FamilyFilesTests {
     private static func checkpoints(_ model: String) throws -> (Checkpoint, Checkpoint) {
         let path = "random/rand-\(model)"
         return (
-            try ReferenceData.gguf("\(path)/rand-\(model)-F16.gguf"),
-            try ReferenceData.directory(path + "/hf")
+            try ReferenceModels.gguf("\(path)/rand-\(model)-F16.gguf"),
+            try ReferenceModels.directory(path + "/hf")
         )
     }
 

@@ -3,6 +3,7 @@ import Foundation
 import JSON
 import ModelFiles
 import Primitives
+import TestModels
 import Testing
 
 /// Tests reading tensor values and converting them to Float16.
@@ -17,11 +18,9 @@ struct NumbersTests {
         return try builder.open()
     }
 
-    @Test(
-        .enabled(if: ReferenceData.isPresent, "needs the models of BORED_REFERENCE"),
-        arguments: ["F16", "BF16", "Q8_0"])
+    @Test(.reference, arguments: ["F16", "BF16", "Q8_0"])
     func `blocks widen to the values of gguf-py`(name: String) throws {
-        let reference = try ReferenceData.json("reference/quant-blocks.json")
+        let reference = try ReferenceModels.json("reference/quant-blocks.json")
         let all = try #require(reference["vectors"]?.array)
         let vector = try #require(all.first { $0["type"]?.string == name })
         let raw = try #require(Data(base64Encoded: vector["raw_base64"]?.string ?? ""))
@@ -117,15 +116,13 @@ struct NumbersTests {
         #expect(Region([]).bytes.isEmpty)
     }
 
-    @Test(.enabled(if: ReferenceData.isPresent, "needs the models of BORED_REFERENCE"))
+    @Test(.reference)
     func `every reference GGUF of readable types is read whole`() throws {
-        let root = try #require(ReferenceData.root)
-        let paths = FileManager.default.enumerator(atPath: root)?.allObjects as? [String] ?? []
-        let files = paths.filter { $0.hasSuffix(".gguf") }.sorted()
+        let files = try ReferenceModels.ggufFiles()
         #expect(files.count >= 10)
         var readCount = 0
         for path in files {
-            let checkpoint = try ReferenceData.gguf(path)
+            let checkpoint = try ReferenceModels.gguf(path)
             for tensor in checkpoint.tensors where ElementType.decodable.contains(tensor.type) {
                 let values = try checkpoint.floats(tensor.name)
                 #expect(values.count == tensor.shape.reduce(1, *))

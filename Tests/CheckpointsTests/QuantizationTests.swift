@@ -2,10 +2,11 @@ import Checkpoints
 import Foundation
 import JSON
 import ModelFiles
+import TestModels
 import Testing
 
 /// Compares blocks from ggml's own quantizer with the values that gguf-py decodes.
-@Suite(.enabled(if: ReferenceData.isPresent, "needs the models of BORED_REFERENCE"))
+@Suite(.reference)
 struct `a quantised tensor` {
     private struct Vector {
         var type: ElementType
@@ -15,7 +16,7 @@ struct `a quantised tensor` {
     }
 
     private func vectors() throws -> [Vector] {
-        let all = try ReferenceData.json("reference/quant-blocks.json")["vectors"]?.array ?? []
+        let all = try ReferenceModels.json("reference/quant-blocks.json")["vectors"]?.array ?? []
         #expect(all.count == 14)
         return try all.map { vector in
             func bytes(_ key: String) throws -> [UInt8] {

@@ -1,15 +1,16 @@
 import Checkpoints
+import TestModels
 import Testing
 
 /// Tests the checkpoint readers on the reference models.
-@Suite(.enabled(if: ReferenceData.isPresent, "needs the models of BORED_REFERENCE"))
+@Suite(.reference)
 struct ReferenceTests {
     @Test(arguments: ["random/rand-llama", "random/rand-llama-k", "stories260K"])
     func `GGUF and safetensors of one model hold the same numbers`(path: String) throws {
         let name = path.split(separator: "/").last ?? ""
         let suffix = name == "stories260K" ? "F32" : "F16"
-        let gguf = try ReferenceData.gguf("\(path)/\(name)-\(suffix).gguf")
-        let directory = try ReferenceData.directory(path + "/hf")
+        let gguf = try ReferenceModels.gguf("\(path)/\(name)-\(suffix).gguf")
+        let directory = try ReferenceModels.directory(path + "/hf")
         #expect(
             gguf.tensors.map(\.name).sorted() == directory.tensors.map(\.name).sorted())
         for tensor in gguf.tensors {

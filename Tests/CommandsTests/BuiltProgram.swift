@@ -43,6 +43,6 @@ struct BuiltProgram {
 extension Trait where Self == ConditionTrait {
     /// Skips a test if the program was not built alongside the tests.
     static func built(_ name: String) -> Self {
-        .enabled(if: BuiltProgram.find(name) != nil, "no program \(name) beside the tests")
+        .enabled(if: BuiltProgram.find(name) != nil, "needs the program \(name): make test")
     }
 }

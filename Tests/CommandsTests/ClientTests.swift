@@ -4,7 +4,7 @@ import Testing
 /// Tests popular client libraries against a gateway on a mesh of real processes.
 @Suite(
     .built("bored"),
-    .enabled(if: ClientMesh.python != nil, "needs the packages: see `make python`"))
+    .enabled(if: ClientMesh.python != nil, "needs the API clients: make python"))
 struct ClientTests {
     @Test func `packages from PyPI side by side get the texts of the command line`() throws {
         let mesh = try ClientMesh()

@@ -3,18 +3,20 @@ import Foundation
 import Platform
 import Primitives
 import Tensors
+import TestModels
 import Testing
 
-private let firstDevice: DeviceDescription? = {
-    let found = (try? BuiltProgram("bored").path).flatMap {
-        DeviceDescription.all(program: $0).first
-    }
-    if found == nil { print("SKIPPED: no OpenCL device (Debian: pocl-opencl-icd)") }
-    return found
-}()
+private let firstDevice = (try? BuiltProgram("bored").path).flatMap {
+    DeviceDescription.all(program: $0).first
+}
 
 /// Checks that an OpenCL device's results are bit-identical to the CPU's, even if the device fails.
-@Suite(.serialized, .enabled(if: firstDevice != nil, "needs an OpenCL device")) struct DeviceTests {
+@Suite(
+    .serialized,
+    .enabled(
+        if: firstDevice != nil,
+        "needs an OpenCL device: sudo apt-get install pocl-opencl-icd ocl-icd-libopencl1"))
+struct DeviceTests {
     func start(byteLimit: Int = 1 << 30) throws -> Device {
         try Device(
             try #require(firstDevice), byteLimit: byteLimit, takesAll: true, beside: .detected,
@@ -88,10 +90,12 @@ private let firstDevice: DeviceDescription? = {
         #expect(device.productCount == 2)
     }
 
-    @Test func `a device that takes very small numbers for zero is not used`() throws {
-        guard firstDevice?.isGraphicsCard == false else {
-            return print("SKIPPED: only PoCL can be told to compute wrongly")
-        }
+    /// Only PoCL can be told to flush subnormal numbers.
+    @Test(
+        .enabled(
+            if: firstDevice?.isGraphicsCard == false,
+            "needs PoCL as the first OpenCL device: OCL_ICD_VENDORS=pocl.icd make test"))
+    func `a device that takes very small numbers for zero is not used`() throws {
         let mesh = try ProcessMesh(named: "flush")
         let log = mesh.data(0)
         let words = [
@@ -119,13 +123,11 @@ private let firstDevice: DeviceDescription? = {
                 == (try mesh.prompt("What is a mesh?", ["--seed", "7"])).field("ids"))
     }
 
-    @Test func `every family of the reference models has the same logits on a device`() throws {
-        let folder =
-            (ProcessInfo.processInfo.environment["BORED_REFERENCE"] ?? "../shared/models")
-            + "/random"
-        let files =
-            FileManager.default.subpaths(atPath: folder)?.filter { $0.hasSuffix(".gguf") } ?? []
-        guard !files.isEmpty else { return print("SKIPPED: no \(folder); set BORED_REFERENCE") }
+    @Test(.reference)
+    func `every family of the reference models has the same logits on a device`() throws {
+        let folder = ReferenceModels.folder
+        let files = try ReferenceModels.ggufFiles().filter { $0.hasPrefix("random/") }
+        try #require(!files.isEmpty)
         let mesh = try ProcessMesh(named: "families")
         for file in files {
             let words = [

@@ -1,6 +1,7 @@
 import Glibc
 import Platform
 import Primitives
+import TestModels
 import Testing
 
 /// Tests speculative decoding on real processes, with a draft model that only the client has or
@@ -34,7 +35,7 @@ import Testing
         }
     }
 
-    @Test(.enabled(if: hasReferenceModel, "no reference model; set BORED_REFERENCE"))
+    @Test(.reference)
     func `a model's own layer drafts once a server has fetched it`() throws {
         let mesh = try ProcessMesh(named: "draft-own")
         let imported = try mesh.run([
@@ -90,9 +91,5 @@ import Testing
 }
 
 /// A model with random weights that has an MTP layer.
-private let referenceModel: String = {
-    let folder =
-        unsafe getenv("BORED_REFERENCE").map { unsafe String(cString: $0) } ?? "../shared/models"
-    return folder + "/random/rand-qwen35moe/rand-qwen35moe-F16.gguf"
-}()
-private let hasReferenceModel = unsafe access(referenceModel, R_OK) == 0
+private let referenceModel =
+    ReferenceModels.folder + "/random/rand-qwen35moe/rand-qwen35moe-F16.gguf"

@@ -6,7 +6,9 @@ import Testing
 struct HelpTests {
     @Test(
         .built("bored"),
-        .enabled(if: unsafe getenv("BORED_COMMIT")?.pointee ?? 0 != 0, "needs make and Git"))
+        .enabled(
+            if: unsafe getenv("BORED_COMMIT")?.pointee ?? 0 != 0,
+            "needs a commit ID: make test, in a Git checkout"))
     func `the version names the commit that make built`() throws {
         // The environment does not change while tests run.
         let commit = unsafe getenv("BORED_COMMIT").map { unsafe String(cString: $0) } ?? ""
@@ -91,7 +93,8 @@ struct HelpTests {
     }
 
     @Test(
-        .enabled(if: unsafe access("/bin/bash", X_OK) == 0, "no bash here"),
+        .enabled(
+            if: unsafe access("/bin/bash", X_OK) == 0, "needs bash: sudo apt-get install bash"),
         arguments: [
             ("chat My", "chat My\\ Notes"), ("prompt --model my\\ n", "My\\ Notes"),
             ("prompt --model NOTES:", "prompt --model NOTES:q4"),

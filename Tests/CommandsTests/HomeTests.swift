@@ -10,7 +10,7 @@ import Testing
 /// single machine's.
 ///
 /// `meet` is a publicly reachable host. It holds no layers, so all responses come from homes.
-@Suite(.enabled(if: Machines.canHaveRouters, "needs root, iproute2, nftables and Python"))
+@Suite(.routers)
 struct HomeTests {
     private static let half = ["--layers", "3"]
     private static let question = "What is a mesh?"
@@ -75,7 +75,7 @@ struct HomeTests {
         #expect(try text == homes.alone(story))
     }
 
-    @Test(.enabled(if: Machines.canOpenPorts, "needs miniupnpd"))
+    @Test(.portMapping)
     func `a router that opens ports makes a home reachable for all`() throws {
         let homes = try Homes(["anna=cone+upnp+natpmp", "bert=symmetric"])
         let node = try homes.start("anna", [])
@@ -100,7 +100,7 @@ struct HomeTests {
 }
 
 /// Tests pairs among many homes, each of which has a unique model.
-@Suite(.enabled(if: Machines.canHaveRouters, "needs root, iproute2, nftables and Python"))
+@Suite(.routers)
 struct ManyHomesTests {
     /// A realistic mix: most routers are cone NATs, some are symmetric, and few homes are public.
     private static let kinds =

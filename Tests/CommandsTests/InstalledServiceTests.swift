@@ -6,7 +6,7 @@ import Testing
 /// Tests users' commands on a machine with the installed service.
 @Suite(
     .serialized, .built("bored"),
-    .enabled(if: InstalledService.canBeMade, "needs root, unshare, iproute2 and setpriv"))
+    .asRoot(if: InstalledService.canBeMade, "iproute2 util-linux"))
 struct InstalledServiceTests {
     /// The bytes of a small model file.
     private func model() throws -> [UInt8] {

@@ -68,7 +68,7 @@ import Wire
         #expect((12 << 10..<18 << 10).contains(peaks[1] - peaks[0]))
     }
 
-    @Test(.enabled(if: Machines.canHaveRouters, "needs root, iproute2, nftables and Python"))
+    @Test(.routers)
     func `a node sends no more in a day than its owner allows, whatever it is asked`() throws {
         let machines = try Machines(
             places: ["meet=open", "anna=open"], program: try BuiltProgram("bored").path)

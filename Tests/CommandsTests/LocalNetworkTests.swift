@@ -6,7 +6,7 @@ import Primitives
 import Testing
 
 /// Tests zero-configuration discovery between machines on one switch, as in a home.
-@Suite(.serialized, .enabled(if: Machines.canBeMade, "needs root and iproute2"))
+@Suite(.serialized, .namespaces)
 struct LocalNetworkTests {
     private let answer = "A mesh is a group of computers that work together."
     private let half = ["--layers", "3"]

@@ -2,6 +2,7 @@ import Glibc
 import Platform
 import Primitives
 import Synchronization
+import Testing
 
 /// Linked network namespaces that act as separate machines for the programs in them.
 final class Machines {
@@ -28,15 +29,7 @@ final class Machines {
     }()
 
     /// Whether the machines can run behind the routers of `Scripts/router-lab.py`.
-    static let canHaveRouters: Bool = {
-        do {
-            _ = try Machines(places: ["a=cone"], program: "")
-            return true
-        } catch {
-            print("SKIPPED: all tests behind routers, which can't be made here: \(error)")
-            return false
-        }
-    }()
+    static let canHaveRouters = (try? Machines(places: ["a=cone"], program: "")) != nil
 
     /// Whether those routers also support port mapping.
     static let canOpenPorts: Bool = {
@@ -291,4 +284,27 @@ final class Machines {
 /// Holds the result of a thread.
 private final class Outcome<Value: Sendable>: Sendable {
     let value = Mutex<Result<Value, any Error>?>(nil)
+}
+
+extension Trait where Self == ConditionTrait {
+    /// Skips a test if network namespaces cannot be created.
+    static var namespaces: Self { asRoot(if: Machines.canBeMade, "iproute2") }
+
+    /// Skips a test if network namespaces cannot do NAT.
+    static var addressTranslation: Self { asRoot(if: Machines.canTranslate, "iproute2 nftables") }
+
+    /// Skips a test if `Scripts/router-lab.py` cannot create routers.
+    static var routers: Self { asRoot(if: Machines.canHaveRouters, "iproute2 nftables python3") }
+
+    /// Skips a test if the routers of `Scripts/router-lab.py` cannot map ports.
+    static var portMapping: Self {
+        asRoot(if: Machines.canOpenPorts, "iproute2 nftables python3 miniupnpd-nftables")
+    }
+
+    /// Skips a test unless `isPossible`, giving root and the Debian `packages` as the reason.
+    static func asRoot(
+        if isPossible: @autoclosure @escaping @Sendable () -> Bool, _ packages: String
+    ) -> Self {
+        .enabled(if: isPossible(), "needs root: as root, apt-get install \(packages) && make test")
+    }
 }

@@ -5,6 +5,7 @@ import Primitives
 import Runtime
 import Store
 import Tensors
+import TestModels
 import Testing
 
 /// Tests a mesh of real processes on loopback.
@@ -89,10 +90,10 @@ import Testing
         #expect(try mesh.health(of: first, swarm: other).code == 2)
     }
 
-    @Test(.enabled(if: hasReferenceModel, "no reference model; set BORED_REFERENCE"))
+    @Test(.reference)
     func `a node without the file takes its layers from a peer that has it`() throws {
         let mesh = try ProcessMesh(named: "pieces")
-        let file = referenceModel
+        let file = ReferenceModels.folder + "/stories260K/stories260K-F16.gguf"
         let imported = try mesh.run([
             "model", "import", file, "--name", "stories", "--data", mesh.data(0), "--json",
         ])
@@ -199,14 +200,6 @@ import Testing
         #expect(key.code == 0 && key.output.contains("signingKey"))
     }
 }
-
-/// The path of a real model file.
-private let referenceModel: String = {
-    let folder =
-        unsafe getenv("BORED_REFERENCE").map { unsafe String(cString: $0) } ?? "../shared/models"
-    return folder + "/stories260K/stories260K-F16.gguf"
-}()
-private let hasReferenceModel = unsafe access(referenceModel, R_OK) == 0
 
 extension String {
     /// The number of times that `text` occurs in this string.

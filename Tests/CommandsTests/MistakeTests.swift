@@ -124,7 +124,7 @@ import Testing
         return unsafe action.__sigaction_handler.sa_handler == nil
     }()
 
-    @Test(.enabled(if: hearsHangup, "SIGHUP is ignored here"))
+    @Test(.enabled(if: hearsHangup, "needs SIGHUP: env --default-signal=HUP make test"))
     func `a node whose terminal is closed leaves in order`() throws {
         let mesh = try ProcessMesh(named: "hangup")
         let node = try mesh.begin([

@@ -3,7 +3,7 @@ import Testing
 
 /// Runs the setups in `Scripts/network-setups.py` that exercise sockets, routing tables or router
 /// protocols, which tests in virtual time cannot cover.
-@Suite(.enabled(if: Machines.canHaveRouters, "needs root, iproute2, nftables and Python"))
+@Suite(.routers)
 struct NetworkSetupTests {
     private static let script =
         "/" + #filePath.split(separator: "/").dropLast(3).joined(separator: "/")
@@ -17,7 +17,7 @@ struct NetworkSetupTests {
         try run(setup)
     }
 
-    @Test(.enabled(if: Machines.canOpenPorts, "needs miniupnpd"))
+    @Test(.portMapping)
     func `a port mapping follows the router to its new address`() throws {
         try run("mapped-address-changes")
     }

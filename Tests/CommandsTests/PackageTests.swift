@@ -9,7 +9,8 @@ private let hasTools = ["dpkg-deb", "dpkg-shlibdeps", "make", "strip"].allSatisf
 }
 
 /// Tests the Debian package, built from the program alongside the tests.
-@Suite(.built("bored"), .enabled(if: hasTools, "dpkg-deb, dpkg-dev or make is missing"))
+@Suite(
+    .built("bored"), .enabled(if: hasTools, "needs packaging tools: sudo apt-get install dpkg-dev"))
 struct PackageTests {
     /// Runs a tool and returns its output.
     private func run(_ tool: String, _ arguments: [String], in folder: String) throws -> String {
@@ -78,7 +79,9 @@ struct PackageTests {
         for service in ["node", "serve"] { try check(service, in: folder + "/all") }
     }
 
-    @Test(.enabled(if: unsafe access("/usr/bin/git", X_OK) == 0, "git is missing"))
+    @Test(
+        .enabled(
+            if: unsafe access("/usr/bin/git", X_OK) == 0, "needs Git: sudo apt-get install git"))
     func `a package of a later commit is an upgrade, and one of changed sources, too`() throws {
         let place = try TemporaryDirectory(prefix: "bored-version-test")
         let folder = place.path

@@ -36,7 +36,7 @@ private enum PoorDisk {
 /// Tests nodes on a file system without locks, hard links or permissions.
 @Suite(
     .serialized, .built("bored"),
-    .enabled(if: PoorDisk.canBeMade, "needs Python and filters for system calls"))
+    .enabled(if: PoorDisk.canBeMade, "needs seccomp and Python: sudo apt-get install python3"))
 struct PoorDiskTests {
     @Test func `a folder without locks, links, sockets and permissions serves one node`() throws {
         let mesh = try ProcessMesh(named: "poor")

@@ -7,7 +7,7 @@ import Synchronization
 import Testing
 
 /// Tests port mapping against a real router daemon, miniupnpd, entirely inside the lab.
-@Suite(.enabled(if: Machines.canOpenPorts, "needs root, iproute2, nftables, Python and miniupnpd"))
+@Suite(.portMapping)
 struct PortMapperTests {
     @Test(arguments: ["upnp", "natpmp", "pcp"])
     func `a stranger reaches a machine at home through a port that its router opened`(way: String)

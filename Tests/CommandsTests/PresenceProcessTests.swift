@@ -34,7 +34,7 @@ private let canSwitchUsers = unsafe geteuid() == 0 && access("/usr/bin/setpriv",
         #expect(back.code == 0, "\(back.output)")
     }
 
-    @Test(.enabled(if: canSwitchUsers, "it takes root and setpriv"))
+    @Test(.asRoot(if: canSwitchUsers, "util-linux"))
     func `members of a group pause the node of another user, and nobody else does`() throws {
         let mesh = try ProcessMesh(named: "group")
         let folder = mesh.data(0)
@@ -44,23 +44,24 @@ private let canSwitchUsers = unsafe geteuid() == 0 && access("/usr/bin/setpriv",
         unsafe chmod(folder + "/..", 0o711)
         try mesh.start(0, ["--group", "daemon"])
         _ = try mesh.address(0)
+        // Other users may have no access to the checkout.
+        let program = mesh.data(1) + ".bored"
+        let copy = ["install", "-m", "755", mesh.program, program]
+        try #require(
+            try ChildProcess(path: "/usr/bin/env", arguments: copy, log: "/dev/null").wait() == 0)
         func run(_ command: [String], group: String) throws -> ProcessMesh.Run {
             let log = mesh.data(1) + ".log"
             unsafe unlink(log)
             let user = ["--reuid", "65534", "--regid", "65534", "--groups", group]
             let status = try ChildProcess(
                 path: "/usr/bin/setpriv",
-                arguments: user + [mesh.program] + command + ["--data", folder], log: log
+                arguments: user + [program] + command + ["--data", folder], log: log
             ).wait()
             return ProcessMesh.Run(
                 code: (status >> 8) & 0xFF,
                 output: String(decoding: try FileBytes.read(log), as: UTF8.self))
         }
         let stranger = try run(["pause"], group: "65534")
-        guard !stranger.output.contains("setpriv: ") else {
-            print("SKIPPED: other users can't run \(mesh.program)")
-            return
-        }
         #expect(stranger.code == 1 && stranger.output.contains("Permission denied"))
         #expect(stranger.output.contains("adduser nobody daemon"), "\(stranger.output)")
         #expect(try run(["pause", "--for", "1h"], group: "1").output == "paused for 1 h\n")

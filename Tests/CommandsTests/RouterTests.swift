@@ -1,7 +1,7 @@
 import Testing
 
 /// Verifies the lab's routers, which other tests rely on.
-@Suite(.enabled(if: Machines.canHaveRouters, "needs root, iproute2, nftables and Python"))
+@Suite(.routers)
 struct RouterTests {
     /// A kind of router, and the behavior that outside hosts should observe through it.
     struct Kind: CustomTestStringConvertible, Sendable {

@@ -1,7 +1,7 @@
 import Testing
 
 /// Tests a data directory shared across two networks, as by two containers with one volume.
-@Suite(.built("bored"), .enabled(if: Machines.canBeMade, "needs root and iproute2"))
+@Suite(.built("bored"), .namespaces)
 struct SharedFolderTests {
     @Test func `programs in a container beside a node find it through its folder`() throws {
         let machines = try Machines(["a", "b"], program: try BuiltProgram("bored").path)

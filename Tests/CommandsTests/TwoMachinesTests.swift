@@ -3,7 +3,7 @@ import Platform
 import Testing
 
 /// Tests realistic deployments: two machines, containers, and a laptop that changes networks.
-@Suite(.serialized, .enabled(if: Machines.canBeMade, "needs root and iproute2"))
+@Suite(.serialized, .namespaces)
 struct TwoMachinesTests {
     private let half = ["--layers", "3"]
     private let answer = "A mesh is a group of computers that work together."
@@ -21,7 +21,7 @@ struct TwoMachinesTests {
     }
 
     /// Both containers have the same address, as with two fresh Docker installations.
-    @Test(.enabled(if: Machines.canTranslate, "needs nft and a kernel that translates addresses"))
+    @Test(.addressTranslation)
     func `two containers with published ports share a model, whoever asks`() throws {
         let names = ["a", "b", "c", "d"]
         let machines = try Machines(names, program: try BuiltProgram("bored").path)

@@ -31,7 +31,10 @@ import Testing
 
     @Test func `of two models with one name each has an id`() throws {
         let call = TestCall("/v1/models", method: "GET").call
-        guard case .models(_, let reply) = try Gateway.action(for: call) else { return }
+        guard case .models(_, let reply) = try Gateway.action(for: call) else {
+            Issue.record("the call does not list models")
+            return
+        }
         var other = ModelTraits.test()
         other.digest = "fedcba9876543210"
         let body = try JSONValue(parsing: reply([.test(), other]).body)

@@ -61,7 +61,7 @@ private let hasBrowser = unsafe system("command -v chromium python3 > /dev/null"
         #expect(!["/mesh", "/v1/models", "/page", "/pages/x"].contains(where: isOpen))
     }
 
-    @Test(.enabled(if: hasBrowser, "needs Chromium and Python"))
+    @Test(.enabled(if: hasBrowser, "needs a browser: sudo apt-get install chromium python3"))
     func `a person with a browser and a keyboard keeps, finds and mends chats`() throws {
         let seen = try usePage()
         #expect(seen["complaints"] == "[]", "\(seen)")

@@ -31,7 +31,7 @@ private func exists(_ program: String) -> Bool {
 
 /// Tests the server with third-party HTTP clients.
 @Suite struct ForeignClientTests {
-    @Test(.enabled(if: exists("curl"), "needs curl"))
+    @Test(.enabled(if: exists("curl"), "needs curl: sudo apt-get install curl"))
     func `curl waits for leave to send a long body`() throws {
         let site = try Site()
         let output = try run(
@@ -42,7 +42,7 @@ private func exists(_ program: String) -> Bool {
         #expect(output.hasSuffix("\r\n\r\nPOST 3000000"))
     }
 
-    @Test(.enabled(if: exists("python3"), "needs Python"))
+    @Test(.enabled(if: exists("python3"), "needs Python: sudo apt-get install python3"))
     func `Python keeps its connection, and sends a body of unknown length`() throws {
         let site = try Site()
         let script = """

@@ -204,7 +204,10 @@ private func gather(_ count: Int, from socket: inout DatagramSocket) throws -> [
 
     private static let everywhere = PeerAddress(high: 0, low: 0, port: 0)
 
-    @Test(.enabled(if: (try? DatagramSocket(binding: everywhere)) != nil, "no IPv6 here"))
+    @Test(
+        .enabled(
+            if: (try? DatagramSocket(binding: everywhere)) != nil,
+            "needs IPv6: sudo modprobe ipv6, or boot without ipv6.disable=1"))
     func `a socket on every address of both families carries IPv4`() throws {
         var receiver = try DatagramSocket(binding: Self.everywhere)
         var sender = try DatagramSocket(binding: loopback)

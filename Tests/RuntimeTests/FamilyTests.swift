@@ -1,6 +1,7 @@
 import Pipelines
 import Primitives
 import Tensors
+import TestModels
 import Testing
 import Transformers
 

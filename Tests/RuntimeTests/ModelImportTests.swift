@@ -5,6 +5,7 @@ import Platform
 import Primitives
 import Store
 import Tensors
+import TestModels
 import Testing
 import TextGeneration
 import Transformers

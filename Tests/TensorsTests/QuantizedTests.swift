@@ -1,6 +1,7 @@
 import Foundation
 import Primitives
 import Tensors
+import TestModels
 import Testing
 
 /// A slow, straightforward decoder for GGML's quantized blocks.
@@ -283,15 +284,16 @@ private let quantized: [WeightFormat] = WeightFormat.allCases.filter { $0 != .fl
     }
 
     /// Quantized blocks and their expected dequantized values.
-    @Test func `blocks of other tools have the values that other tools give them`() throws {
+    @Test(.reference)
+    func `blocks of other tools have the values that other tools give them`() throws {
         struct Reference: Decodable {
             struct Vector: Decodable {
                 let type: String, raw_base64: Data, dequantized_f32le_base64: Data
             }
             let vectors: [Vector]
         }
-        guard let data = reference("reference/quant-blocks.json") else { return }
-        let vectors = try JSONDecoder().decode(Reference.self, from: data).vectors
+        let vectors = try ReferenceModels.decode(Reference.self, "reference/quant-blocks.json")
+            .vectors
         var seen = 0
         for format in WeightFormat.allCases {
             for vector in vectors where vector.type == format.name {

@@ -2,13 +2,8 @@ import Foundation
 import Primitives
 import Tensors
 
-/// The non-scalar SIMD targets that this CPU supports. The others are reported as skipped.
-let fastLevels: [KernelLevel] = {
-    let fast = KernelLevel.allCases.filter { $0 != .scalar }
-    let missing = fast.filter { !$0.isSupported }.map(\.rawValue).joined(separator: ", ")
-    if !missing.isEmpty { print("SKIPPED: this machine can't run the kernel levels \(missing)") }
-    return fast.filter(\.isSupported)
-}()
+/// The non-scalar SIMD targets that this CPU supports. `LevelTests` reports the others as skipped.
+let fastLevels = KernelLevel.allCases.filter { $0 != .scalar && $0.isSupported }
 
 let scalar = Kernels(level: .scalar)
 
@@ -83,14 +78,6 @@ func ulps(_ value: Float, _ reference: Double) -> Double {
     let nearest = Float(reference)
     let unit = nearest.magnitude < .leastNormalMagnitude ? Float.leastNonzeroMagnitude : nearest.ulp
     return (Double(value) - reference).magnitude / Double(unit)
-}
-
-/// Reads a file from the reference models. Prints a notice and returns nil if it is absent.
-func reference(_ name: String) -> Data? {
-    let path = ProcessInfo.processInfo.environment["BORED_REFERENCE"] ?? "../shared/models"
-    let data = try? Data(contentsOf: URL(filePath: path).appending(path: name))
-    if data == nil { print("SKIPPED: no \(path)/\(name); set BORED_REFERENCE") }
-    return data
 }
 
 /// Creates a single-layer cache with all its pages allocated.

@@ -1,6 +1,7 @@
 import Checkpoints
 import JSON
 import Templates
+import TestModels
 import Testing
 import Tokenizers
 
@@ -99,15 +100,13 @@ struct ChatTemplateTests {
         }
     }
 
-    @Test(
-        .enabled(if: ReferenceData.isPresent, "needs the models of BORED_REFERENCE"),
-        arguments: ["rand-llama", "rand-qwen2", "rand-qwen3"])
+    @Test(.reference, arguments: ["rand-llama", "rand-qwen2", "rand-qwen3"])
     func `rendered chats have the reference's text and ids`(name: String) throws {
-        let reference = try ReferenceData.json("reference/\(name).json")
+        let reference = try ReferenceModels.json("reference/\(name).json")
         let cases = try #require(reference["chat_template_cases"]?.array)
         #expect(!cases.isEmpty)
-        let gguf = try ReferenceData.gguf("random/\(name)/\(name)-F16.gguf")
-        for checkpoint in [gguf, try ReferenceData.directory("random/\(name)/hf")] {
+        let gguf = try ReferenceModels.gguf("random/\(name)/\(name)-F16.gguf")
+        for checkpoint in [gguf, try ReferenceModels.directory("random/\(name)/hf")] {
             let model = try TokenizerModel(checkpoint)
             let tokenizer = try Tokenizer(model)
             let template = try #require(ChatTemplate(model))

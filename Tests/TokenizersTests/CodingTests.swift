@@ -1,5 +1,6 @@
 import Foundation
 import Primitives
+import TestModels
 import Testing
 import Tokenizers
 
@@ -79,7 +80,7 @@ struct CodingTests {
         }
     }
 
-    @Test(.enabled(if: ReferenceData.isPresent, "needs the models of BORED_REFERENCE"))
+    @Test(.reference)
     func `real tokenizers survive encoding`() throws {
         for (_, path) in ReferenceTests.vocabularies {
             let model = try ReferenceTests.tokenizer(path).model

@@ -2,10 +2,11 @@ import Checkpoints
 import Foundation
 import JSON
 import TestFigures
+import TestModels
 import Testing
 import Tokenizers
 
-@Suite(.enabled(if: ReferenceData.isPresent, "needs the models of BORED_REFERENCE"))
+@Suite(.reference)
 struct ReferenceTests {
     static let vocabularies = [
         ("stories260K", "stories260K/stories260K-F32.gguf"),
@@ -22,7 +23,7 @@ struct ReferenceTests {
     /// The tokenizers in the order of `vocabularies`. They are loaded once, because large ones take
     /// seconds.
     private static let tokenizers: [Result<Tokenizer, any Error>] = vocabularies.map { _, path in
-        Result { try Tokenizer(TokenizerModel(ReferenceData.gguf(path))) }
+        Result { try Tokenizer(TokenizerModel(ReferenceModels.gguf(path))) }
     }
 
     static func tokenizer(_ path: String) throws -> Tokenizer {
@@ -35,7 +36,7 @@ struct ReferenceTests {
     @Test(arguments: vocabularies)
     func `a GGUF tokenizer gives llama.cpp's ids`(name: String, path: String) throws {
         let tokenizer = try Self.tokenizer(path)
-        let reference = try ReferenceData.json("reference/tokenizers/\(name).json")
+        let reference = try ReferenceModels.json("reference/tokenizers/\(name).json")
         let rows = try #require(reference["rows"]?.array)
         #expect(rows.count >= 50)
         for row in rows {
@@ -56,8 +57,8 @@ struct ReferenceTests {
     func `llama.cpp's own test vectors hold`(name: String) throws {
         let path = "vocabs/ggml-vocab-\(name).gguf"
         let tokenizer = try Self.tokenizer(path)
-        let input = String(decoding: try ReferenceData.bytes(path + ".inp"), as: UTF8.self)
-        let output = String(decoding: try ReferenceData.bytes(path + ".out"), as: UTF8.self)
+        let input = String(decoding: try ReferenceModels.bytes(path + ".inp"), as: UTF8.self)
+        let output = String(decoding: try ReferenceModels.bytes(path + ".out"), as: UTF8.self)
         let texts = input.components(separatedBy: "\n__ggml_vocab_test__\n")
         let lines = output.components(separatedBy: "\n")
         #expect(texts.count > 40)
@@ -75,8 +76,8 @@ struct ReferenceTests {
     func `a tokenizer.json gives the ids of the tokenizers library`(
         name: String, path: String
     ) throws {
-        let tokenizer = try Tokenizer(TokenizerModel(ReferenceData.directory(path)))
-        let reference = try ReferenceData.json("reference/tokenizers/\(name).json")
+        let tokenizer = try Tokenizer(TokenizerModel(ReferenceModels.directory(path)))
+        let reference = try ReferenceModels.json("reference/tokenizers/\(name).json")
         for row in try #require(reference["rows"]?.array) {
             let text = try #require(row["text"]?.string)
             let ids = tokenizer.encode(text, addSpecial: false, parseSpecial: true)
@@ -89,10 +90,10 @@ struct ReferenceTests {
     }
 
     @Test func `a tokenizer.model gives the ids of SentencePiece`() throws {
-        let checkpoint = try ReferenceData.directory(
+        let checkpoint = try ReferenceModels.directory(
             "random/rand-llama-k/hf", without: ["tokenizer.json"])
         let tokenizer = try Tokenizer(TokenizerModel(checkpoint))
-        let reference = try ReferenceData.json("reference/tokenizers/own-spm-llama.json")
+        let reference = try ReferenceModels.json("reference/tokenizers/own-spm-llama.json")
         for row in try #require(reference["rows"]?.array) {
             let text = try #require(row["text"]?.string)
             for (key, parses) in [("sentencepiece", false), ("hf_tokenizers", true)] {
@@ -108,10 +109,10 @@ struct ReferenceTests {
     ])
     func `both formats of a family's model give the reference's ids`(name: String) throws {
         let path = "random/rand-\(name)/"
-        let gguf = try ReferenceData.gguf(path + "rand-\(name)-F16.gguf")
-        let reference = try ReferenceData.json("reference/rand-\(name).json")
+        let gguf = try ReferenceModels.gguf(path + "rand-\(name)-F16.gguf")
+        let reference = try ReferenceModels.json("reference/rand-\(name).json")
         // Skip gpt-oss's other format, whose weights have a special element type.
-        let others = name == "gptoss" ? [] : [try ReferenceData.directory(path + "hf")]
+        let others = name == "gptoss" ? [] : [try ReferenceModels.directory(path + "hf")]
         for checkpoint in [gguf] + others {
             let tokenizer = try Tokenizer(TokenizerModel(checkpoint))
             for example in try #require(reference["cases"]?.array) {
@@ -123,7 +124,7 @@ struct ReferenceTests {
         }
     }
 
-    /// The expected IDs are from transformers 5.24, which treats both forms alike.
+    /// The expected IDs are from transformers, which treats both forms alike.
     @Test(arguments: [false, true]) func `tokens beside a tokenizer.model follow it`(isOlder: Bool)
         throws
     {
@@ -141,7 +142,7 @@ struct ReferenceTests {
         func tokenizer(_ added: [(String, String)]) throws -> Tokenizer {
             try Tokenizer(
                 TokenizerModel(
-                    ReferenceData.directory(
+                    ReferenceModels.directory(
                         "random/rand-llama-k/hf",
                         without: ["tokenizer.json", "tokenizer_config.json"], adding: added)))
         }
@@ -149,9 +150,14 @@ struct ReferenceTests {
         func ids(_ text: String, parsesSpecial: Bool = true) -> [Int] {
             read.encode(text, addSpecial: false, parseSpecial: parsesSpecial)
         }
-        #expect(
-            ids("hello <|im_start|>user") == [287, 290, 338, 332, 513, 332, 360, 352, 333, 346])
-        #expect(ids("a[PAD]b") == [262, 512, 268])
+        // A generated vocabulary brings its own IDs. Those written here are for the fixed set.
+        let own = try ReferenceModels.json("reference/tokenizers/own-spm-llama.json")
+        for (text, fixed) in [
+            ("hello <|im_start|>user", [287, 290, 338, 332, 513, 332, 360, 352, 333, 346]),
+            ("a[PAD]b", [262, 512, 268]),
+        ] {
+            #expect(ids(text) == Self.ids(own["added_tokens"]?[text]) ?? fixed)
+        }
         #expect(ids("x<|im_start|>", parsesSpecial: false).last == 513)
         #expect(!ids("<|x|>", parsesSpecial: false).contains(514))
         #expect(ids("<|x|>") == [514])
@@ -172,7 +178,7 @@ struct ReferenceTests {
             NamedRegion(name: "config.json", region: Region(Array("{\"model_type\":\"x\"}".utf8))),
             NamedRegion(
                 name: "tokenizer.json",
-                region: Region(try ReferenceData.bytes("vocabs/\(name).tokenizer.json"))),
+                region: Region(try ReferenceModels.bytes("vocabs/\(name).tokenizer.json"))),
             NamedRegion(
                 name: "model.safetensors", region: Region([2, 0, 0, 0, 0, 0, 0, 0, 0x7B, 0x7D])),
         ]
@@ -180,7 +186,7 @@ struct ReferenceTests {
         let gguf = try Self.tokenizer("vocabs/ggml-vocab-\(name).gguf").model
         #expect(json.merges == gguf.merges)
         let tokenizer = try Tokenizer(json)
-        let rows = try ReferenceData.json("reference/tokenizers/\(reference).json")["rows"]?.array
+        let rows = try ReferenceModels.json("reference/tokenizers/\(reference).json")["rows"]?.array
         for row in try #require(rows) {
             let text = try #require(row["text"]?.string)
             let ids = tokenizer.encode(text, addSpecial: false, parseSpecial: true)
@@ -193,7 +199,7 @@ struct ReferenceTests {
         name: String, path: String
     ) throws {
         let tokenizer = try Self.tokenizer(path)
-        let reference = try ReferenceData.json("reference/tokenizers/\(name).json")
+        let reference = try ReferenceModels.json("reference/tokenizers/\(name).json")
         for row in try #require(reference["rows"]?.array) {
             let text = try #require(row["text"]?.string)
             let ids = tokenizer.encode(text, addSpecial: true, parseSpecial: false)
@@ -214,7 +220,7 @@ struct ReferenceTests {
         let isStories = name == "stories260K"
         let path = isStories ? "stories260K/stories260K-F32" : "random/rand-llama/rand-llama-F16"
         let tokenizer = try Self.tokenizer(path + ".gguf")
-        let reference = try ReferenceData.json("reference/\(name).json")
+        let reference = try ReferenceModels.json("reference/\(name).json")
         let cases = (isStories ? reference["variants"]?["F32"]?["cases"] : reference["cases"])?
             .array
         for example in try #require(cases) {

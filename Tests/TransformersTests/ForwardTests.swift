@@ -64,7 +64,9 @@ enum JoinedLayers: CaseIterable {
         #expect(rows([3, 30, 1, 17, 2, 7], BackwardFor()) == whole)
     }
 
-    @Test(.enabled(if: isOptimized), arguments: JoinedLayers.allCases)
+    @Test(
+        .enabled(if: isOptimized, "needs a release build: make test"),
+        arguments: JoinedLayers.allCases)
     func `allocate nothing for a token`(
         layers: JoinedLayers
     ) throws {
@@ -93,7 +95,6 @@ enum JoinedLayers: CaseIterable {
 /// Whether this is an optimized build. Debug builds allocate for every closure.
 private let isOptimized: Bool = {
     #if DEBUG
-        print("SKIPPED: allocations are counted in release mode alone")
         return false
     #else
         return true

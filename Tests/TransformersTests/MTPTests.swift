@@ -1,5 +1,6 @@
 import Primitives
 import Tensors
+import TestModels
 import Testing
 import Transformers
 
@@ -19,12 +20,15 @@ private struct MTPVectors: Decodable {
 }
 
 @Suite struct `the MTP layer of a model` {
-    @Test(
-        .enabled(if: Reference.isPresent, "needs the models of BORED_REFERENCE"),
-        arguments: ["hf", "rand-qwen35moe-F16.gguf"])
+    @Test(.reference, arguments: ["hf", "rand-qwen35moe-F16.gguf"])
     func `drafts what the reference drafts`(file: String) throws {
-        let vectors = try Vectors.load(MTPVectors.self, "mtp.json")
-        let builder = try PieceBuilder(try Reference.checkpoint("random/rand-qwen35moe/" + file))
+        // Generated models bring their own drafts. Tests/Vectors has those for the fixed set.
+        let vectors =
+            try ReferenceModels.contains("reference/mtp.json")
+            ? ReferenceModels.decode(MTPVectors.self, "reference/mtp.json")
+            : Vectors.load(MTPVectors.self, "mtp.json")
+        let builder = try PieceBuilder(
+            try ReferenceModels.checkpoint("random/rand-qwen35moe/" + file))
         let model = try LocalModel(builder)
         try #require(builder.pieceCount == model.shape.layerCount + 2)
         let piece = WeightBytes(copying: try builder.build(builder.pieceCount - 1))

@@ -2,6 +2,7 @@ import Checkpoints
 import Foundation
 import Primitives
 import Tensors
+import TestModels
 import Testing
 import Transformers
 
@@ -99,22 +100,21 @@ import Transformers
     }
 }
 
-@Suite(.enabled(if: Reference.isPresent, "needs the models of BORED_REFERENCE"))
+@Suite(.reference)
 struct `a reference file's shape` {
     @Test(arguments: ["random/rand-llama", "random/rand-llama-k", "stories260K"])
     func `is the same from GGUF and from safetensors`(path: String) throws {
         let name = path.split(separator: "/").last ?? ""
         let suffix = name == "stories260K" ? "F32" : "F16"
-        let gguf = try Reference.checkpoint("\(path)/\(name)-\(suffix).gguf")
-        #expect(try ModelShape(gguf) == ModelShape(Reference.checkpoint(path + "/hf")))
+        let gguf = try ReferenceModels.checkpoint("\(path)/\(name)-\(suffix).gguf")
+        #expect(try ModelShape(gguf) == ModelShape(ReferenceModels.checkpoint(path + "/hf")))
     }
 
     @Test func `is read wherever the architecture is known and there are weights`() throws {
-        let all = FileManager.default.enumerator(atPath: Reference.folder.path)?.allObjects
-        let files = (all as? [String] ?? []).filter { $0.hasSuffix(".gguf") }.sorted()
+        let files = try ReferenceModels.ggufFiles()
         #expect(files.count >= 10)
         for path in files {
-            let checkpoint = try Reference.checkpoint(path)
+            let checkpoint = try ReferenceModels.checkpoint(path)
             let isKnown =
                 checkpoint.tensor("token_embd.weight") != nil
                 && (Architecture(name: checkpoint.architecture) != nil
@@ -124,11 +124,11 @@ struct `a reference file's shape` {
     }
 }
 
-@Suite(.enabled(if: Reference.isPresent, "needs the models of BORED_REFERENCE"))
+@Suite(.reference)
 struct `pieces built from a checkpoint` {
     private func pieces(_ path: String) throws -> [[UInt8]] {
         let builder = try PieceBuilder(
-            try Reference.checkpoint(path), tokenizerBytes: [1, 2, 3])
+            try ReferenceModels.checkpoint(path), tokenizerBytes: [1, 2, 3])
         return try (0..<builder.pieceCount).map { index throws in try builder.build(index) }
     }
 
@@ -146,14 +146,14 @@ struct `pieces built from a checkpoint` {
 
     @Test func `keep quantised matrices in their own blocks`() throws {
         let path = "random/rand-llama-k/rand-llama-k-Q4_K_M.gguf"
-        let builder = try PieceBuilder(try Reference.checkpoint(path), tokenizerBytes: [])
+        let builder = try PieceBuilder(try ReferenceModels.checkpoint(path), tokenizerBytes: [])
         let formats = (0..<builder.pieceCount).map { builder.layout(of: $0).formats }
         #expect(formats[0][.embedding] != .float16 && formats[1][.query] == .q4K)
         #expect(formats.dropFirst().contains { $0[.down] == .q6K })
     }
 
     @Test func `keep the tokenizer's bytes in the ends`() throws {
-        let checkpoint = try Reference.checkpoint("stories260K/stories260K-F16.gguf")
+        let checkpoint = try ReferenceModels.checkpoint("stories260K/stories260K-F16.gguf")
         let tokenizer = (0..<1_000).map { UInt8(truncatingIfNeeded: $0 &* 31) }
         let model = try LocalModel(try PieceBuilder(checkpoint, tokenizerBytes: tokenizer))
         #expect(model.ends.tokenizerBytes == tokenizer)

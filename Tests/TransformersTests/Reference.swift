@@ -1,49 +1,9 @@
-import Checkpoints
-import Foundation
 import Tensors
+import TestModels
 import Transformers
 
-/// Access to the optional reference models and the results that other implementations computed for
-/// them.
-enum Reference {
-    static let folder: URL = {
-        if let path = ProcessInfo.processInfo.environment["BORED_REFERENCE"] {
-            return URL(filePath: path)
-        }
-        let package = URL(filePath: #filePath).deletingLastPathComponent()
-            .deletingLastPathComponent().deletingLastPathComponent()
-        return package.deletingLastPathComponent().appending(path: "shared/models")
-    }()
-
-    /// Whether the reference models are present. Prints a notice once if they are not.
-    static let isPresent: Bool = {
-        let isPresent = FileManager.default.fileExists(atPath: folder.path)
-        if !isPresent {
-            print("SKIPPED: no reference models at \(folder.path) (set BORED_REFERENCE)")
-        }
-        return isPresent
-    }()
-
-    static func json<Value: Decodable>(_ type: Value.Type, _ path: String) throws -> Value {
-        try JSONDecoder().decode(
-            type, from: try Data(contentsOf: folder.appending(path: "reference/" + path)))
-    }
-
-    /// Opens a GGUF file or a safetensors directory.
-    static func checkpoint(_ path: String) throws -> Checkpoint {
-        let url = folder.appending(path: path)
-        if path.hasSuffix(".gguf") { return try GGUF.open(try region(url)) }
-        let files = try FileManager.default.contentsOfDirectory(atPath: url.path).sorted()
-            .filter { SafetensorsDirectory.isWanted($0) }
-        return try SafetensorsDirectory.open(
-            try files.map { try region(url.appending(path: $0)) }, name: "reference")
-    }
-
-    private static func region(_ url: URL) throws -> NamedRegion {
-        NamedRegion(
-            name: url.lastPathComponent, region: Region([UInt8](try Data(contentsOf: url))))
-    }
-
+extension ReferenceModels {
+    /// Loads a reference model from its GGUF file or its Hugging Face directory.
     static func model(_ path: String) throws -> LocalModel {
         try LocalModel(try PieceBuilder(try checkpoint(path)))
     }

@@ -1,6 +1,7 @@
 import Foundation
 import Tensors
 import TestFigures
+import TestModels
 import Testing
 import Tokenizers
 import Transformers
@@ -18,10 +19,9 @@ struct ReferenceFile: Sendable, CustomTestStringConvertible {
 
     func load() throws -> ReferenceSection {
         let parts = section.split(separator: "/").map(String.init)
-        if parts.count == 1 {
-            return try Reference.json(ReferenceSection.self, parts[0] + ".json")
-        }
-        let all = try Reference.json(ReferenceVariants.self, parts[0] + ".json")
+        let file = "reference/\(parts[0]).json"
+        if parts.count == 1 { return try ReferenceModels.decode(ReferenceSection.self, file) }
+        let all = try ReferenceModels.decode(ReferenceVariants.self, file)
         return try #require(all.variants[parts[1]])
     }
 }
@@ -104,12 +104,12 @@ private let recentFiles = [
     }
 }
 
-@Suite(.enabled(if: Reference.isPresent, "needs the models of BORED_REFERENCE"))
+@Suite(.reference)
 struct `a checkpoint of the reference kit` {
     @Test(arguments: files) func `continues prompts as the reference does`(file: ReferenceFile)
         throws
     {
-        let model = try Reference.model(file.path)
+        let model = try ReferenceModels.model(file.path)
         let section = try file.load()
         #expect(!section.cases.isEmpty)
         for reference in section.cases {
@@ -130,7 +130,7 @@ struct `a checkpoint of the reference kit` {
     }
 
     @Test(arguments: files) func `shows the text of the reference`(file: ReferenceFile) throws {
-        let model = try Reference.model(file.path)
+        let model = try ReferenceModels.model(file.path)
         let tokenizer = try model.ends.makeTokenizer()
         for reference in try file.load().cases {
             let promptIDs = tokenizer.encode(
@@ -155,7 +155,7 @@ struct `a checkpoint of the reference kit` {
     }
 
     @Test func `ends at a stop string`() throws {
-        let model = try Reference.model("stories260K/stories260K-F16.gguf")
+        let model = try ReferenceModels.model("stories260K/stories260K-F16.gguf")
         let tokenizer = try model.ends.makeTokenizer()
         var generation = try Generation(
             promptIDs: tokenizer.encode("Once upon a time", addSpecial: true, parseSpecial: false),
@@ -176,7 +176,7 @@ struct `a checkpoint of the reference kit` {
     }
 
     @Test(arguments: files) func `has the logits of the reference`(file: ReferenceFile) throws {
-        let model = try Reference.model(file.path)
+        let model = try ReferenceModels.model(file.path)
         var largest: Float = 0
         for reference in try file.load().cases {
             let ids = reference.promptIDs
@@ -202,7 +202,7 @@ struct `a checkpoint of the reference kit` {
     func `finds texts as likely as the reference does`(file: ReferenceFile)
         throws
     {
-        let model = try Reference.model(file.path)
+        let model = try ReferenceModels.model(file.path)
         for text in try #require(try file.load().perplexity) {
             var run = LocalRun(
                 model, kernels: fastestKernels, positionCount: text.ids.count,
