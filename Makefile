@@ -9,6 +9,7 @@ export BORED_COMMIT := $(shell git describe --always --dirty --exclude '*' 2> /d
 
 .PHONY: help deps build build-tests test check demo program install install-files install-services
 .PHONY: uninstall python package bench fuzz lint format tidy docs containers ci clean
+.PHONY: reference-models test-reference
 
 help:
 	@echo "make demo     build, start a local mesh and send it a prompt"
@@ -17,8 +18,8 @@ help:
 	@echo "make install  install the program, man pages and completions in PREFIX=/usr/local"
 	@echo "make package  build a .deb for this distribution in PACKAGES=.build/packages"
 	@echo "make ci       run everything that a change has to pass"
-	@echo "also          deps build install-services uninstall bench fuzz lint format tidy docs"
-	@echo "              containers clean"
+	@echo "also          deps build reference-models test-reference python install-services"
+	@echo "              uninstall bench fuzz lint format tidy docs containers clean"
 
 deps:
 	@Scripts/deps.sh
@@ -29,10 +30,19 @@ build: deps
 build-tests: deps
 	$(SWIFT) build $(MODE) --build-tests
 
-test: build-tests
-	$(SWIFT) test -c release --skip-build --disable-xctest --quiet \
+# Ends by listing the skipped tests. With CI=true, a skip fails unless the test needs hardware.
+test test-reference: build-tests
+	$(SWIFT) test -c release --skip-build --disable-xctest --quiet $(SELECTION) \
 		--event-stream-version 0 --event-stream-output-path .build/test-events.jsonl
 	@! command -v python3 > /dev/null || Scripts/list-skips.py .build/test-events.jsonl
+
+# The tests that compare results with other implementations' for the models in BORED_REFERENCE.
+test-reference: SELECTION = --filter '^(Checkpoints|Tokenizers|Transformers)Tests' \
+	--filter 'blocks of other tools|ModelImportTests|split over three stages'
+
+# Small models, and the results that transformers and llama.cpp compute for them.
+reference-models:
+	@Scripts/reference-models.sh
 
 # Each module has its own build directory, so switching between them rebuilds nothing.
 check: deps
@@ -145,13 +155,14 @@ containers:
 python:
 	@Scripts/python.sh
 
-ci: lint python build-tests
+ci: lint python build-tests reference-models
 	Scripts/check-python.sh
+	python3 -B Tests/Scripts/test_skips.py
 	$(BIN)/bored-tidy --objects $(BIN) --binary $(BIN)/bored
 	$(MAKE) test
 	Scripts/check-conformance.sh $(BIN)/bored
-	Scripts/measure-links.py $(BIN)/bored short
-	Scripts/check-arm64.sh
+	Scripts/fail-on-skip.sh Scripts/measure-links.py $(BIN)/bored short
+	Scripts/fail-on-skip.sh Scripts/check-arm64.sh
 
 clean:
 	$(SWIFT) package clean

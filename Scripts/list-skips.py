@@ -1,27 +1,61 @@
 #!/usr/bin/env python3
-"""Lists the tests that a run skipped, and what each needs.
+"""Lists the tests that a run skipped, grouped by what they need.
 
 usage: list-skips.py EVENTS    (the file that `swift test --event-stream-output-path` wrote)
+
+With CI=true, it fails if no test ran, or if a skip's reason does not start with "needs hardware:".
 """
 
 import json
+import os
+import re
 import sys
+from collections import defaultdict
+
+HARDWARE = "needs hardware:"
 
 
-def main() -> None:
-    skipped: dict[str, str] = {}
-    with open(sys.argv[1]) as events:
+def read_events(path: str) -> tuple[dict[str, str], bool]:
+    """Returns the reason for each skipped test or suite by its ID, and whether any test ran."""
+    reasons: dict[str, str] = {}
+    has_run = False
+    with open(path, encoding="utf-8") as events:
         for line in events:
             event = json.loads(line)["payload"]
+            has_run |= event.get("kind") == "testEnded"
             if event.get("kind") == "testSkipped":
-                skipped[event["testID"]] = event["messages"][0]["text"]
-    # A skipped suite stands for its tests.
-    shown = [test for test in skipped if not any(test.startswith(f"{s}/") for s in skipped)]
-    for test in sorted(shown):
-        print(f"{test.split('.')[0]}: {skipped[test]}")
-    if shown:
+                # The message is: Test "NAME" skipped: "REASON"
+                _, separator, reason = event["messages"][0]["text"].partition(' skipped: "')
+                reasons[event["testID"]] = reason.removesuffix('"') if separator else "no reason"
+    return reasons, has_run
+
+
+def main() -> int:
+    if len(sys.argv) != 2:
+        print(__doc__, file=sys.stderr)
+        return 64
+    reasons, has_run = read_events(sys.argv[1])
+    groups: defaultdict[str, list[str]] = defaultdict(list)
+    for test, reason in sorted(reasons.items()):
+        # A skipped suite stands for its tests.
+        if not any(test.startswith(f"{suite}/") for suite in reasons):
+            groups[reason].append(re.sub(r"`|\([\w:]*\)/\w+\.swift:.*", "", test))
+    for reason, tests in sorted(groups.items()):
+        print(f"Skipped, {reason}")
+        for test in tests:
+            print(f"    {test}")
+    if groups:
         print('See "Tests with extra requirements" in CONTRIBUTING.md.')
+    if os.environ.get("CI") != "true":
+        return 0
+    if not all(reason.startswith(HARDWARE) for reason in groups):
+        print("FAILED: in CI, only tests that need hardware may be skipped.")
+        return 1
+    if not has_run:
+        print("FAILED: no test ran.")
+        return 1
+    return 0
 
 
 if __name__ == "__main__":
-    main()
+    sys.exit(main())
