@@ -236,21 +236,25 @@ let package = Package(
 
         // MARK: Tests
         support("TestFigures", []),
+        support("TestVectors", ["Primitives"]),
         support("TestNetwork", ["Primitives", "Identity"]),
         support("TestModels", ["JSON", "Checkpoints"]),
         support("ModelFiles", ["Checkpoints"]),
         tests("JSON", ["Primitives", "JSON"]),
         tests("Primitives", ["Primitives"]),
-        tests("Identity", ["Primitives", "Identity", "CSodium"]),
-        tests("Wire", ["Primitives", "Identity", "Wire"]),
+        tests("Identity", ["Primitives", "Identity", "CSodium", "TestVectors"]),
+        tests("Wire", ["Primitives", "Identity", "Wire", "TestVectors"]),
         tests("Sessions", ["Primitives", "Identity", "Wire", "Sessions", "TestNetwork"]),
         tests("Reachability", ["Primitives", "Identity", "Wire", "Reachability"]),
-        tests("Discovery", ["Primitives", "Identity", "Discovery", "JSON"]),
-        tests("Kademlia", ["Primitives", "Identity", "Wire", "Kademlia", "TestNetwork"]),
+        tests("Discovery", ["Primitives", "Identity", "Discovery", "TestVectors"]),
+        tests(
+            "Kademlia",
+            ["Primitives", "Identity", "Wire", "Kademlia", "TestNetwork", "TestVectors"]),
         tests("Gossip", ["Primitives", "Identity", "Wire", "Gossip", "TestNetwork"]),
         tests("Presence", ["Primitives", "Wire", "Presence"]),
         tests("Placement", ["Primitives", "Identity", "Wire", "Placement", "TestNetwork"]),
-        tests("Pieces", ["Primitives", "Identity", "Wire", "Pieces", "TestNetwork"]),
+        tests(
+            "Pieces", ["Primitives", "Identity", "Wire", "Pieces", "TestNetwork", "TestVectors"]),
         tests("Pipelines", ["Primitives", "Identity", "Wire", "Pipelines", "TestNetwork"]),
         tests(
             "MeshNode",
@@ -281,7 +285,7 @@ let package = Package(
             "Transformers",
             [
                 "Primitives", "Tensors", "JSON", "Checkpoints", "Tokenizers", "Grammars",
-                "Transformers", "CModel", "CAllocations", "ModelFiles", "TestModels",
+                "Transformers", "CModel", "CAllocations", "ModelFiles", "TestModels", "TestVectors",
             ]),
         tests(
             "Runtime",

@@ -1,6 +1,7 @@
 import Discovery
 import Identity
 import Primitives
+import TestVectors
 import Testing
 
 /// Encoding and decoding of mDNS messages.
@@ -10,7 +11,7 @@ struct MessageTests {
 
     @Test(arguments: ["answer", "announcement", "plain"])
     func `what avahi says of a service is read`(name: String) throws {
-        let message = try DNSMessage(decoding: try Vectors.message("avahi", name))
+        let message = try DNSMessage(decoding: try recorded("avahi", name))
         let instance = LocalSwarm.service.child("The car in the garage")
         let records = message.answers + message.additions
         #expect(message.isAnswer)
@@ -35,15 +36,15 @@ struct MessageTests {
         ]
         node.change(to: [addresses], at: .origin)
         let said = node.fire(at: .origin + .milliseconds(120)).map(\.bytes)
-        #expect(said.contains(try Vectors.message("dnspython", "announcement")))
-        #expect(said.contains(try Vectors.message("dnspython", "question")))
+        #expect(said.contains(try recorded("dnspython", "announcement")))
+        #expect(said.contains(try recorded("dnspython", "question")))
         #expect(said.count == 2)
     }
 
     @Test func `a node of the same swarm is found where it speaks from, others are passed by`()
         throws
     {
-        let message = try DNSMessage(decoding: Vectors.message("dnspython", "announcement"))
+        let message = try DNSMessage(decoding: recorded("dnspython", "announcement"))
         func addresses(_ swarm: LocalSwarm, from source: PeerAddress, own: [PeerAddress] = [])
             -> [PeerAddress]
         { swarm.nodes(in: message, from: source, own: own).map(\.address) }
@@ -63,7 +64,7 @@ struct MessageTests {
             ("avahi", "answer"), ("avahi", "announcement"), ("avahi", "plain"),
             ("dnspython", "question"), ("dnspython", "announcement"),
         ] {
-            let whole = try Vectors.message(writer, name)
+            let whole = try recorded(writer, name)
             for count in whole.indices {
                 #expect(throws: WireError.self) {
                     try DNSMessage(decoding: Array(whole[..<count]))
@@ -90,4 +91,10 @@ struct MessageTests {
             }
         }
     }
+}
+
+/// A DNS message that avahi-daemon or dnspython wrote, from `Tests/Vectors/dns-sd.json`.
+private func recorded(_ writer: String, _ name: String) throws -> [UInt8] {
+    let messages = try VectorFiles.load([String: [String: String]].self, "dns-sd.json")
+    return try #require(messages[writer]?[name].flatMap { bytes(hexadecimal: $0) })
 }

@@ -1,5 +1,6 @@
 import Identity
 import Primitives
+import TestVectors
 import Testing
 
 @Suite struct HashTests {
@@ -13,7 +14,7 @@ import Testing
     ]
 
     @Test func `each purpose hashes as another library does`() throws {
-        let vectors = try Vectors()
+        let vectors = try ByteVectors("identity.json")
         #expect(Self.names.count == HashPurpose.allCases.count)
         var seen: Set<Digest> = []
         for (purpose, name) in Self.names {
@@ -26,7 +27,7 @@ import Testing
 
     @Test func `keyed hashes, SHA-256, HMAC and Noise's HKDF are those of another library`() throws
     {
-        let vectors = try Vectors()
+        let vectors = try ByteVectors("identity.json")
         let (message, key) = (try vectors["message"], try vectors["signingSeed"])
         #expect(try keyedHash16(key: key, message) == vectors["keyedHash"])
         #expect(try SHA256.hash(message) == vectors["sha256"])
@@ -37,7 +38,7 @@ import Testing
     }
 
     @Test func `swarms of different names have different keys`() throws {
-        #expect(try SwarmKey(name: "abc").digest.bytes == Vectors()["swarm"])
+        #expect(try SwarmKey(name: "abc").digest.bytes == ByteVectors("identity.json")["swarm"])
         #expect(SwarmKey(name: "abc") != SwarmKey(name: "abd"))
     }
 }

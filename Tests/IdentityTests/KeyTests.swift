@@ -1,9 +1,10 @@
 import Identity
 import Primitives
+import TestVectors
 import Testing
 
 @Suite struct KeyTests {
-    private func keys(_ vectors: Vectors) throws -> NodeKeys {
+    private func keys(_ vectors: ByteVectors) throws -> NodeKeys {
         NodeKeys(
             signingSeed: try vectors.raw("signingSeed"),
             agreementSecret: try vectors.raw("agreementSecret"),
@@ -11,7 +12,7 @@ import Testing
     }
 
     @Test func `public keys are those of RFC 8032 and RFC 7748`() throws {
-        let vectors = try Vectors()
+        let vectors = try ByteVectors("identity.json")
         let keys = try keys(vectors)
         #expect(try keys.signingKey.bytes == vectors["signingKey"])
         #expect(try keys.agreementKey.bytes == vectors["agreementKey"])
@@ -20,7 +21,7 @@ import Testing
     }
 
     @Test func `both ends agree on the secret that RFC 7748 prints`() throws {
-        let vectors = try Vectors()
+        let vectors = try ByteVectors("identity.json")
         let suite = CryptoSuite.sodium
         let alice = suite.agree(
             secret: try vectors.raw("agreementSecret"),
@@ -32,7 +33,7 @@ import Testing
     }
 
     @Test func `a key of small order agrees with nobody`() throws {
-        let secret = try Vectors().raw("bobSecret")
+        let secret = try ByteVectors("identity.json").raw("bobSecret")
         let one = Bytes32(first: 1 << 56, second: 0, third: 0, fourth: 0)
         for point in [Bytes32.zero, one] {
             #expect(CryptoSuite.sodium.agree(secret: secret, with: PublicKey(point)) == nil)
@@ -40,7 +41,7 @@ import Testing
     }
 
     @Test func `a signature is the one that another library makes`() throws {
-        let vectors = try Vectors()
+        let vectors = try ByteVectors("identity.json")
         let keys = try keys(vectors)
         let message = try vectors["message"]
         let signature = keys.sign(message)
@@ -64,7 +65,7 @@ import Testing
     }
 
     @Test func `the puzzle is solved by the nonce that another implementation finds`() throws {
-        let vectors = try Vectors()
+        let vectors = try ByteVectors("identity.json")
         let keys = try keys(vectors)
         #expect(try keys.id.bytes == vectors["solvedID"])
         #expect(Puzzle.solve(keys.signingKey, bitCount: 8) == keys.puzzleNonce)
@@ -85,7 +86,7 @@ import Testing
     }
 
     @Test func `drawn secrets follow from the seed and do not repeat`() throws {
-        let vectors = try Vectors()
+        let vectors = try ByteVectors("identity.json")
         var stream = EntropyStream(seed: try vectors.raw("signingSeed"))
         #expect(try stream.next32().bytes == vectors["entropyFirst"])
         #expect(try stream.next32().bytes == vectors["entropySecond"])

@@ -1,5 +1,6 @@
 import Identity
 import Primitives
+import TestVectors
 import Testing
 
 @Suite struct RecordTests {
@@ -7,7 +8,7 @@ import Testing
     private let address = PeerAddress(192, 0, 2, 7, port: 4_242)
 
     @Test func `a record is the bytes that another implementation writes`() throws {
-        let vectors = try Vectors()
+        let vectors = try ByteVectors("identity.json")
         let keys = NodeKeys(
             signingSeed: try vectors.raw("signingSeed"),
             agreementSecret: try vectors.raw("agreementSecret"),
@@ -25,7 +26,7 @@ import Testing
     }
 
     @Test func `what a later version adds is kept and stays under the signature`() throws {
-        let bytes = try Vectors()["extendedRecord"]
+        let bytes = try ByteVectors("identity.json")["extendedRecord"]
         let record = try NodeRecord(decoding: bytes)
         #expect(record.encoded == bytes)
         #expect(record.isAuthentic(suite: .sodium, puzzleBitCount: 8))

@@ -1,5 +1,6 @@
 import Identity
 import Primitives
+import TestVectors
 import Testing
 
 @Suite struct SealingTests {
@@ -7,7 +8,7 @@ import Testing
     private static let counter: UInt64 = 0x0807_0605_0403_0201
 
     @Test func `sealing gives the bytes that RFC 8439 prints`() throws {
-        let vectors = try Vectors()
+        let vectors = try ByteVectors("identity.json")
         let key = SealingKey(try vectors["sealKey"])
         let (header, plain) = (try vectors["sealHeader"], try vectors["plain"])
         let sealed = Sealing.seal(
@@ -19,7 +20,7 @@ import Testing
     }
 
     @Test func `sealing in place touches the body and its tag alone`() throws {
-        let vectors = try Vectors()
+        let vectors = try ByteVectors("identity.json")
         let key = SealingKey(try vectors["sealKey"])
         let (header, plain) = (try vectors["sealHeader"], try vectors["plain"])
         let rest = [UInt8](repeating: 0xEE, count: 9)
@@ -62,7 +63,7 @@ import Testing
     }
 
     @Test func `XChaCha20-Poly1305 gives the bytes that its draft prints`() throws {
-        let vectors = try Vectors()
+        let vectors = try ByteVectors("identity.json")
         let key = SealingKey((0x80...0x9F).map { UInt8($0) })
         let nonce = (0x40...0x57).map { UInt8($0) }
         let header: [UInt8] = [

@@ -1,6 +1,6 @@
-import Foundation
 import Identity
 import Primitives
+import TestVectors
 import Testing
 
 /// Tests the optional fields at the end of a node record.
@@ -24,14 +24,14 @@ import Testing
         let record = NodeRecord(
             keys: keys, sequence: 5, addresses: [], reach: Reach(ipv4: .open), uplink: uplink,
             software: commit.map { SoftwareVersion(0, 1, 12, commit: $0) })
-        let expected = try Vectors("records")[name]
+        let expected = try ByteVectors("records.json")[name]
         #expect(record.encoded == expected)
         let read = try NodeRecord(decoding: expected)
         #expect(read == record && read.uplink == uplink && read.software?.description == shown)
     }
 
     @Test func `fields and commit kinds of later versions are ignored`() throws {
-        let record = try NodeRecord(decoding: Vectors("records")["laterFields"])
+        let record = try NodeRecord(decoding: ByteVectors("records.json")["laterFields"])
         #expect(record.software?.description == "0.1.12" && record.uplink?.lossPerMillion == 5_000)
     }
 

@@ -1,12 +1,13 @@
 import Identity
 import Kademlia
 import Primitives
+import TestVectors
 import Testing
 import Wire
 
 @Suite struct `Kademlia's vectors` {
     @Test func `each request gets the reply that another implementation wrote`() throws {
-        let vectors = try readVectors()
+        let vectors = try ByteVectors("kademlia.json").table
         func vector(_ name: String) throws -> [UInt8] { try #require(vectors[name]) }
         let own = try NodeRecord(decoding: vector("own"))
         let known = try NodeRecord(decoding: vector("known"))

@@ -1,12 +1,13 @@
 import Identity
 import Pieces
 import Primitives
+import TestVectors
 import Testing
 import Wire
 
 @Suite struct `Pieces' vectors` {
     @Test func `each request gets the reply that another implementation wrote`() throws {
-        let vectors = try readVectors()
+        let vectors = try ByteVectors("pieces.json").table
         func vector(_ name: String) throws -> [UInt8] { try #require(vectors[name]) }
         var reader = ByteReader(try vector("signedManifest"))
         let signed = try SignedManifest(from: &reader)

@@ -2,6 +2,7 @@ import Checkpoints
 import Foundation
 import JSON
 import ModelFiles
+import TestVectors
 import Testing
 import Transformers
 
@@ -9,7 +10,7 @@ import Transformers
 /// (Tests/Vectors/encoders.py).
 struct EncoderVectorTests {
     private static let vectors: JSONValue? = {
-        let url = Vectors.folder.appending(path: "encoders.json")
+        let url = VectorFiles.url("encoders.json")
         return (try? Data(contentsOf: url)).flatMap { try? JSONValue(parsing: Array($0)) }
     }()
     private static var models: [JSONValue] { vectors?["models"]?.array ?? [] }

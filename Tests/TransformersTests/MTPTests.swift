@@ -1,6 +1,7 @@
 import Primitives
 import Tensors
 import TestModels
+import TestVectors
 import Testing
 import Transformers
 
@@ -26,7 +27,7 @@ private struct MTPVectors: Decodable {
         let vectors =
             try ReferenceModels.contains("reference/mtp.json")
             ? ReferenceModels.decode(MTPVectors.self, "reference/mtp.json")
-            : Vectors.load(MTPVectors.self, "mtp.json")
+            : VectorFiles.load(MTPVectors.self, "mtp.json")
         let builder = try PieceBuilder(
             try ReferenceModels.checkpoint("random/rand-qwen35moe/" + file))
         let model = try LocalModel(builder)

@@ -1,5 +1,6 @@
 import Checkpoints
 import Primitives
+import TestVectors
 import Testing
 import Transformers
 
@@ -57,7 +58,7 @@ private func likelihoods(_ logits: [Float], of id: Int) -> LogProbabilities {
 @Suite struct `the sampler` {
     private let vectors: SamplingVectors
 
-    init() throws { vectors = try Vectors.load(SamplingVectors.self, "sampling.json") }
+    init() throws { vectors = try VectorFiles.load(SamplingVectors.self, "sampling.json") }
 
     @Test func `draws the words of the vectors`() throws {
         #expect(vectors.words.count == 20)

@@ -1,11 +1,12 @@
 import Identity
 import Primitives
+import TestVectors
 import Testing
 import Wire
 
 @Suite struct AdTests {
     @Test func `an ad says what another implementation wrote`() throws {
-        let vectors = try Vectors()
+        let vectors = try ByteVectors("wire.json")
         let ad = try Ad(decoding: vectors["ad"])
         #expect(ad.isAuthentic(suite: .sodium, puzzleBitCount: 8))
         #expect(ad.record.id == NodeID(try vectors.raw("id")))
@@ -35,7 +36,7 @@ import Wire
     }
 
     @Test func `topics are where another implementation looks`() throws {
-        let vectors = try Vectors()
+        let vectors = try ByteVectors("wire.json")
         let model = Digest(try vectors.raw("model"))
         #expect(try Topic.layers(of: model, block: 3).bytes == vectors["topicOfBlock3"])
         #expect(try Topic.name("boredling").bytes == vectors["topicOfName"])

@@ -1,5 +1,6 @@
 import Identity
 import Primitives
+import TestVectors
 import Testing
 import Wire
 
@@ -14,7 +15,7 @@ import Wire
     }
 
     @Test func `a manifest says what another implementation wrote`() throws {
-        let vectors = try Vectors()
+        let vectors = try ByteVectors("wire.json")
         let bytes = try vectors["manifest"]
         let manifest = try ModelManifest(decoding: bytes)
         #expect(manifest.name == "ling–1" && manifest.license == "Apache-2.0")
@@ -35,7 +36,7 @@ import Wire
     }
 
     @Test func `a manifest of the second version may have an MTP layer`() throws {
-        let bytes = try Vectors()["manifestWithMTPLayer"]
+        let bytes = try ByteVectors("wire.json")["manifestWithMTPLayer"]
         let manifest = try ModelManifest(decoding: bytes)
         #expect(manifest.layerCount == 2 && manifest.layerPieces.count == 2)
         #expect(manifest.mtpIndex.map { manifest.pieces[$0].byteCount } == 300)

@@ -1,5 +1,6 @@
 import Identity
 import Primitives
+import TestVectors
 import Testing
 import Wire
 
@@ -21,7 +22,7 @@ import Wire
     }
 
     @Test func `a state says what another implementation wrote`() throws {
-        let vectors = try Vectors()
+        let vectors = try ByteVectors("wire.json")
         let signed = try read(vectors["signedState"])
         let state = signed.state
         #expect(signed.isAuthentic(suite: .sodium))
