@@ -255,6 +255,7 @@ let package = Package(
         tests("Placement", ["Primitives", "Identity", "Wire", "Placement", "TestNetwork"]),
         tests(
             "Pieces", ["Primitives", "Identity", "Wire", "Pieces", "TestNetwork", "TestVectors"]),
+        tests("Trust", ["Primitives", "Trust"]),
         tests("Pipelines", ["Primitives", "Identity", "Wire", "Pipelines", "TestNetwork"]),
         tests(
             "MeshNode",
@@ -287,15 +288,33 @@ let package = Package(
                 "Primitives", "Tensors", "JSON", "Checkpoints", "Tokenizers", "Grammars",
                 "Transformers", "CModel", "CAllocations", "ModelFiles", "TestModels", "TestVectors",
             ]),
+        support("TestHost", ["Primitives", "Presence", "Platform", "Sensors"]),
+        tests("Platform", ["Primitives", "Tensors", "Platform", "TestHost"]),
+        tests("Mailboxes", ["Primitives", "Mailboxes", "Platform", "Networking"]),
+        tests("Networking", ["Primitives", "Mailboxes", "Platform", "Networking"]),
+        tests(
+            "Store",
+            [
+                "Primitives", "Identity", "Wire", "JSON", "Tensors", "Checkpoints", "Transformers",
+                "Platform", "Store", "TextGeneration", "TestModels", "TestHost",
+            ]),
+        tests("Sensors", ["Primitives", "Presence", "Sensors", "TestHost"]),
+        tests(
+            "Engine",
+            [
+                "Primitives", "Identity", "Wire", "Pipelines", "MeshNode", "Tensors",
+                "Transformers", "Platform", "Engine", "TestModels",
+            ]),
         tests(
             "Runtime",
             [
-                "Primitives", "Identity", "Wire", "JSON", "Presence", "Pipelines", "MeshNode",
-                "Tensors", "Checkpoints", "Transformers", "Mailboxes", "Platform", "Networking",
-                "Store", "Sensors", "Engine", "Runtime", "TextGeneration", "TestModels",
+                "Primitives", "Wire", "Presence", "Pipelines", "Platform", "Store", "Sensors",
+                "Runtime", "TestHost",
             ]),
+        tests("Commands", ["Primitives", "Discovery", "Commands"]),
+        // These run the built programs as real processes.
         tests(
-            "Commands",
+            "EndToEnd",
             [
                 "Primitives", "Identity", "Wire", "JSON", "Discovery", "Sessions", "Pipelines",
                 "MeshNode", "Tensors", "Checkpoints", "Tokenizers", "Transformers", "Platform",
@@ -309,8 +328,8 @@ let package = Package(
 // otherwise build and link the tests of every module.
 if let module = Context.environment["BORED_CHECK_MODULE"] {
     var kept: Set<String> = []
-    // The tests of Commands run the program.
-    var pending = [module + "Tests"] + (module == "Commands" ? ["bored", "bored-example"] : [])
+    // The end-to-end tests run the programs.
+    var pending = [module + "Tests"] + (module == "EndToEnd" ? ["bored", "bored-example"] : [])
     while let name = pending.popLast() {
         guard kept.insert(name).inserted else { continue }
         let target = package.targets.first { $0.name == name }

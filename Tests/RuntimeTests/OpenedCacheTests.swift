@@ -4,14 +4,18 @@ import Runtime
 import Testing
 
 @Suite struct `memory of requests` {
-    private let id = request(1)
+    private static func request(_ number: UInt64) -> RequestID {
+        RequestID(entry: NodeID(.zero), number: number)
+    }
+
+    private let id = Self.request(1)
 
     @Test func `is freed once, and only where it was opened`() {
         var caches = OpenedCaches()
         var closed = [caches.close(id)]
         caches.ask(id)
         caches.answer(id, isOpen: true)
-        closed += [caches.close(request(2)), caches.close(id), caches.close(id)]
+        closed += [caches.close(Self.request(2)), caches.close(id), caches.close(id)]
         #expect(closed == [false, false, true, false])
         // A request may be closed before its open completes.
         caches.ask(id)
@@ -24,8 +28,8 @@ import Testing
     @Test func `is not remembered where it was refused`() {
         var caches = OpenedCaches()
         for number in 0..<1_000 {
-            caches.ask(request(UInt64(number)))
-            caches.answer(request(UInt64(number)), isOpen: false)
+            caches.ask(Self.request(UInt64(number)))
+            caches.answer(Self.request(UInt64(number)), isOpen: false)
         }
         #expect(caches.count == 0)
     }

@@ -1,3 +1,4 @@
+import TestHost
 import Glibc
 import Platform
 import Presence

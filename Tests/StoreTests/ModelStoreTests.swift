@@ -1,3 +1,4 @@
+import TestHost
 import Checkpoints
 import Glibc
 import Identity

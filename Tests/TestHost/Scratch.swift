@@ -1,11 +1,11 @@
-import Glibc
+package import Glibc
 import Platform
 
 /// A temporary directory that is removed when the test ends.
-final class Scratch {
-    let path: String
+package final class Scratch {
+    package let path: String
 
-    init() {
+    package init() {
         let name = SystemEntropy.bytes(8).map { String($0, radix: 16) }.joined()
         path = "/tmp/bored-test-" + name
     }
@@ -15,13 +15,13 @@ final class Scratch {
         _ = unsafe system("rm -rf " + path)
     }
 
-    func write(_ bytes: [UInt8], to name: String) {
+    package func write(_ bytes: [UInt8], to name: String) {
         let file = unsafe fopen(path + "/" + name, "w")
         unsafe fwrite(bytes, 1, bytes.count, file)
         unsafe fclose(file)
     }
 
-    func read(_ name: String) -> [UInt8]? {
+    package func read(_ name: String) -> [UInt8]? {
         guard let file = unsafe fopen(path + "/" + name, "r") else { return nil }
         defer { unsafe fclose(file) }
         var bytes = [UInt8](repeating: 0, count: 1 << 20)
@@ -29,7 +29,7 @@ final class Scratch {
         return Array(bytes.prefix(count))
     }
 
-    func mode(_ name: String) -> mode_t? {
+    package func mode(_ name: String) -> mode_t? {
         var status = stat()
         return unsafe stat(path + "/" + name, &status) == 0 ? status.st_mode & 0o7777 : nil
     }

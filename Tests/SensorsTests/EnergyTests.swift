@@ -1,3 +1,4 @@
+import TestHost
 import Primitives
 import Sensors
 import Testing
