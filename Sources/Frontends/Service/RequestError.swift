@@ -1,5 +1,6 @@
 public import Gateway
 import MeshNode
+import Primitives
 public import TextGeneration
 import Transformers
 
@@ -42,8 +43,9 @@ public enum RequestError: Error, Hashable, Sendable, CustomStringConvertible {
                 + "\(model)."
         case .generation(.generation(let error), _, _): return "\(error)"
         case .generation(.promptTooLongForNodes(let tokenCount, let limit), _, _):
-            return "The prompt has \(tokenCount) tokens, but the limit is \(limit), including the "
-                + "response. Shorten it, or use bored model generate."
+            return "The prompt has \(tokenCount) tokens, but nodes accept only \(limit), including "
+                + "the response. Shorten it"
+                + (limit < Limits.positionCount ? ", or run it locally with --alone." : ".")
         case .generation(.system(let error), _, _): return "\(error)"
         case .generation(.cancelled, _, _): return "Interrupted before the first token."
         case .generation(.request(let end), let model, _):

@@ -96,6 +96,8 @@ public struct ServiceSettings: Sendable {
     private init(keys: NodeKeys, _ node: NodeSettings, listen: PeerAddress, store: ModelStore) {
         var loop = NodeLoopSettings(node: node, listen: listen)
         loop.cacheByteLimit = min(loop.cacheByteLimit, Int(clamping: MachineMemory.byteCount / 4))
+        // The node computes only for its own user, so the limit that protects owners is lifted.
+        loop.positionCountMaximum = Limits.positionCount
         self.init(keys: keys, loop: loop, store: store)
     }
 }

@@ -56,6 +56,7 @@ public struct AnswerStats: Hashable, Sendable {
     public var computeMicroseconds: UInt64 = 0
     /// The time at which each token of a response was generated, measured from the start of the
     /// request.
+    /// Recorded only on a mesh.
     public var tokenMicroseconds: [UInt64] = []
     /// The number of failovers during a response: how often lost stages were replaced.
     public var repairCount = 0

@@ -93,11 +93,13 @@ public struct DistributedGeneration {
             settings.prefillRowCount, Limits.promptStepRowCount, rowLimit)
         settings.lastStepRowCount = Limits.promptLastStepRowCount
         settings.draftCountMaximum = min(settings.draftCountMaximum, rowLimit - 1)
+        var limit = Limits.longCachePositionCount
+        if case .all = localLayers { limit = Limits.positionCount }
         do {
             generation = try Generation(
                 promptIDs: promptIDs, settings: settings,
                 vocabularySize: model.shape.vocabularySize,
-                contextLength: min(model.shape.contextLength, Limits.longCachePositionCount),
+                contextLength: min(model.shape.contextLength, limit),
                 originalContextLength: model.shape.rotation.originalContextLength,
                 firstCachePositionCount: Limits.cachePositionCount)
         } catch .promptTooLong(let tokenCount, let limit) where limit < model.shape.contextLength {
@@ -338,7 +340,9 @@ public struct DistributedGeneration {
         answer.stats.firstTokenMicroseconds = (firstAt ?? end).since(startedAt).microseconds
         answer.stats.decodeMicroseconds = end.since(firstAt ?? end).microseconds
         answer.stats.decodedTokenCount = max(0, generation.answerIDs.count - 1)
-        if !isLocal {
+        if isLocal {
+            answer.stats.tokenMicroseconds = []
+        } else {
             answer.stats.check = request.map { loop.node.checkOutcome(of: $0) } ?? .unchecked
         }
         if let request {

@@ -170,6 +170,7 @@ public final class StageEngine: Sendable {
     public let pool: ThreadPool
     /// How long a finished request's pages stay in the prefix cache for the client's next request.
     let keepTime: Interval
+    private let positionCountMaximum: Int
     let state: Mutex<State>
     /// Submitted steps that the compute thread has not picked up yet. They have their own lock,
     /// because the engine's main lock is held while a batch runs.
@@ -184,13 +185,16 @@ public final class StageEngine: Sendable {
     ///   - cacheByteLimit: the memory for all KV caches combined. Requests beyond it are refused.
     ///   - keepTime: how long a finished request's pages stay in the prefix cache, unless their
     ///     memory is needed sooner.
+    ///   - positionCountMaximum: the most tokens in one request. Longer requests are refused.
     public init(
         kernels: Kernels, pool: ThreadPool, cacheByteLimit: Int,
-        keepTime: Interval = Limits.cacheKeepTimeDefault
+        keepTime: Interval = Limits.cacheKeepTimeDefault,
+        positionCountMaximum: Int = Limits.longCachePositionCount
     ) {
         self.kernels = kernels
         self.pool = pool
         self.keepTime = keepTime
+        self.positionCountMaximum = positionCountMaximum
         state = Mutex(State(cacheByteLimit: cacheByteLimit))
     }
 
@@ -309,8 +313,7 @@ extension StageEngine {
             guard let loaded = state.models[model], let workspace = state.workspaces[model],
                 loaded.layers.contains(layers), loaded.forward.shape.rowSize == hiddenSize
             else { throw .layersNotLoaded }
-            let limit = min(
-                Limits.longCachePositionCount, loaded.forward.shape.contextLength)
+            let limit = min(positionCountMaximum, loaded.forward.shape.contextLength)
             guard (1...limit).contains(positionLimit) else {
                 throw .tooManyPositions(limit: limit)
             }
@@ -379,7 +382,9 @@ extension StageEngine {
 
     /// Runs one batch of the waiting steps, unless the scheduler delays it, and reports the
     /// results.
-    public func runRound(_ tell: (StageResult) -> Void) -> ComputeRound {
+    ///
+    /// - Parameter mayDelay: false if no other step can arrive to join the batch.
+    public func runRound(mayDelay: Bool = true, _ tell: (StageResult) -> Void) -> ComputeRound {
         let arrived = incoming.withLock { steps in
             defer { steps = [] }
             return steps
@@ -392,7 +397,7 @@ extension StageEngine {
                 answers += giveUp(&state)
             } else {
                 answers += shareRows(&state) + state.takeUnknown()
-                switch plan(&state) {
+                switch mayDelay ? plan(&state) : .run(limit: .max) {
                 case .wait(let until): held = until
                 case .run(let limit): answers += runBatch(&state, shortLimit: limit)
                 }
@@ -427,7 +432,7 @@ extension StageEngine {
         var result: (output: [UInt8], microseconds: UInt32)?
         var isDone = false
         while !isDone {
-            let round = runRound { answer in
+            let round = runRound(mayDelay: false) { answer in
                 guard case .computed(step, let output, let time) = answer else {
                     return
                 }

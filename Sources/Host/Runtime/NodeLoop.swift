@@ -26,6 +26,8 @@ public struct NodeLoopSettings: Sendable {
     public var cacheByteLimit: Int
     /// How long a finished request's pages stay in the prefix cache for the client's next request.
     public var cacheKeepTime = Limits.cacheKeepTimeDefault
+    /// The most tokens, prompt and response together, in a request whose layers run on this node.
+    public var positionCountMaximum = Limits.longCachePositionCount
     /// The idle detection settings, which decide when the node works for others. Nil for a client,
     /// which never does.
     public var presence: PresenceSettings?
@@ -118,7 +120,8 @@ public struct NodeLoop: ~Copyable {
             capacity: Limits.loopAnswerCount, doorbell: events.doorbell)
         let engine = StageEngine(
             kernels: settings.kernels, pool: pool,
-            cacheByteLimit: settings.cacheByteLimit, keepTime: settings.cacheKeepTime)
+            cacheByteLimit: settings.cacheByteLimit, keepTime: settings.cacheKeepTime,
+            positionCountMaximum: settings.positionCountMaximum)
         // Everything that can throw comes before the first property is set.
         let compute = try WorkerThread(name: "bored-compute", isBackground: isBackground) {
             let round = engine.runRound { answers.post(.stage($0)) }

@@ -46,7 +46,7 @@ extension Node {
             pipelines.client.open(
                 id, model: request.model, chain: stages,
                 hiddenSize: manifest.hiddenSize, positionLimit: request.positionLimit,
-                activations: request.load.activations, at: now,
+                activations: request.load.activations, isLocal: request.isLocal, at: now,
                 into: &outgoing)
         case .missing(let missing): wait(for: missing, id, at: now)
         }

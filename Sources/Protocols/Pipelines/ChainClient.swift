@@ -462,6 +462,9 @@ struct ClientRequest: Sendable {
     var nextSeat = 1
     var phase = Phase.opening
     var hasOpened = false
+    /// Whether the entry itself must run all layers of the request, so that no other node could
+    /// replace a slow stage.
+    var isLocal = false
     /// The number of the stage to which the entry currently sends a request's steps.
     var toldFirst: Int?
     /// The number of the first stage in which the entry is caching token embeddings, so that it

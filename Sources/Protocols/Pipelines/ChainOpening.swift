@@ -16,8 +16,8 @@ extension ChainClient {
     ///   - positionLimit: The maximum number of token positions in the request.
     public mutating func open(
         _ id: RequestID, model: Digest, chain: [StageAssignment], hiddenSize: Int,
-        positionLimit: Int, activations: ActivationFormat = .f32, at now: Instant,
-        into outgoing: inout MessageQueue
+        positionLimit: Int, activations: ActivationFormat = .f32, isLocal: Bool = false,
+        at now: Instant, into outgoing: inout MessageQueue
     ) {
         precondition(!chain.isEmpty && chain.count <= Limits.chainStageCount)
         senders[id.number] = HopSender(
@@ -26,6 +26,7 @@ extension ChainClient {
             id: id, model: model, hiddenSize: hiddenSize, positionLimit: positionLimit,
             activations: activations, askAt: now,
             idleDeadline: now + PipelineSettings.requestIdleTimeout)
+        request.isLocal = isLocal
         assign(0..<0, of: &request, with: chain, at: now, into: &outgoing)
         request.toldFirst = request.stages[0].seat
         requests[id.number] = request

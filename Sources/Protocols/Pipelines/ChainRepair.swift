@@ -325,6 +325,7 @@ extension ClientRequest {
     /// or status query unanswered for too long, and the one that has held the oldest step for too
     /// long.
     func stuckPlaces(at now: Instant) -> [Int] {
+        guard !isLocal else { return [] }
         var stuck = stages.indices.filter { place in
             let stage = stages[place]
             guard stage.standing != .offered else {

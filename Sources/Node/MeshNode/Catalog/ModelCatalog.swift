@@ -96,7 +96,13 @@ package struct ModelCatalog: Sendable {
             models[digest] = ModelEntry(
                 manifest: manifest, pieces: pieces, isServed: isServed, isKept: isKept)
         }
-        models.update(digest) { $0.isServed = $0.isServed || isServed }
+        models.update(digest) { entry in
+            entry.isServed = entry.isServed || isServed
+            // Another process may have stored pieces in the meantime.
+            for index in entry.pieces.indices where entry.pieces[index] != .complete {
+                entry.pieces[index] = pieces[index]
+            }
+        }
         if isServed, !wasServed { events.append(.serve(manifest.manifest)) }
         return events + diskReport(of: digest) + [.changed]
     }
@@ -107,11 +113,6 @@ package struct ModelCatalog: Sendable {
         -> [CatalogEvent]
     {
         let isServed = searches.finish(with: manifest.manifest)
-        models.update(manifest.manifest.digest) { entry in
-            for index in entry.pieces.indices where entry.pieces[index] != .complete {
-                entry.pieces[index] = pieces[index]
-            }
-        }
         return add(manifest, pieces: pieces, isServed: isServed, isKept: false)
     }
 
