@@ -138,6 +138,26 @@ import Wire
         #expect(!stages.isEmpty && stages.allSatisfy { $0 == "1-2" })
     }
 
+    @Test func `requests take turns when the private layers' memory is short`() throws {
+        let options = try start() + ["--private-layers", "2"]
+        let bodies = (0..<8).map { body(seed: $0) }
+        let (run, results) = try batch(bodies, options + ["--cache", "1M"])
+        #expect(run.code == 0, "\(run.output)")
+        #expect(contents(results) == contents(try batch(bodies, ["--alone"]).results))
+        let refused = try batch([body()], options + ["--cache", "1K"]).results.first?["response"]
+        #expect(refused?["body"]?["error"]?["message"]?.string?.contains("raise --cache") == true)
+    }
+
+    @Test func `a prompt whose reader leaves ends as interrupted`() throws {
+        let script = #"{ "$@" --json; echo "exit $?" >&2; } | true"#
+        let words = [mesh.program, "prompt", Self.question, "--data", folder] + (try start())
+        let log = folder + "/piped"
+        try ChildProcess(path: "/bin/sh", arguments: ["-c", script, "sh"] + words, log: log).wait()
+        let output = try String(contentsOfFile: log, encoding: .utf8)
+        // A short response may be complete before the first write fails.
+        #expect(output.hasSuffix("exit 130\n") || output.hasSuffix("exit 0\n"), "\(output)")
+    }
+
     @Test(arguments: commands)
     func `a named identity reuses the prefix cache of its last run`(command: String) throws {
         let options = try start() + ["--as", "me"]
@@ -151,6 +171,12 @@ import Wire
         let (server, _) = try mesh.serve(options)
         let refused = try mesh.run(["prompt", "Hi"] + options)
         #expect(refused.code == 1 && refused.output.contains("in use by another command"))
+        // A name in a configuration file is shared by all commands, so it must not stop any.
+        let config = folder + "/config.json"
+        try #"{"as": "me"}"#.write(toFile: config, atomically: true, encoding: .utf8)
+        let unnamed = options.filter { !["--as", "me"].contains($0) }
+        let shared = try mesh.run(["prompt", "Hi", "--config", config] + unnamed)
+        #expect(shared.code == 0 && shared.output.contains("using a new key"), "\(shared.output)")
         server.process.terminate()
         #expect(server.finish().code == 0)
         #expect(try mesh.run(["prompt", "Hi"] + options).code == 0)

@@ -48,6 +48,9 @@ struct AnswerLoop: ~Copyable {
     /// The running responses that need work in every iteration of the event loop, not just on node
     /// events: those with private layers or a minimum time between tokens.
     private var polled: [Place] = []
+    /// The most responses that may run private layers at once. It is lowered when their KV caches
+    /// run out of memory, until the queue is empty.
+    private var privateSlotCount = Int.max
     /// Finished responses that wait for the receipts of their stages.
     private var closing: [ClosingAnswer] = []
     private var defaults = DefaultModelQueue()
@@ -121,6 +124,10 @@ struct AnswerLoop: ~Copyable {
         for index in closing.indices { closing[index].deliver() }
         // A check that found a wrong result may still be identifying the faulty node.
         let end = SystemClock.now() + (wasSignalled ? .zero : settings.patience)
+        if loop.node.hasInquests, settings.signalled == nil, !waitsForWorkers {
+            // The process is about to exit, so its own signal handlers are no longer read.
+            try? loop.watchSignals()
+        }
         while loop.node.hasInquests, !loop.isSignalled, SystemClock.now() < end {
             guard (try? loop.turn(until: end)) != nil else { break }
         }
@@ -194,7 +201,7 @@ struct AnswerLoop: ~Copyable {
     /// Pauses or resumes generation of a request's responses, as backpressure from a slow reader.
     mutating func hold(_ id: ClientRequestID, _ isHeld: Bool) {
         guard let request = requests[id] else { return }
-        for index in request.answers.indices where request.answers[index].isUnderWay {
+        for index in request.answers.indices where !request.answers[index].hasEnded {
             request.answers[index].generation.isHeld = isHeld
             if !isHeld { goOn(Place(request: id, answer: index)) }
         }
@@ -310,7 +317,10 @@ struct AnswerLoop: ~Copyable {
             guard let request = requests[place.request] else { continue }
             let count = underWay[request.client, default: 0]
             let free = Limits.entryRequestCount - places.count
-            guard free > ServiceSettings.keptPlaceCount || count < free else {
+            let isPrivate = request.answers[place.answer].generation.hasPrivateLayers
+            guard free > ServiceSettings.keptPlaceCount || count < free,
+                !isPrivate || polled.count < privateSlotCount
+            else {
                 waiting.append(place)
                 continue
             }
@@ -320,6 +330,7 @@ struct AnswerLoop: ~Copyable {
             underWay[request.client] = count + 1
         }
         line = waiting
+        if line.isEmpty { privateSlotCount = .max }
     }
 
     // MARK: running responses
@@ -376,10 +387,17 @@ struct AnswerLoop: ~Copyable {
             let rows = try answer.generation.poll(on: &loop, &buffers.ends)
             note(place, old)
             return rows.map { [Returned(place: place, rows: $0)] } ?? []
+        } catch .privateCacheFull where polled.count > 1 {
+            // The memory is shared, so this response resumes when another one has ended.
+            answer.generation.suspend(on: &loop)
+            places[old] = nil
+            polled.removeAll { $0 == place }
+            privateSlotCount = polled.count
+            line.insert(place, at: 0)
         } catch {
             fail(place.request, error)
-            return []
         }
+        return []
     }
 
     /// Updates which chain request ID belongs to a response. A response that outgrew its KV caches

@@ -26,6 +26,10 @@ public enum RequestError: Error, Hashable, Sendable, CustomStringConvertible {
     /// overloaded or shutting down.
     case rejected(GatewayError)
 
+    fileprivate static let privateCacheAdvice =
+        "The prompt does not fit in the memory for the private layers' KV caches. Shorten it, use "
+        + "fewer --private-layers, or raise --cache."
+
     public var description: String {
         switch self {
         case .unknownModel(let name, let available, let isAlone):
@@ -46,7 +50,7 @@ public enum RequestError: Error, Hashable, Sendable, CustomStringConvertible {
             return "The prompt has \(tokenCount) tokens, but nodes accept only \(limit), including "
                 + "the response. Shorten it"
                 + (limit < Limits.positionCount ? ", or run it locally with --alone." : ".")
-        case .generation(.system(let error), _, _): return "\(error)"
+        case .generation(.privateCacheFull, _, _): return Self.privateCacheAdvice
         case .generation(.cancelled, _, _): return "Interrupted before the first token."
         case .generation(.request(let end), let model, _):
             return FailureText.sentence(for: end, model: model)
@@ -90,7 +94,7 @@ extension GatewayError {
             .promptTooLongForNodes(let tokenCount, let limit):
             self = .contextLengthExceeded(tokenCount: tokenCount, limit: limit)
         case .generation(let error): self.init(.invalidRequest, "\(error)")
-        case .system(let error): self.init(.failed, "\(error)")
+        case .privateCacheFull: self.init(.failed, RequestError.privateCacheAdvice)
         case .cancelled: self.init(.failed, "The request was canceled.")
         case .request(.tooMany):
             self.init(.busy(retryAfter: 5), "Too many requests are running. Try again shortly.")

@@ -2,7 +2,7 @@ public import Grammars
 import Mailboxes
 public import MeshNode
 public import Pipelines
-public import Platform
+import Platform
 public import Primitives
 public import Runtime
 import Tensors
@@ -15,7 +15,8 @@ public enum AnswerError: Error, Hashable, Sendable {
     /// The prompt fits the model's context, but exceeds the largest KV cache that nodes allocate.
     case promptTooLongForNodes(tokenCount: Int, limit: Int)
     case request(RequestEnd)
-    case system(SystemError)
+    /// The memory for the KV caches of the private layers is used up.
+    case privateCacheFull
     /// The user interrupted the request before its first token was generated.
     case cancelled
 }
@@ -120,6 +121,8 @@ public struct DistributedGeneration {
 
     private var activations: ActivationFormat { generation.settings.activations }
 
+    /// Whether the first and last layers of a response run in this process, outside its chain.
+    public var hasPrivateLayers: Bool { privateLayers != nil }
     /// Whether every layer of the response runs in this process.
     public var isLocal: Bool { if case .all = localLayers { true } else { false } }
     /// Whether a response must be polled in every iteration of the event loop, because it has
@@ -168,6 +171,15 @@ public struct DistributedGeneration {
                 model: digest, layers: layers, positionLimit: limit, load: load, patience: patience,
                 isLocal: isLocal, at: now, into: &outbox)
         }
+    }
+
+    /// Frees a response's chain and KV caches but keeps its tokens, so that `begin` can resume it.
+    public mutating func suspend(on loop: inout NodeLoop) {
+        (inFlight, waiting) = ([], nil)
+        generation.rewind()
+        privateSequence.take()?.end(on: loop)
+        guard let old = request.take() else { return }
+        loop.with { node, now, outbox in node.cancelRequest(old, at: now, into: &outbox) }
     }
 
     private mutating func restartPrivateSequence(on loop: borrowing NodeLoop) {

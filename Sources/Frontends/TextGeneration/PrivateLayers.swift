@@ -1,5 +1,4 @@
 import Engine
-import Glibc
 import Mailboxes
 import MeshNode
 import Pipelines
@@ -108,9 +107,7 @@ final class PrivateSequence {
         var done: Step?
         if let output = outputs.next() {
             isComputing = false
-            guard let output else {
-                throw .system(SystemError(code: ENOMEM, call: "the private layers"))
-            }
+            guard let output else { throw .privateCacheFull }
             if output.isLast { done = output } else { unsent.append(output) }
         }
         while let step = unsent.first {

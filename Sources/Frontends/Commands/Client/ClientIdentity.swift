@@ -26,7 +26,14 @@ struct ClientIdentity: ~Copyable {
             throw UsageError(
                 "--as takes 1 to \(Limits.clientNameByteCount) letters, digits, - and _.")
         }
-        return try ClientIdentity(named: name, in: try settings.dataDirectory())
+        let data = try settings.dataDirectory()
+        do throws(DataError) { return try ClientIdentity(named: name, in: data) } catch {
+            // A name from the environment or a configuration file applies to every command, and a
+            // server holds it for as long as it runs.
+            guard !settings.typedNames.contains("as") else { throw error }
+            Console.note("(using a new key. \(error))")
+            return ClientIdentity()
+        }
     }
 
     /// Creates an ephemeral client identity with new random keys.

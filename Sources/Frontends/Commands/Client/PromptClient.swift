@@ -1,3 +1,4 @@
+import Glibc
 import Identity
 import Mailboxes
 import MeshNode
@@ -14,10 +15,12 @@ final class PromptClient {
     let id: NodeID
     private let service: AnswerService
     private let peers: BootstrapPeers?
-    private let signals: SignalPipe
     private let doorbell: Doorbell
-    private let events: Mailbox<GenerationEvent>
+    /// The current request's events. Nil stands for SIGINT or SIGTERM.
+    private let events: Mailbox<GenerationEvent?>
     private var requestCount: UInt64 = 0
+    /// Whether a signal has arrived. If it came too late for one request, it ends the next.
+    private var isInterrupted = false
 
     /// Starts a mesh client for a command that runs one prompt at a time.
     ///
@@ -41,7 +44,7 @@ final class PromptClient {
         self.peers = peers
         doorbell = try Doorbell()
         events = Mailbox(capacity: Limits.answerEventCount, doorbell: doorbell)
-        signals = try SignalPipe()
+        wanted.signalled = { [events] in events.require(nil) }
         service = try AnswerService(wanted)
     }
 
@@ -79,13 +82,22 @@ final class PromptClient {
         requestCount += 1
         let id = ClientRequestID(number: requestCount)
         start(id) { [events] in events.require($0) }
+        if isInterrupted { service.interrupt(id) }
         while true {
-            for event in events.takeAll() {
+            while let next = events.next() {
+                guard let event = next else {
+                    isInterrupted = true
+                    service.interrupt(id)
+                    continue
+                }
                 if case .failed(let error) = event { throw commandError(error) }
                 if case .notice(let text) = event { Console.note("(\(text))") }
                 if let value = take(event) { return value }
             }
-            if signals.wait(orFor: doorbell) != nil { service.interrupt(id) }
+            var ready = pollfd(fd: doorbell.descriptor, events: Int16(POLLIN), revents: 0)
+            // The pointer refers to one local structure.
+            _ = unsafe poll(&ready, 1, -1)
+            doorbell.clear()
         }
     }
 
