@@ -19,6 +19,6 @@ import Testing
         let table = try mesh.run([
             "health", "--peer", peer.description, "--swarm", mesh.swarm, "--data", mesh.clientData,
         ])
-        #expect(table.output.ranges(of: "  \(version)").count == 2, "\(table.output)")
+        #expect(table.output.contains("version \(version): all nodes\n"), "\(table.output)")
     }
 }

@@ -143,9 +143,7 @@ extension HealthReport {
         var lines = ["nodes seen: \(nodes.count), idle: \(idleCount)"]
         if count > nodes.count { lines[0] += ", about \(count) in the swarm" }
         lines.append("")
-        var rows = [
-            ["node", "presence", "layers", "requests", "memory", "us/layer", "RTT", "version"]
-        ]
+        var rows = [["node", "presence", "layers", "requests", "memory", "us/layer", "RTT"]]
         rows += nodes.map(row)
         // Uplink figures do not exist between nodes on the same local network.
         if nodes.contains(where: { $0.uplink != nil }) {
@@ -153,6 +151,7 @@ extension HealthReport {
         }
         lines += columns(rows)
         let width = Terminal.columnCount() ?? .max
+        lines += [""] + versionLines.flatMap { TextLines.wrap($0, width: width, indent: 2) }
         let hiddenCount = nodes.count { $0.isOpen == false }
         if hiddenCount > 0 {
             let sentence =
@@ -168,6 +167,15 @@ extension HealthReport {
         return lines.joined(separator: "\n") + "\n"
     }
 
+    /// One line for each program version in the mesh, with the nodes that run it.
+    private var versionLines: [String] {
+        let groups = Dictionary(grouping: nodes) { $0.software?.description ?? "unknown" }
+        return groups.sorted { $0.key < $1.key }.map { version, members in
+            let names = members.map(\.state.id.short).joined(separator: ", ")
+            return "version \(version): \(groups.count == 1 ? "all nodes" : names)"
+        }
+    }
+
     private func row(_ line: NodeLine) -> [String] {
         let state = line.state
         let ready = state.holdings.filter { !$0.layers.isEmpty }.map { name($0) }
@@ -179,7 +187,6 @@ extension HealthReport {
             memory(used: state.memoryUsedMebibytes, of: state.memoryMebibytes),
             state.layerMicroseconds == 0 ? "-" : "\(state.layerMicroseconds)",
             line.roundTrip.map { decimal($0.seconds * 1_000, 1) + " ms" } ?? "-",
-            line.software?.description ?? "-",
         ]
     }
 
