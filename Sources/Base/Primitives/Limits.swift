@@ -1,7 +1,7 @@
 /// Upper bounds for every table, queue and size that peers or files can fill, grouped by the module
 /// that owns it. Each comment says what happens at the limit. Limits that peers never meet, such as
-/// those on HTTP requests, are in their own module's `Limits+...` file. Values that a module chooses
-/// for itself, such as intervals and timeouts, belong in its `...Settings` type.
+/// those on HTTP requests, are in their own module's `Limits+...` file. Values that a module
+/// chooses for itself, such as intervals and timeouts, belong in its `...Settings` type.
 public enum Limits {
     // MARK: datagrams and outgoing messages
 

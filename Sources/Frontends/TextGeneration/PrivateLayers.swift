@@ -23,7 +23,8 @@ public enum LocalLayers: Sendable {
 /// The first and last layers of a model, loaded in this process so that peers see only activations
 /// from the middle of the model. All responses of that model share them.
 ///
-/// They run outside the chain, because a node holds one range of layers and appears in a chain once.
+/// They run outside the chain, because a node holds one range of layers and appears in a chain
+/// once.
 public final class PrivateLayers: Sendable {
     /// The middle layers of a model, which a chain of peers runs while the private first and last
     /// layers stay in this process.

@@ -11,8 +11,8 @@ import Synchronization
 import TextGeneration
 import Trust
 
-/// A client that runs prompts on the nodes of a mesh, as `bored prompt --peer` does. Tasks may share
-/// one client, and their requests run concurrently. It leaves the mesh when it is released.
+/// A client that runs prompts on the nodes of a mesh, as `bored prompt --peer` does. Tasks may
+/// share one client, and their requests run concurrently. It leaves the mesh when it is released.
 ///
 /// The nodes that compute a request can read its prompt and response.
 public final class MeshClient: Sendable {
@@ -57,7 +57,8 @@ public final class MeshClient: Sendable {
     /// also frees the request on its nodes, and `BoredError` for any other failure.
     ///
     /// - Parameters:
-    ///   - model: a model's name or digest. If nil, the mesh's only model, or else the built-in one.
+    ///   - model: a model's name or digest. If nil, the mesh's only model, or else the built-in
+    ///     one.
     ///   - onText: receives the response in parts, as it is generated.
     @discardableResult
     public func generate(

@@ -5,8 +5,8 @@ internal import Reachability
 internal import Sessions
 import Wire
 
-/// Tracks the node's addresses, from local network changes and from what peers observe, and measures
-/// its uplink.
+/// Tracks the node's addresses, from local network changes and from what peers observe, and
+/// measures its uplink.
 extension Node {
     /// Reports that the machine's addresses changed, as with another Wi-Fi network, a new DHCP
     /// lease or a VPN. Peers are notified at once, and see the new source address.

@@ -113,8 +113,8 @@ extension Node {
         return obstacle(to: request, missing: request.missing, at: now)
     }
 
-    /// The largest number of tokens that one step of a request's prompt should have. A stage passes a
-    /// step on only once it has all of it, so on a slow link small steps let the hops overlap.
+    /// The largest number of tokens that one step of a request's prompt should have. A stage passes
+    /// a step on only once it has all of it, so on a slow link small steps let the hops overlap.
     public func stepRowLimit(of id: RequestID, at now: Instant) -> Int {
         guard let request = router[id], !pipelines.client.prefixCacheUse(of: id).isHashing else {
             return .max

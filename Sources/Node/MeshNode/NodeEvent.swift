@@ -24,8 +24,8 @@ public enum NodeEvent: Sendable {
     case requestWaiting(RequestID, missing: [LayerRange])
     /// The lost stages of a request's chain were replaced. The caller need not do anything.
     case requestRepaired(RequestID, [StageAssignment])
-    /// A request's chain has lost its KV caches, so the caller must resend all steps from position 0.
-    /// Steps in flight will not return.
+    /// A request's chain has lost its KV caches, so the caller must resend all steps from position
+    /// 0. Steps in flight will not return.
     case requestRewound(RequestID)
     case stepDone(Step)
     case requestFailed(RequestID, RequestEnd)

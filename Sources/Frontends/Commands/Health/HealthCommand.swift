@@ -109,7 +109,8 @@ enum HealthCommand: Command {
         return HealthReport(loop.node, states: states)
     }
 
-    /// Runs a survey of the whole swarm on a client's event loop, and returns the node states found.
+    /// Runs a survey of the whole swarm on a client's event loop, and returns the node states
+    /// found.
     private static func survey(_ loop: inout NodeLoop, answered: [NodeID]) throws -> [SignedState] {
         var survey = Survey(answered: answered, at: SystemClock.now())
         while true {

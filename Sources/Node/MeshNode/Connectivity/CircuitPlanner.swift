@@ -20,7 +20,8 @@ package struct CircuitPlanner: Sendable {
     ///
     /// - Parameters:
     ///   - dialTryCount: The number of handshake attempts that the peer has not answered.
-    ///   - hasRelayedPath: Whether a volunteer relay has recently connected this node with the peer.
+    ///   - hasRelayedPath: Whether a volunteer relay has recently connected this node with the
+    ///     peer.
     package init(to target: NodeRecord, dialTryCount: Int, hasRelayedPath: Bool) {
         self.target = target
         hasDirectFailed = dialTryCount > NodeSettings.directTryCount || hasRelayedPath

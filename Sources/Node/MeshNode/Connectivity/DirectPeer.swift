@@ -26,8 +26,9 @@ package struct DirectPeer: Sendable {
             && record.reach?.isHidden == false
     }
 
-    /// Whether the peer can help measure this node's NAT mapping timeout, which needs a session that
-    /// stays silent. Home relays and gossip links can't, because their mappings must stay open.
+    /// Whether the peer can help measure this node's NAT mapping timeout, which needs a session
+    /// that stays silent. Home relays and gossip links can't, because their mappings must stay
+    /// open.
     package func canTimeMapping(homeRelays: [NodeID], at now: Instant) -> Bool {
         canBeHomeRelay && record.reach?.isOpen == true && !isGossipLink && !homeRelays.contains(id)
             && now.since(heardAt ?? now) >= NodeSettings.helperSilence

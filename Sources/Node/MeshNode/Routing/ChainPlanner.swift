@@ -175,7 +175,8 @@ package struct ChainPlanner: Sendable {
     }
 
     /// Ranks the idle nodes outside a request's chain that could load its missing layers: first
-    /// those without requests, then those whose current layers have other holders, then the nearest.
+    /// those without requests, then those whose current layers have other holders, then the
+    /// nearest.
     package func recruits() -> [NodeID] {
         let model = request.model
         let states = holders.idleStates.filter { state in

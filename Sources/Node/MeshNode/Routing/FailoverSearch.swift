@@ -40,8 +40,8 @@ package struct FailoverSearch: Sendable {
     /// if no attempt is left.
     package var nextReach: Int? { attempts.first?.reach }
 
-    /// Makes the next failover attempt. Returns new stages for every gap in the chain, using no node
-    /// twice, or nil if some layers have no eligible holder.
+    /// Makes the next failover attempt. Returns new stages for every gap in the chain, using no
+    /// node twice, or nil if some layers have no eligible holder.
     ///
     /// - Parameter gaps: The lost stages, widened by `nextReach`.
     package mutating func fill(_ gaps: [ChainPlanner.Gap]) -> [Replacement]? {

@@ -37,8 +37,8 @@ package struct LinkTable: Sendable {
 
     private var own: NodeID { origin.record.id }
 
-    /// The round-trip time in microseconds that is assumed without a measurement or a prediction. On
-    /// the internet, an unmeasured node is usually far away.
+    /// The round-trip time in microseconds that is assumed without a measurement or a prediction.
+    /// On the internet, an unmeasured node is usually far away.
     private var unknownRoundTrip: Int {
         NodeSettings.unknownRoundTripMicroseconds * (origin.isOnInternet ? 4 : 1)
     }

@@ -1,8 +1,8 @@
 public import Identity
 public import Primitives
 
-/// A message that a client sends while it surveys a swarm, either in full (`Survey`) or from a sample
-/// (`Census`). Every node answers these messages.
+/// A message that a client sends while it surveys a swarm, either in full (`Survey`) or from a
+/// sample (`Census`). Every node answers these messages.
 public enum SurveyQuery: Hashable, Sendable {
     /// Look up the nodes nearest to an ID in the DHT.
     case nodes(near: NodeID)
