@@ -8,6 +8,7 @@ import Primitives
 import Runtime
 import TextGeneration
 import Transformers
+import Trust
 import Wire
 
 /// The event loop of the mesh client, `AnswerService`. It drives the client's node and advances
@@ -55,6 +56,7 @@ struct AnswerLoop: ~Copyable {
     private var closing: [ClosingAnswer] = []
     private var defaults = DefaultModelQueue()
     private var observers = Observers()
+    private var readers: ReaderNotices
     /// When the client next searches for bootstrap peers if it has none. Never, with `--alone`.
     private var nextPeerLook: Instant
     private var peerLookCount = 0
@@ -69,6 +71,7 @@ struct AnswerLoop: ~Copyable {
         self.longReader = longReader
         self.settings = settings
         self.messages = messages
+        readers = ReaderNotices(settings)
         models = ModelCache(
             ModelOpener(settings: settings, pool: loop.engine.pool), messages, reader)
         let firstLook = settings.contacts.isEmpty ? .zero : ServiceSettings.peerLookInterval
@@ -235,7 +238,7 @@ struct AnswerLoop: ~Copyable {
             request.model = model
             switch request.task {
             case .answer(let asked, _), .count(let asked, _): tokenize(asked, of: request, model)
-            case .generate(_, let prompt, _): enqueue(id, .success([prompt]))
+            case .generate(_, let prompt, _): enqueue(id, .success([prompt]), model.residence)
             case .open(_, let watch):
                 requests[id] = nil
                 watch(.modelOpened(model))
@@ -250,10 +253,11 @@ struct AnswerLoop: ~Copyable {
         var completed = asked
         completed.activations = completed.activations ?? settings.activations
         let (asked, id) = (completed, request.id)
-        let job: @Sendable () -> Void = { [messages] in
+        let job: @Sendable () -> Void = { [messages, settings] in
+            let residence = Residence(of: model.text.manifest, settings)
             model.grammars.whenReady(for: asked, model.traits) {
                 let result = Result { () throws(GatewayError) in try model.readyPrompts(of: asked) }
-                messages.require { $0.enqueue(id, result) }
+                messages.require { $0.enqueue(id, result, residence) }
             }
         }
         let isTaken =
@@ -265,7 +269,8 @@ struct AnswerLoop: ~Copyable {
     }
 
     private mutating func enqueue(
-        _ id: ClientRequestID, _ result: Result<[TokenPrompt], GatewayError>
+        _ id: ClientRequestID, _ result: Result<[TokenPrompt], GatewayError>,
+        _ residence: Residence?
     ) {
         guard let request = requests[id], let model = request.model else { return }
         let prompts: [TokenPrompt]
@@ -280,6 +285,8 @@ struct AnswerLoop: ~Copyable {
         guard line.count + prompts.count <= Limits.waitingAnswerCount else {
             return fail(id, .rejected(.tooManyRequests))
         }
+        request.localNode = residence?.localNode
+        if let residence { models.update(model, pieces: residence.pieces, &loop) }
         for (number, prompt) in prompts.enumerated() {
             let drafter = model.drafter(
                 for: prompt, isBusy: places.count + line.count >= Limits.mtpAnswerCount,
@@ -287,6 +294,7 @@ struct AnswerLoop: ~Copyable {
             do throws(AnswerError) {
                 let added = try RunningAnswer(
                     model, prompt, draftedBy: drafter, patience: settings.patience)
+                added.generation.allowedPeers = residence?.allowedPeers
                 if let asked = request.asked, case .chat = asked.prompts.first,
                     !asked.stopStrings.isEmpty
                 {
@@ -439,18 +447,34 @@ struct AnswerLoop: ~Copyable {
         note(place, old)
     }
 
-    private func tell(
+    private mutating func tell(
         _ event: NodeEvent, _ place: Place, _ request: RunningRequest, _ model: OpenedModel
     ) {
         switch event {
-        case .requestOpened(_, let chain): request.tellBeginning(of: place.answer, chain, model)
-        case .requestRepaired(_, let chain): request.tellRepair(of: place.answer, chain)
+        case .requestOpened(_, let chain):
+            note(chain, of: place, request)
+            request.tellBeginning(of: place.answer, chain, model)
+        case .requestRepaired(_, let chain):
+            note(chain, of: place, request)
+            request.tellRepair(of: place.answer, chain)
         case .requestWaiting(let id, let missing):
             guard let obstacle = loop.node.obstacle(to: id, at: SystemClock.now()) else { return }
             let reason = WaitText.words(for: obstacle, model: model.traits.name)
             request.tellWaiting(for: missing, because: reason)
         default: break
         }
+    }
+
+    /// Records which computers take part in a response, and names unknown ones to the user.
+    private mutating func note(
+        _ chain: [StageAssignment], of place: Place, _ request: RunningRequest
+    ) {
+        let (own, answer) = (loop.node.id, request.answers[place.answer])
+        let others = chain.map(\.node).filter { $0 != own && $0 != request.localNode }
+        let names = chain.map { others.contains($0.node) ? $0.node.short : "this computer" }
+        for name in names where !answer.computers.contains(name) { answer.computers.append(name) }
+        let trusted = settings.loop.node.trust.trusted
+        readers.announce(others.filter { !trusted.contains($0) }, savingOn: models.reader)
     }
 
     private mutating func end(_ place: Place) {

@@ -49,6 +49,9 @@ struct ModelCache {
         /// Whether a search for a model has already waited once for the names of the peers' models.
         var hasAwaitedNames = false
         var hasWantedMTPLayer = false
+        /// How many of the model's pieces the node last heard are on disk; nil if that is unchanged
+        /// since the model was opened.
+        var storedPieceCount: Int?
     }
 
     private let opener: ModelOpener
@@ -157,6 +160,18 @@ struct ModelCache {
             }
         }
         return true
+    }
+
+    /// Tells the node about pieces of a model that another process, such as the local node, has
+    /// stored since the model was opened, so that this process can run those layers itself.
+    mutating func update(_ model: OpenedModel, pieces: [PieceStatus], _ loop: inout NodeLoop) {
+        let count = pieces.count { $0 == .complete }
+        let known = entries[model.requestedName]?.storedPieceCount
+        guard count != known ?? model.pieces.count(where: { $0 == .complete }) else { return }
+        entries[model.requestedName]?.storedPieceCount = count
+        loop.with { node, now, outbox in
+            node.addModel(model.signed, pieces: pieces, isServed: false, at: now, into: &outbox)
+        }
     }
 
     private var ready: [OpenedModel] {

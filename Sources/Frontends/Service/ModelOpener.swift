@@ -35,6 +35,7 @@ struct ModelOpener: Sendable {
         var model = try settings.store.open(name, keys: settings.storeKeys)
         model.draft = try draft(for: model.text)
         model.localLayers = try localLayers(of: model)
+        model.residence = Residence(of: model.text.manifest, settings)
         return model
     }
 

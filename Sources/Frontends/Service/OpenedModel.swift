@@ -22,6 +22,8 @@ public struct OpenedModel: Sendable {
     let requestedName: String
     var draft = DraftSource.automatic
     var localLayers = LocalLayers.none
+    /// The model's state on this computer when it was opened.
+    var residence: Residence?
 
     var digest: Digest { text.manifest.digest }
 

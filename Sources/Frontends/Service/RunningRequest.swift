@@ -27,6 +27,8 @@ final class RunningRequest: @unchecked Sendable {
     let task: Task
     var model: OpenedModel?
     var answers: [RunningAnswer] = []
+    /// The ID of the node that ran on this computer when the request was queued.
+    var localNode: NodeID?
 
     init(_ id: ClientRequestID, _ task: Task) {
         self.id = id
@@ -143,7 +145,8 @@ final class RunningRequest: @unchecked Sendable {
                 AnswerEnd(
                     reason: reason, tokenCount: wantsText ? answer.ids.count : 0,
                     firstTokenMicroseconds: answer.stats.firstTokenMicroseconds,
-                    decodeMicroseconds: answer.stats.decodeMicroseconds)))
+                    decodeMicroseconds: answer.stats.decodeMicroseconds,
+                    computers: answers[index].computers)))
     }
 }
 
@@ -164,6 +167,8 @@ final class RunningAnswer: @unchecked Sendable {
     private let model: TextModel
     /// The number of a response's tokens whose logprobs have been sent to the API client.
     private var reportedCount = 0
+    /// The names of the computers that have run layers of the response, as the user sees them.
+    var computers: [String] = []
     var hasBegun = false
     var hasToldPrompt = false
     var hasEnded = false

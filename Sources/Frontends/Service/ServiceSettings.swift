@@ -34,6 +34,11 @@ public struct ServiceSettings: Sendable {
     public var patience = Interval.seconds(15)
     /// The number format of the activations between stages, for requests that don't specify one.
     public var activations = ActivationFormat.f32
+    /// Returns whether the user has joined a mesh, invited someone or named a peer. If not, prompts
+    /// that this computer can answer stay on it. It may read a file.
+    public var hasChosenMesh: @Sendable () -> Bool = { true }
+    /// Whether the user is told when a prompt first goes to a node on another computer.
+    public var announcesReaders = false
     public var draft = DraftSource.automatic
     public var privateLayerCount = PrivateLayerCount.none
     /// How long peers are queried for a model before its name counts as unknown.

@@ -70,6 +70,8 @@ public struct DistributedGeneration {
     /// Whether a response's next step is delayed to keep a demo's minimum time between tokens.
     private var isResting = false
     private let localLayers: LocalLayers
+    /// The only peers that may run layers of the response, or nil for any. Set before `begin`.
+    public var allowedPeers: [NodeID]?
     /// A response's steps and KV caches in the first and last layers, which `--private` runs in
     /// this process; nil without such layers.
     private var privateSequence: PrivateSequence?
@@ -158,7 +160,7 @@ public struct DistributedGeneration {
     public mutating func begin(on loop: inout NodeLoop) {
         if startedAt == .origin { startedAt = SystemClock.now() }
         let (digest, old, patience) = (model.manifest.digest, request, patience)
-        let (isLocal, layers) = (isLocal, privateLayers?.between)
+        let (isLocal, allowed, layers) = (isLocal, allowedPeers, privateLayers?.between)
         let limit = generation.cachePositionCount
         openedPositionCount = limit
         let load = RequestLoad(
@@ -169,7 +171,7 @@ public struct DistributedGeneration {
             if let old { node.closeRequest(old, at: now, into: &outbox) }
             return node.openRequest(
                 model: digest, layers: layers, positionLimit: limit, load: load, patience: patience,
-                isLocal: isLocal, at: now, into: &outbox)
+                isLocal: isLocal, allowed: allowed, at: now, into: &outbox)
         }
     }
 

@@ -288,6 +288,9 @@ public struct RunningNode: Hashable, Sendable {
     public var id: NodeID
     /// The names of the models that the node serves, in the configured order.
     public var models: [String]
+    /// Whether the node's owner chose its mesh by naming a peer, a swarm or an invite code, rather
+    /// than leaving it to meet whoever is on the local network.
+    public var hasChosenMesh = false
 
     public init(
         address: PeerAddress, processID: Int, swarm: String, id: NodeID, models: [String] = []
@@ -307,6 +310,7 @@ public struct RunningNode: Hashable, Sendable {
         return "{\"address\":\(JSONText.quoted(address.description)),\"pid\":\(processID),"
             + "\"swarm\":\(JSONText.quoted(swarm)),\"id\":\(JSONText.quoted(id.description)),"
             + "\"models\":[\(models.map(JSONText.quoted).joined(separator: ","))],"
+            + "\"chosenMesh\":\(hasChosenMesh),"
             + "\"network\":\(JSONText.quoted(Files.linkTarget(Self.networkLink) ?? "")),"
             + "\"outside\":\(JSONText.quoted(outside.first?.description ?? ""))}\n"
     }
@@ -323,6 +327,7 @@ public struct RunningNode: Hashable, Sendable {
         self.init(
             address: isNear ? bound : outside ?? bound, processID: processID, swarm: swarm,
             id: NodeID(id), models: value["models"]?.array?.compactMap(\.string) ?? [])
+        hasChosenMesh = value["chosenMesh"] == .bool(true)
     }
 
     /// The symbolic link whose target identifies this process's network namespace (namespaces(7)).

@@ -20,10 +20,11 @@ extension Node {
     ///     stages.
     ///   - layers: The layers to run, or nil for all.
     ///   - isLocal: Whether this node must run all layers itself, loading them if necessary.
+    ///   - allowed: The only peers that may run layers of the request, or nil for any.
     public mutating func openRequest(
         model: Digest, layers: LayerRange? = nil, positionLimit: Int,
         load: RequestLoad = RequestLoad(), patience: Interval,
-        isLocal: Bool = false, at now: Instant, into outbox: inout Outbox
+        isLocal: Bool = false, allowed: [NodeID]? = nil, at now: Instant, into outbox: inout Outbox
     ) -> RequestID {
         let id = pipelines.client.newRequest()
         if router.isFull {
@@ -34,7 +35,7 @@ extension Node {
                 positionLimit: positionLimit,
                 patience: patience, at: now)
             request.layers = layers ?? request.layers
-            (request.isLocal, request.load) = (isLocal, load)
+            (request.isLocal, request.allowedPeers, request.load) = (isLocal, allowed, load)
             open(request, at: now)
         } else {
             emit(event: .requestFailed(id, .unknownModel))

@@ -84,6 +84,9 @@ enum ServiceOptions {
             try store.nameOfModel($0, keys: service.storeKeys)
         }
         service.findNode = { settings.askedNode(directory) }
+        service.hasChosenMesh = { settings.hasChosenMesh || settings.hasInvited(directory) }
+        // The members of a fleet were admitted by its owner.
+        service.announcesReaders = Fleet(swarm: try settings.swarmName()) == nil
         service.patience = try settings.seconds("wait")
         service.activations = try settings.activations()
         service.draft = try draft(settings, store)
@@ -117,6 +120,19 @@ extension OptionSpecification {
 }
 
 extension Settings {
+    /// Whether the options or a saved invite code name a mesh. If not, the command only meets
+    /// whoever is on the local network.
+    var hasChosenMesh: Bool {
+        ["peer", "swarm", "fleet", "trust"].contains(where: isSet) || joined() != nil
+            || string("swarm") != "public"
+    }
+
+    /// Whether `bored invite` has been run for the data directory or for the installed service.
+    fileprivate func hasInvited(_ directory: DataDirectory) -> Bool {
+        DataDirectory.hasInvited(in: directory.path)
+            || string("data") == nil && DataDirectory.hasInvited(in: ControlClient.service.path)
+    }
+
     /// The models available for prompts: those in the data directory and, without `--data`, any of
     /// the installed service's that this user can read.
     func askedStore() throws -> ModelStore {

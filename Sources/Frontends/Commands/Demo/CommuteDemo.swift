@@ -125,7 +125,7 @@ struct Reader {
     func run(prompt: String, count: Int) throws -> [(mesh: Answer, alone: Answer)] {
         let peers = BootstrapPeers(addresses: [try fleet.address()], swarm: fleet.swarm)
         let mesh = try PromptClient(client, as: ClientIdentity(), peers: peers) {
-            ($0.patience, $0.draft) = (.seconds(20), .none)
+            ($0.patience, $0.draft, $0.announcesReaders) = (.seconds(20), .none, false)
         }
         defer { mesh.leave() }
         let opened = try mesh.open(EmbeddedModel.name)

@@ -94,7 +94,7 @@ enum DemoCommand: Command {
         try EmbeddedModel.add(to: store, keys: try directory.keys())
         let peers = BootstrapPeers(addresses: [address], swarm: fleet.swarm)
         let mesh = try PromptClient(client, as: ClientIdentity(), peers: peers) {
-            $0.patience = .seconds(20)
+            ($0.patience, $0.announcesReaders) = (.seconds(20), false)
         }
         defer { mesh.leave() }
         let opened = try mesh.open(EmbeddedModel.name)

@@ -41,6 +41,7 @@ enum InviteCommand: Command {
                     + "loopback. Start it with --listen [::]:7777.")
         }
         let invitation = Invitation(swarm: node.swarm, addresses: addresses)
+        try noteInvitation(settings, directory)
         if settings.wantsJSON {
             var line = JSONLine()
             line.add("invitation", invitation.text)
@@ -61,6 +62,21 @@ enum InviteCommand: Command {
                     + "cannot reach.)")
         }
         return 0
+    }
+
+    /// Records the invitation, after which prompts may run on other computers. The installed
+    /// service's API server reads only the service's directory.
+    private static func noteInvitation(_ settings: Settings, _ directory: DataDirectory) throws {
+        try DataDirectory.noteInvited(in: directory.path)
+        let service = ControlClient.service
+        guard directory.runningNode() == nil, settings.string("data") == nil,
+            service.runningNode()?.hasChosenMesh == false,
+            !DataDirectory.hasInvited(in: service.path),
+            (try? DataDirectory.noteInvited(in: service.path)) == nil
+        else { return }
+        Console.note(
+            "(The web UI and API server keep prompts on this computer whenever it can answer them. "
+                + "Run sudo bored invite to let them use the mesh.)")
     }
 
     /// The local node's addresses, or none if no local node is running in the swarm.

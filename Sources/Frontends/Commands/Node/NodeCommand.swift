@@ -87,6 +87,7 @@ enum NodeCommand: Command {
         let swarm = try settings.swarmName()
         var running = RunningNode(
             address: loop.address, processID: Int(getpid()), swarm: swarm, id: keys.id)
+        running.hasChosenMesh = settings.hasChosenMesh
         try directory.announce(running, holding: lock)
         log.write("listening", "node \(keys.id.short) on \(loop.address), swarm \(swarm)")
         if loop.address.isIPv4, try settings.address("listen")?.isIPv4 == false {

@@ -138,8 +138,10 @@ struct OpenAIChatWriter: AnswerWriter {
 
     private mutating func lastChunk(of answer: Int) -> String {
         let wasRepaired = answers[answer].wasRepaired
+        let computers = answers[answer].end?.computers ?? []
         return chunk(answer, JSONLine(), reason: reason(of: answers[answer])) { line in
             if wasRepaired { line.add("mended", true) }
+            if !computers.isEmpty { line.add("computed_by", computers) }
         }
     }
 

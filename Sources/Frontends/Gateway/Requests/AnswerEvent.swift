@@ -59,10 +59,14 @@ public struct AnswerEnd: Hashable, Sendable {
     /// first token to the last.
     public var firstTokenMicroseconds: UInt64
     public var decodeMicroseconds: UInt64
+    /// The computers that ran the layers of a response: `this computer`, or a short node ID.
+    public var computers: [String]
 
     public init(
-        reason: Reason, tokenCount: Int, firstTokenMicroseconds: UInt64, decodeMicroseconds: UInt64
+        reason: Reason, tokenCount: Int, firstTokenMicroseconds: UInt64, decodeMicroseconds: UInt64,
+        computers: [String] = []
     ) {
+        self.computers = computers
         self.reason = reason
         self.tokenCount = tokenCount
         self.firstTokenMicroseconds = firstTokenMicroseconds

@@ -19,6 +19,8 @@ export class Answering {
     this.phase = "asking";
     /// The error that caused the wait.
     this.obstacle = null;
+    /// When text last arrived, in milliseconds.
+    this.wroteAt = 0;
     this.stopper = new AbortController();
   }
 
@@ -59,13 +61,14 @@ export class Answering {
   /// old text stays until the new text catches up.
   async read(signal) {
     const { answer } = this, before = { text: answer.text, thoughts: answer.thoughts };
-    let content = "", reasoning = "";
+    let content = "", reasoning = "", firstAt;
     this.phase = "asking";
     const path = await this.findPath(signal);
     for await (const chunk of chunks(request(answer, path), signal)) {
       if (this.phase !== "writing") this.phase = "reading";
       if (chunk.seed) answer.seed = chunk.seed;
       if (chunk.mended) answer.isMended = true;
+      if (Array.isArray(chunk.computed_by)) answer.computers = chunk.computed_by;
       if (chunk.usage) answer.tokens = chunk.usage.completion_tokens;
       const choice = chunk.choices?.[0];
       if (choice?.finish_reason) answer.reason = choice.finish_reason;
@@ -73,12 +76,19 @@ export class Answering {
       reasoning += choice?.delta?.reasoning_content || "";
       const { text, thoughts } = parted(content, reasoning);
       if (text || thoughts) this.phase = "writing";
+      if (choice?.delta?.content || choice?.delta?.reasoning_content) {
+        this.wroteAt = Date.now();
+        firstAt ??= this.wroteAt;
+      }
       answer.text = before.text.startsWith(text) ? before.text : text;
       answer.thoughts = before.thoughts.startsWith(thoughts) ? before.thoughts : thoughts;
       this.caughtUp = Math.min(1, (text.length + thoughts.length) / (before.text.length + before.thoughts.length || 1));
       this.changed();
     }
     ({ text: answer.text, thoughts: answer.thoughts } = parted(content, reasoning));
+    // A shorter stream measures the browser's buffering rather than the model.
+    const seconds = (this.wroteAt - firstAt) / 1000;
+    answer.speed = seconds >= 0.1 && answer.tokens > 1 ? (answer.tokens - 1) / seconds : null;
   }
 }
 

@@ -161,7 +161,11 @@ function foot(message) {
     same.title = "Reproduce: the same seed gives the same response on any computer";
     tools.append(same);
   }
-  const facts = [message.model, message.tokens && many(message.tokens, "token"), `seed ${message.seed}`];
+  const facts = [
+    message.model, message.tokens && many(message.tokens, "token"),
+    message.speed && `${+message.speed.toPrecision(message.speed < 100 ? 2 : 3)} tokens/s`, `seed ${message.seed}`,
+    message.computers?.length && `computed by ${message.computers.join(", ")}`,
+  ];
   tools.append(make("span", "facts", facts.filter(Boolean).join(" · ")));
   return [notice(message), tools].filter(Boolean);
 }

@@ -41,7 +41,8 @@ function messageFrom({ id, chat, parent, role, files, settings, seed, ...rest })
     ...both, thoughts: text(rest.thoughts), model: text(rest.model), seed: /^\d{1,20}$/.test(seed) ? seed : "1",
     settings: { system: text(system), temperature: number(temperature), length: number(length) },
     state: rest.state === "done" ? "done" : "stopped", reason: text(rest.reason), tokens: number(rest.tokens),
-    isMended: !!rest.isMended, from: text(rest.from),
+    isMended: !!rest.isMended, from: text(rest.from), speed: number(rest.speed),
+    computers: Array.isArray(rest.computers) ? rest.computers.map(text) : [],
   };
 }
 

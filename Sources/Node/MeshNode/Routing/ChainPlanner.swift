@@ -80,6 +80,7 @@ package struct ChainPlanner: Sendable {
             guard let peer = links[candidate.id], let record = peer.record else { return false }
             return record.computes(request.load.activations) && peer.isInRegion
                 && !request.avoided.contains(candidate.id)
+                && (candidate.id == own || request.allowedPeers?.contains(candidate.id) ?? true)
                 && (allowsResting || !request.isResting(record, at: now))
                 && (allowsSuspects || !peer.isSuspected)
         }

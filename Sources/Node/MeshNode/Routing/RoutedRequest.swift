@@ -20,6 +20,8 @@ package struct RoutedRequest: Sendable {
     package var load = RequestLoad()
     /// Whether this node must run all layers of the request itself, so that no peer sees it.
     package var isLocal = false
+    /// The only peers that may run layers of the request or of its replicas, or nil for any peer.
+    package var allowedPeers: [NodeID]?
     /// Nodes that must not be stages of the request.
     package var avoided: [NodeID] = []
     /// Whether the request has no chain yet, or has lost stages that were not replaced yet.
@@ -84,7 +86,7 @@ package struct RoutedRequest: Sendable {
             id, model: other.model, layerCount: other.layerCount, hiddenSize: other.hiddenSize,
             positionLimit: other.positionLimit, patience: other.patience, at: now)
         (layers, avoided, isAuxiliary) = (other.layers, other.avoided, true)
-        load = other.load
+        (load, allowedPeers) = (other.load, other.allowedPeers)
     }
 
     /// The size of one token's activations between two stages.
