@@ -4,7 +4,7 @@ import { $, button, icon, iconButton, make, many, toast } from "./nodes.js";
 import { fit, isSending } from "./log.js";
 import { readText } from "./files.js";
 import { beginningOf, lengthOf, roomOf } from "./memory.js";
-import { models } from "./mesh.js";
+import { mesh, models } from "./mesh.js";
 import { recall, remember } from "./remember.js";
 
 const field = $("prompt");
@@ -13,6 +13,19 @@ let files = [];
 /// The chat whose draft is in the field.
 let place = "new";
 let actions = {};
+
+/// The model of the open chat's last response.
+let chatModel = "";
+
+/// The selected model's name, whether or not it is available right now.
+export const chosenName = () => $("model").value;
+
+/// Selects the model that the open chat last used. An empty name leaves the selection unchanged.
+export function followChat(name) {
+  chatModel = name;
+  if (name && name !== chosenName()) $("model").replaceChildren(new Option("", name));
+  drawModels();
+}
 
 export const chosenModel = () => models?.find(({ id }) => id === $("model").value) || null;
 
@@ -25,7 +38,7 @@ export function settings() {
 export const chosenSeed = () => $("seed").value.trim();
 
 /// `send(text, files)` submits a message and returns whether it succeeded. `stop()` stops the
-/// response, and `editLast()` edits the user's last message.
+/// response, `editLast()` edits the user's last message, and `modelChanged()` reports a new choice.
 export function begin(given) {
   actions = given;
   $("ask").onsubmit = event => {
@@ -59,7 +72,7 @@ export function begin(given) {
     $(name).oninput = () => { remember(`option-${name}`, $(name).value); mark(); };
   }
   mark();
-  $("model").onchange = () => { remember("model", $("model").value); measureAll(); };
+  $("model").onchange = () => { remember("model", $("model").value); measureAll(); actions.modelChanged(); };
 }
 
 function submit() {
@@ -99,9 +112,14 @@ export function setBusy(isBusy) {
 }
 
 export function drawModels() {
-  const names = (models || []).map(({ id }) => id), chosen = $("model").value || recall("model");
-  if (names.join("\n") !== [...$("model").options].map(({ value }) => value).join("\n")) {
-    $("model").replaceChildren(...names.map(name => new Option(name, name)));
+  const ready = (models || []).map(({ id }) => id), chosen = $("model").value || recall("model");
+  // A model whose computers have left stays selected, so that its chat waits instead of switching.
+  const isKnown = (mesh.models || []).some(({ name }) => name === chosen);
+  const isKept = chosen && !ready.includes(chosen) && (isKnown || chosen === chatModel);
+  const names = isKept ? [...ready, chosen] : ready;
+  const labels = names.map(name => ready.includes(name) ? name : `${name} (unavailable)`);
+  if (labels.join("\n") !== [...$("model").options].map(({ text }) => text).join("\n")) {
+    $("model").replaceChildren(...names.map((name, index) => new Option(labels[index], name)));
     if (names.includes(chosen)) $("model").value = chosen;
     measureAll();
   }

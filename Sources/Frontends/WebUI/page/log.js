@@ -4,7 +4,7 @@ import { $, button, copyButton, icon, iconButton, make, many, tell } from "./nod
 import { running } from "./answering.js";
 import { thisTab } from "./conversation.js";
 import { Writing } from "./markdown.js";
-import { obstacle } from "./mesh.js";
+import { obstacle, stall } from "./mesh.js";
 
 const log = $("log");
 let actions = {};
@@ -122,10 +122,11 @@ function write(entry, message) {
   entry.status.hidden = !status;
 }
 
-function progress({ phase, obstacle: error, answer, caughtUp }) {
+function progress({ phase, obstacle: error, answer, caughtUp, wroteAt }) {
   if (phase === "waiting") return obstacle(answer.model, error);
   if (phase === "asking") return Date.now() - answer.asked > 1500 ? obstacle(answer.model) : "";
   if (phase === "reading") return Date.now() - answer.asked > 1500 ? "Processing prompt…" : "";
+  if (Date.now() - wroteAt > 2000) return stall(answer.model);
   return caughtUp < 1 ? `Resuming: ${Math.floor(100 * caughtUp)}% regenerated` : "";
 }
 

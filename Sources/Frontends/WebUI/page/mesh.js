@@ -80,14 +80,20 @@ export function obstacle(name, error) {
   return error ? `Waiting for the computers that have ${name}.` : `Looking for computers that have ${name}…`;
 }
 
+/// Explains why a response that has begun is not growing.
+export function stall(name) {
+  const model = (mesh.models || []).find(each => each.name === name);
+  return model?.holders.includes(0) && !isHere(name) ? obstacle(name) : "Waiting for the next token…";
+}
+
 /// Whether this computer can run the model when no other can.
 const isHere = name => mesh.isAlone || (mesh.ownModels || []).includes(name);
 
-/// The header's status: whether a model is available, and the number of computers.
-export function summary(problem) {
+/// The header's status: whether the named model is available, and the number of computers.
+export function summary(problem, name) {
   if (problem) return [false, problem.status === 401 ? "API key required" : "No connection"];
   const isLonely = mesh.isAlone || !mesh.idleCount && mesh.ownModels?.length;
-  return [models.length > 0, isLonely ? "This computer" : many(mesh.idleCount || 0, "computer")];
+  return [models.some(({ id }) => id === name), isLonely ? "This computer" : many(mesh.idleCount || 0, "computer")];
 }
 
 const holdings = (node, model) => (node.holdings || []).filter(holding => holding.model === model.digest);

@@ -70,10 +70,11 @@ function askFrom(question) {
 
 /// Adds a new version of the response. `earlier` is a version to compare it with.
 function answer(question, { seed = composer.chosenSeed(), earlier, wasCut = false } = {}) {
-  const model = earlier?.model || composer.chosenModel()?.id || "";
+  const model = earlier?.model || composer.chosenName();
   const next = newAnswer(question, model, earlier?.settings || composer.settings(), seed);
   Object.assign(next, { wasCut }, earlier?.from && { from: earlier.from });
   open.add(next);
+  if (!earlier) composer.followChat(model);
   return run(open, next, earlier);
 }
 
@@ -116,7 +117,7 @@ async function run(conversation, answer, earlier) {
 /// The messages to send: all of them, or those that fit if the user agreed to drop old ones.
 async function remembered(conversation, answer, path, signal) {
   await mesh.ready(signal);
-  answer.model ||= composer.chosenModel()?.id || "";
+  if (!answer.model) composer.followChat(answer.model = composer.chosenName());
   const from = path.findIndex(({ id }) => id === answer.from);
   if (from >= 0) return path.slice(from);
   const model = mesh.models?.find(({ id }) => id === answer.model);
@@ -154,7 +155,7 @@ const actions = {
   again: message => answer(open.messages.get(message.parent), { seed: message.seed, earlier: message }),
   goOn(message) {
     if (message.reason === "length") message.settings = { ...message.settings, length: null };
-    if (message.problem?.kind === "model") message.model = composer.chosenModel()?.id || message.model;
+    if (message.problem?.kind === "model") message.model = composer.chosenName() || message.model;
     message.reason = null;
     run(open, message);
   },
@@ -197,6 +198,8 @@ async function openChat(chat, message) {
   const place = chat ? `#${chat.id}` : "";
   if (location.hash !== place) history.pushState(null, "", place || location.pathname);
   $("trouble").replaceChildren();
+  composer.followChat(open.path().findLast(({ model }) => model)?.model || "");
+  drawState();
   draw();
   log.toEnd();
   composer.turnTo(chat?.id);
@@ -330,18 +333,27 @@ function press(event) {
 
 // Startup
 
-function meshChanged(error) {
-  const [isGood, words] = mesh.summary(error);
+/// The last error from polling the mesh's status, or null.
+let meshError = null;
+
+function drawState() {
+  if (!mesh.models && !meshError) return;
+  const [isGood, words] = mesh.summary(meshError, composer.chosenName());
   $("state").className = `state quiet ${isGood ? "good" : "bad"}`;
   if ($("state").textContent !== words) $("state").firstElementChild.textContent = words;
+}
+
+function meshChanged(error) {
+  meshError = error;
   composer.drawModels();
+  drawState();
   if (error?.status === 401) askForKey(error);
 }
 
 async function begin() {
   log.begin(actions);
   composer.begin({
-    send, stop,
+    send, stop, modelChanged: drawState,
     editLast: () => log.edit(open.path().findLast(({ role }) => role === "user")),
   });
   chats.begin({
