@@ -56,7 +56,9 @@ struct DefaultModelQueue {
     mutating func takeDecided(_ node: borrowing Node) -> [(ClientRequestID?, String)] {
         guard !waiting.isEmpty else { return [] }
         let knowsMesh = end <= SystemClock.now() || node.knowsItsModels
-        let around = node.answeringModels
+        // If the mesh's only model lacks layers, a request for it can at least say what is missing.
+        let answering = node.answeringModels
+        let around = answering.isEmpty ? node.namedModels : answering
         let decided = waiting.filter { knowsMesh || $0.candidates.isSettled }
         waiting.removeAll { knowsMesh || $0.candidates.isSettled }
         return decided.map { id, candidates in
