@@ -285,6 +285,11 @@ struct AnswerLoop: ~Copyable {
         guard line.count + prompts.count <= Limits.waitingAnswerCount else {
             return fail(id, .rejected(.tooManyRequests))
         }
+        if let count = prompts.first?.droppedMessageCount, count > 0 {
+            let left = count == 1 ? "message" : "\(count) messages"
+            request.tellNotice(
+                "leaving out the oldest \(left) to fit \(model.traits.name)'s context")
+        }
         request.localNode = residence?.localNode
         if let residence { models.update(model, pieces: residence.pieces, &loop) }
         for (number, prompt) in prompts.enumerated() {

@@ -12,6 +12,8 @@ public struct TokenPrompt: Sendable {
     var settings: GenerationSettings
     /// The minimum time between the tokens of a response, which demos use to slow down generation.
     public var pace = Interval.zero
+    /// How many of the oldest messages were left out so that a chat fits in the context.
+    var droppedMessageCount = 0
 
     public init(ids: [Int], settings: GenerationSettings) {
         self.ids = ids
@@ -75,6 +77,7 @@ extension OpenedModel {
         guard request.cutsLongChats, case .chat(var chat) = request.prompts.first else {
             return try continuedPrompts(of: request)
         }
+        let messageCount = chat.messages.count
         // Reserve a quarter of the context for the response, or its token limit if that is less.
         let quarter = traits.contextLength / 4
         let limit = traits.contextLength - min(request.maximumTokenCount ?? quarter, quarter)
@@ -83,7 +86,10 @@ extension OpenedModel {
         while true {
             var request = request
             request.prompts = [.chat(chat)]
-            let prompts = try continuedPrompts(of: request)
+            var prompts = try continuedPrompts(of: request)
+            for index in prompts.indices {
+                prompts[index].droppedMessageCount = messageCount - chat.messages.count
+            }
             let count = prompts.first?.ids.count ?? 0
             // Estimate the excess in bytes, assuming tokens of equal length.
             let excess = chat.textByteCount * (count - limit) / max(1, count)

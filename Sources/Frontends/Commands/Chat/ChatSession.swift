@@ -212,6 +212,7 @@ extension ChatSession {
         request.wishes = try settings.samplingWishes()
         request.maximumTokenCount = try settings.integer("max-tokens", in: 1...Limits.positionCount)
         request.stopStrings = settings.list("stop")
+        request.cutsLongChats = true
         return request
     }
 
