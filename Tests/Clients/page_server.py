@@ -127,6 +127,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
     is_whole: ClassVar[bool] = True
     is_cut: ClassVar[bool] = False
     """Whether to cut responses off midway, as a stopped server does."""
+    is_stalled: ClassVar[bool] = False
     pause: ClassVar[float] = 0.002
     bodies: ClassVar[list[str]] = []
     paths: ClassVar[set[str]] = set()
@@ -165,7 +166,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         elif self.path == "/mesh":
             self.reply(mesh(self.is_whole))
         else:
-            names = ["qwen3-4b", "boredling"]
+            names = ["qwen3-4b", "boredling"] if self.is_whole else ["boredling"]
             self.reply({"data": [{"id": name, "context_length": self.context} for name in names]})
 
     def do_POST(self) -> None:
@@ -206,10 +207,13 @@ class Handler(http.server.BaseHTTPRequestHandler):
         for word in words:
             self.event({"choices": [{"delta": {"content": word}}]})
             time.sleep(self.pause)
+            while Handler.is_stalled:
+                time.sleep(0.01)
             if self.is_cut:
                 return
         is_mended = "rain" in question
-        self.event({"choices": [{"delta": {}, "finish_reason": "stop"}], "mended": is_mended})
+        last = {"choices": [{"delta": {}, "finish_reason": "stop"}], "mended": is_mended}
+        self.event(last | {"computed_by": ["this computer", "00000002"]})
         self.event({"choices": [], "usage": {"completion_tokens": len(words)}})
         self.wfile.write(b"data: [DONE]\n\n")
 

@@ -292,20 +292,28 @@ def too_long(tab: Tab, pictures: str | None) -> None:
 def waiting(tab: Tab, server: Server, pictures: str | None) -> Server:
     """Layers are missing for a while; then the server stops during a response."""
     tab.press("Control", "Shift", "o")
+    ask(tab, "Hello")
     Handler.is_whole = False
+    tab.wait("document.querySelector('.state').classList.contains('bad')")
+    say("keeps its model", tab.value("document.querySelector('#model').selectedOptions[0].text"))
     tab.type("Is somebody there?")
     tab.press("Enter")
-    tab.wait("document.querySelector('.answer .status')?.textContent.includes('layers')")
+    tab.wait("document.querySelector('.answer.last .status')?.textContent.includes('layers')")
     say("waits", tab.value(texts(".answer .status")))
     tab.picture(pictures, "waiting")
     Handler.is_whole = True
-    tab.wait(f"{IS_QUIET} && !!document.querySelector('.answer .tools')")
-    say("then answers", tab.value(texts(".answer .text"))[:9])
+    tab.wait(f"{IS_QUIET} && !!document.querySelector('.answer.last .tools')")
+    say("then answers", tab.value(texts(".answer.last .text"))[:9])
+    say("with the model", json.loads(Handler.bodies[-1])["model"])
     Handler.pause = 0.01
     tab.type("count to 100")
     tab.press("Enter")
     tab.wait("document.querySelector('.answer.last .text').textContent.includes('12 13')")
+    Handler.is_stalled = True
+    tab.wait("!!document.querySelector('.answer.last .status').textContent")
+    say("stalls", tab.value(texts(".answer.last .status")))
     Handler.is_cut = True
+    Handler.is_stalled = False
     server.stop()
     tab.wait("document.querySelector('.state').textContent === 'No connection'")
     say("without a server", tab.value(texts(".answer.last .status")))
@@ -315,6 +323,7 @@ def waiting(tab: Tab, server: Server, pictures: str | None) -> Server:
         f"{IS_QUIET} && document.querySelector('.answer.last .text').textContent.endsWith('99 100')"
     )
     say("then goes on", tab.value(texts(".state")))
+    say("facts", re.sub(r"[\d.]+", "N", tab.value(texts(".answer.last .facts"))))
     Handler.pause = 0.001
     return server
 

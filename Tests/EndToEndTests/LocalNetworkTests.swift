@@ -3,6 +3,7 @@ import Discovery
 import Glibc
 import Platform
 import Primitives
+import Store
 import Testing
 
 /// Tests zero-configuration discovery between machines on one switch, as in a home.
@@ -99,7 +100,7 @@ struct LocalNetworkTests {
         let line = try #require(invited.output.split(separator: "\n").first)
         #expect(invited.code == 0 && line.hasPrefix("bored"), "\(invited.output)")
         let invitation = try Invitation(in: String(line))
-        #expect(invitation.swarm == "machines")
+        #expect(invitation.swarm == "machines" && DataDirectory.hasInvited(in: machines.data(0)))
         #expect(invitation.addresses == [PeerAddress(10, 77, 1, 1, port: 7_777)])
 
         let node = try machines.startNode(on: 1, half + ["--join", String(line)])
