@@ -9,17 +9,18 @@ export BORED_COMMIT := $(shell git describe --always --dirty --exclude '*' 2> /d
 
 .PHONY: help deps build build-tests test check demo program install install-files install-services
 .PHONY: uninstall python package bench fuzz lint format tidy docs containers ci clean
-.PHONY: reference-models test-reference
+.PHONY: reference-models test-reference test-package
 
 help:
 	@echo "make demo     build, start a local mesh and send it a prompt"
 	@echo "make test     build and run all tests"
 	@echo "make check    build and test one module, as in: make check MODULE=Gossip"
 	@echo "make install  install the program, man pages and completions in PREFIX=/usr/local"
-	@echo "make package  build a .deb for this distribution in PACKAGES=.build/packages"
+	@echo "make package  build a .deb for Debian and Ubuntu in PACKAGES=.build/packages"
 	@echo "make ci       run everything that a change has to pass"
 	@echo "also          deps build reference-models test-reference python install-services"
-	@echo "              uninstall bench fuzz lint format tidy docs containers clean"
+	@echo "              uninstall test-package bench fuzz lint format tidy docs containers"
+	@echo "              clean"
 
 deps:
 	@Scripts/deps.sh
@@ -55,7 +56,7 @@ demo: deps
 	$(SWIFT) build -c release --product bored
 	$(BIN)/bored demo
 
-# The Swift runtime is linked statically, so the program runs without a toolchain; the libraries of
+# The Swift runtime is linked statically, so the program runs without a toolchain; most libraries of
 # `make deps` stay shared. BORED names an already built program. DESTDIR is for packagers.
 PREFIX ?= /usr/local
 UNITS ?= $(PREFIX)/lib/systemd/system
@@ -67,7 +68,11 @@ else
 FISH_COMPLETIONS ?= $(PREFIX)/share/fish/vendor_completions.d
 endif
 PACKAGES ?= .build/packages
-STATIC = -c release --static-swift-stdlib --scratch-path .build/static-runtime
+# The shared versions of these libraries differ between Debian 12 and 13. The linker finds their
+# archives first, so that one program runs on both.
+ARCHIVES = libminiupnpc.a libutf8proc.a
+STATIC = -c release --static-swift-stdlib --scratch-path .build/static-runtime \
+	-Xlinker -L$(CURDIR)/.build/archives
 ROOT = $(DESTDIR)$(PREFIX)
 MANUAL = $(ROOT)/share/man/man1
 COMPLETIONS = $(ROOT)/share/bash-completion/completions/bored \
@@ -78,6 +83,11 @@ SERVICES = $(DESTDIR)$(UNITS)/bored-node.service $(DESTDIR)$(UNITS)/bored-serve.
 ifndef BORED
 BORED = .build/static-runtime/release/bored
 program: deps
+	@mkdir -p .build/archives
+	@for name in $(ARCHIVES); do \
+		path=$$(clang -print-file-name=$$name); \
+		[ ! -e "$$path" ] || ln -sf "$$path" .build/archives; \
+	done
 	$(SWIFT) build $(STATIC) --product bored
 else
 program:
@@ -129,6 +139,9 @@ uninstall:
 
 package: program
 	Packaging/deb.sh $(BORED) $(PACKAGES)
+
+test-package: program
+	Scripts/test-package.sh "$$(Packaging/deb.sh $(BORED) $(PACKAGES))"
 
 bench: build
 	$(BIN)/bored-bench

@@ -33,6 +33,8 @@ make --no-print-directory -s install-files install-services BORED="$program" DES
 strip --strip-unneeded "$root/usr/bin/bored"
 gzip -9n "$root"/usr/share/man/man1/*.1
 install -D -m 644 Packaging/debian/copyright "$documents/copyright"
+notice=/usr/share/doc/libutf8proc-dev/copyright
+[ ! -e $notice ] || install -m 644 $notice "$documents/copyright.utf8proc"
 install -D -m 644 Packaging/grafana/boredmesh.json "$documents/examples/grafana.json"
 install -m 644 Packaging/systemd/key.conf "$documents/examples"
 install -D -m 644 Packaging/debian/lintian-overrides "$root/usr/share/lintian/overrides/bored"

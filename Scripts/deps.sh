@@ -11,6 +11,12 @@ headers=(natpmp.h CL/cl.h)
 # Built into the gateway's page.
 scripts=(markdown-it/markdown-it.js highlight.js/highlight.min.js katex/katex.js)
 
+# Debian 13 has markdown-it only as a Node.js module, with a file of a few lines in the place of the
+# browser's version. There, it is bundled for the web UI.
+markdown=/usr/share/javascript/markdown-it/markdown-it.js
+bundle=$(dirname "$0")/../.build/web/markdown-it.js
+needs_bundle() { [ -e $markdown ] && [ "$(stat -L -c %s $markdown)" -lt 10000 ]; }
+
 complete() {
     command -v pkg-config > /dev/null && pkg-config --exists "${modules[@]}" || return 1
     for header in "${headers[@]}"; do [ -e "/usr/include/$header" ] || return 1; done
@@ -31,6 +37,22 @@ if ! complete; then
         echo "On Debian or Ubuntu: sudo apt-get install ${packages[*]}" >&2
         exit 1
     fi
+fi
+
+if needs_bundle && [ ! -e "$bundle" ]; then
+    tools=(esbuild node-punycode)
+    if ! dpkg -s "${tools[@]}" > /dev/null 2>&1 && [ "$(id -u)" = 0 ]; then
+        DEBIAN_FRONTEND=noninteractive apt-get -o DPkg::Lock::Timeout=300 -qq install -y \
+            --no-install-recommends "${tools[@]}" > /dev/null || true
+    fi
+    if ! dpkg -s "${tools[@]}" > /dev/null 2>&1; then
+        echo "The web UI needs more packages here: sudo apt-get install ${tools[*]}" >&2
+        exit 1
+    fi
+    mkdir -p "$(dirname "$bundle")"
+    echo 'window.markdownit = require("markdown-it");' | NODE_PATH=/usr/share/nodejs \
+        esbuild --bundle --log-level=warning > "$bundle.part"
+    mv "$bundle.part" "$bundle"
 fi
 
 if ! command -v swift > /dev/null; then

@@ -12,8 +12,11 @@ from typing import Any, ClassVar
 JSON = dict[str, Any]
 
 # As in page.c, these libraries come from system packages.
+# `make deps` creates this file where the system has no markdown-it for browsers.
+BUNDLE = os.path.join(os.path.dirname(__file__), "../../.build/web/markdown-it.js")
+SYSTEM_MARKDOWN = "/usr/share/javascript/markdown-it/markdown-it.js"
 LIBRARIES = {
-    "markdown-it.js": "/usr/share/javascript/markdown-it/markdown-it.js",
+    "markdown-it.js": BUNDLE if os.path.exists(BUNDLE) else SYSTEM_MARKDOWN,
     "highlight.js": "/usr/share/javascript/highlight.js/highlight.min.js",
     "katex.js": "/usr/share/javascript/katex/katex.js",
 }

@@ -61,8 +61,14 @@ static const unsigned char transfer_js[] = {
 #embed "page/transfer.js"
 };
 static const unsigned char markdown_it_js[] = {
+// `make deps` creates the first file where the system has no version for browsers.
+#if __has_embed("../../../.build/web/markdown-it.js")
+#embed "../../../.build/web/markdown-it.js"
+#else
 #embed "/usr/share/javascript/markdown-it/markdown-it.js"
+#endif
 };
+_Static_assert(sizeof markdown_it_js >= 10000, "This markdown-it is not for browsers: make deps");
 static const unsigned char highlight_js[] = {
 #embed "/usr/share/javascript/highlight.js/highlight.min.js"
 };
