@@ -60,19 +60,24 @@ extension Transfers {
             errorMessage: header("X-Error-Message", of: slot).flatMap { $0.isPlain ? $0 : nil }
                 ?? "",
             pause: ServerAnswer.pause(
-                retryAfter: header("Retry-After", of: slot),
-                rateLimit: header("RateLimit", of: slot)
-            ))
+                status: state.status, retryAfter: header("Retry-After", of: slot),
+                rateLimit: header("RateLimit", of: slot)))
     }
 }
 
 extension ServerAnswer {
     /// Returns the retry delay from `Retry-After` (RFC 9110), or else from the end of the
     /// `RateLimit` window (`"api";r=0;t=55`, draft-ietf-httpapi-ratelimit-headers-09).
-    static func pause(retryAfter: String?, rateLimit: String?) -> Interval? {
-        let fields = rateLimit?.split(separator: ";").map { String($0).trimmed } ?? []
-        let time = fields.first { $0.hasPrefix("t=") }?.dropFirst(2)
-        let seconds = retryAfter.flatMap { Int($0) } ?? time.flatMap { Int($0) }
+    /// Hugging Face sends `RateLimit` with every response, so it counts only with status 429, and
+    /// only for a quota that has no requests remaining.
+    static func pause(status: Int, retryAfter: String?, rateLimit: String?) -> Interval? {
+        let quotas = status == 429 ? rateLimit?.split(separator: ",") ?? [] : []
+        let resets = quotas.compactMap { quota -> Int? in
+            let fields = quota.split(separator: ";").map { String($0).trimmed }
+            guard fields.contains("r=0") else { return nil }
+            return fields.first { $0.hasPrefix("t=") }.flatMap { Int($0.dropFirst(2)) }
+        }
+        let seconds = retryAfter.flatMap { Int($0) } ?? resets.max()
         return seconds.map { Interval.seconds(min(max(0, $0), 86_400)) }
     }
 }
