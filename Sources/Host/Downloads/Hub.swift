@@ -6,9 +6,24 @@ final class Hub {
     let settings: HubSettings
     let transfers: Transfers
     private let proxies: [(name: String, value: String)]
+    private let now: () -> Instant
+    /// The size and duration of the response bodies received into memory, each counted from its
+    /// first bytes so that connection setup is excluded.
+    private var timedByteCount = 0
+    private var timedSeconds = 0.0
 
-    init(_ settings: HubSettings, environment: (String) -> String?) throws(DownloadError) {
+    /// The download speed that listings and headers arrived at, in bytes per second; nil if they
+    /// were too small to tell.
+    var bytesPerSecond: Double? {
+        guard timedByteCount >= Limits.headerRequestByteCount, timedSeconds > 0 else { return nil }
+        return Double(timedByteCount) / timedSeconds
+    }
+
+    init(
+        _ settings: HubSettings, environment: (String) -> String?, now: @escaping () -> Instant
+    ) throws(DownloadError) {
         self.settings = settings
+        self.now = now
         let names = ["https_proxy", "HTTPS_PROXY", "http_proxy", "HTTP_PROXY", "all_proxy"]
         proxies = (names + ["ALL_PROXY"]).compactMap { name in
             environment(name).flatMap { $0.isEmpty ? nil : (name, $0) }
@@ -47,12 +62,25 @@ final class Hub {
             url: url + "?blobs=true", token: token(for: url),
             body: .memory(byteCount: Limits.listingByteCount))
         let explanation = explanation(of: address.name, at: url, isRepository: true)
+        return try RepositoryListing(parsing: try body(of: request, explanation, note), of: address)
+    }
+
+    /// Fetches a response body into memory, with up to three attempts if the server is busy or
+    /// fails. `note` receives messages about rate limit delays.
+    func body(
+        of request: TransferRequest, _ explanation: Explanation, _ note: (String) -> Void
+    ) throws(DownloadError) -> [UInt8] {
         var tries = 0
         while true {
             let (answer, body) = try run(request) { ($0, $1) }
             tries += 1
+            if request.range != nil, answer.status == 200 {
+                throw DownloadError(
+                    "\(explanation.site) doesn't support range requests, so a model's header "
+                        + "can't be read alone. Download the model with bored model get.")
+            }
             switch answer.meaning {
-            case .fine: return try RepositoryListing(parsing: body, of: address)
+            case .fine: return body
             case .busy, .broken:
                 let pause = answer.pause ?? .seconds(tries)
                 // Don't retry an unreachable server, because the user should hear about it right
@@ -108,7 +136,16 @@ final class Hub {
             throw DownloadError("\(request.url) is not a valid URL.")
         }
         defer { transfers.end(0) }
-        while transfers.state(of: 0).code == nil { transfers.wait(atMost: .seconds(1)) }
+        var first: (time: Instant, byteCount: Int)?
+        while transfers.state(of: 0).code == nil {
+            transfers.wait(atMost: .seconds(1))
+            let received = transfers.state(of: 0).received
+            if first == nil, received > 0 { first = (now(), received) }
+        }
+        if let first {
+            timedByteCount += transfers.state(of: 0).received - first.byteCount
+            timedSeconds += now().since(first.time).seconds
+        }
         return try read(transfers.answer(of: 0), transfers.body(of: 0))
     }
 }

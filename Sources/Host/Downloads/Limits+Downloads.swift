@@ -17,6 +17,14 @@ extension Limits {
     /// The metadata of every known GGUF file ends before this offset, as the largest vocabularies
     /// take 20 MB. A model's compatibility is checked once this much has been downloaded.
     public static let modelHeaderByteCount = 64 * 1_024 * 1_024
+    /// The size of the first range request for a remote weight file's header, whose length is not
+    /// known in advance.
+    public static let headerRequestByteCount = 256 * 1_024
+    /// The maximum total size of the headers, configuration and tokenizer files that are read to
+    /// inspect one remote model.
+    public static let remoteHeaderByteCount = 256 * 1_024 * 1_024
+    /// The maximum number of a repository's quantizations that are inspected and compared.
+    public static let comparedQuantizationCount = 48
     /// The maximum size of a Hugging Face repository's file listing. Larger responses are rejected.
     public static let listingByteCount = 64 * 1_024 * 1_024
     /// The maximum length of a Hugging Face owner, repository name or revision. Longer ones are

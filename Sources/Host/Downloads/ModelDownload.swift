@@ -1,3 +1,4 @@
+public import Checkpoints
 import Glibc
 public import Primitives
 
@@ -58,6 +59,11 @@ public final class ModelDownload {
     private var doneByteCount = 0
     private var totalByteCount = 0
     private var speed = SpeedEstimate()
+    /// The repository listing that was fetched last, so that a download after an inspection gets
+    /// the same commit without a second request.
+    private var lastListing: (address: RepositoryAddress, listing: RepositoryListing)?
+    /// How many bytes covered the header of the GGUF model that was inspected last.
+    private var headerByteCount = Limits.headerRequestByteCount
 
     /// Prepares a model download, with the Hugging Face and proxy settings from the environment.
     ///
@@ -73,7 +79,7 @@ public final class ModelDownload {
         tell: @escaping (DownloadEvent) -> Bool
     ) throws(DownloadError) {
         let settings = try HubSettings(environment: environment) { Disk.text($0) }
-        hub = try Hub(settings, environment: environment)
+        hub = try Hub(settings, environment: environment, now: now)
         copies = LocalCopies(settings, environment: environment)
         self.folder = folder
         self.now = now
@@ -89,6 +95,73 @@ public final class ModelDownload {
         }
     }
 
+    // MARK: inspecting
+
+    /// Finds the files of the model that `text` names, without downloading them.
+    ///
+    /// - Parameter allQuantizations: whether a repository name without a selector yields all of the
+    ///   repository's GGUF models, smallest first, instead of the default one.
+    public func find(_ text: String, allQuantizations: Bool = false) throws(DownloadError)
+        -> [RemoteModel]
+    {
+        switch try ModelAddress(text, endpoint: hub.settings.endpoint) {
+        case .file(let url):
+            let files = try orders(forFileAt: url).map { order in
+                let name = String(order.path.split(separator: "/").last ?? "")
+                return RemoteModel.File(name: name, byteCount: order.byteCount, url: order.url)
+            }
+            return [RemoteModel(source: text, repository: nil, files: files, isFolder: false)]
+        case .repository(let address):
+            let listing = try listing(of: address, at: address.endpoint ?? hub.settings.endpoint)
+            let all = GGUFModel.all(in: listing.files)
+            guard allQuantizations, address.choice == .any, all.count > 1 else {
+                let choice = try ModelChoice(address.choice, from: listing)
+                return [try remote(choice, named: text, address, listing)]
+            }
+            let name =
+                (address.endpoint.map { $0 + "/" } ?? "") + listing.name
+                + (address.revision == "main" ? "" : "@" + listing.commit)
+            return try all.prefix(Limits.comparedQuantizationCount).map {
+                model throws(DownloadError) in
+                // After a colon, a path is a selector in every form of address.
+                let word = model.word(among: all).dropFirst()
+                let choice = ModelChoice(files: model.files, isFolder: false)
+                return try remote(choice, named: "\(name):\(word)", address, listing)
+            }.sorted { $0.byteCount < $1.byteCount }
+        }
+    }
+
+    /// Opens a remote model from its headers, configuration and tokenizer. Its weights read as
+    /// zeros. Throws a `DownloadError` if the headers can't be fetched, and a `CheckpointError` if
+    /// they are invalid.
+    public func open(_ model: RemoteModel) throws -> Checkpoint {
+        var reader = HeaderReader(
+            hub: hub, model: model, note: note, firstRequestByteCount: headerByteCount)
+        defer { headerByteCount = reader.firstRequestByteCount }
+        return try reader.open()
+    }
+
+    /// The download speed that remote models' headers arrived at over one connection, in bytes per
+    /// second; nil if they were too small to tell.
+    public var headerBytesPerSecond: Double? { hub.bytesPerSecond }
+
+    private func remote(
+        _ choice: ModelChoice, named source: String, _ address: RepositoryAddress,
+        _ listing: RepositoryListing
+    ) throws(DownloadError) -> RemoteModel {
+        let endpoint = address.endpoint ?? hub.settings.endpoint
+        let files = try sized(choice.files, in: listing, at: endpoint).map {
+            file throws(DownloadError) in
+            let copy = copies.candidates(for: file, of: listing.name).first
+            let isLocal = copy != nil && listing.isFromCache
+            return RemoteModel.File(
+                name: choice.isFolder ? file.path : file.name, byteCount: file.byteCount,
+                url: isLocal ? nil : try url(of: file, in: listing, at: endpoint), copy: copy)
+        }
+        return RemoteModel(
+            source: source, repository: listing.name, files: files, isFolder: choice.isFolder)
+    }
+
     // MARK: repositories
 
     private func fetchModel(_ address: RepositoryAddress) throws(DownloadError) -> DownloadedModel {
@@ -99,12 +172,7 @@ public final class ModelDownload {
         let name = listing.name.split(separator: "/")
         let place = "\(folder)/\(name.joined(separator: "--"))/\(name.last ?? "")"
         if choice.isFolder { tidy(place, for: choice.files) }
-        var files = choice.files
-        for index in files.indices where files[index].byteCount < 0 {
-            let facts = try hub.facts(about: url(of: files[index], in: listing, at: endpoint))
-            files[index].byteCount = facts.byteCount
-            files[index].digest = files[index].digest ?? facts.digest
-        }
+        let files = try sized(choice.files, in: listing, at: endpoint)
         totalByteCount = files.reduce(0) { $0 + $1.byteCount }
         var paths: [String] = []
         for file in files {
@@ -127,11 +195,34 @@ public final class ModelDownload {
             path: choice.isFolder ? place : paths[0], paths: paths, folder: folder)
     }
 
-    /// Fetches the repository's listing, falling back to the local Hugging Face cache when offline.
+    /// Asks the server for the size and hash of each file whose size a repository's listing omits.
+    private func sized(
+        _ files: [RepositoryFile], in listing: RepositoryListing, at endpoint: String
+    ) throws(DownloadError) -> [RepositoryFile] {
+        var files = files
+        for index in files.indices where files[index].byteCount < 0 {
+            let facts = try hub.facts(about: url(of: files[index], in: listing, at: endpoint))
+            files[index].byteCount = facts.byteCount
+            files[index].digest = files[index].digest ?? facts.digest
+        }
+        return files
+    }
+
     private func listing(of address: RepositoryAddress, at endpoint: String)
         throws(DownloadError) -> RepositoryListing
     {
-        let local = copies.listing(of: address)
+        if let lastListing, lastListing.address == address { return lastListing.listing }
+        let listing = try fetchListing(of: address, at: endpoint)
+        lastListing = (address, listing)
+        return listing
+    }
+
+    /// Fetches the repository's listing, falling back to the local Hugging Face cache when offline.
+    private func fetchListing(of address: RepositoryAddress, at endpoint: String)
+        throws(DownloadError) -> RepositoryListing
+    {
+        var local = copies.listing(of: address)
+        local?.isFromCache = true
         if hub.settings.isOffline {
             guard let local else {
                 throw DownloadError(
@@ -179,7 +270,7 @@ public final class ModelDownload {
 
     // MARK: direct URLs
 
-    private func fetchFile(at url: String) throws(DownloadError) -> DownloadedModel {
+    private func orders(forFileAt url: String) throws(DownloadError) -> [FileOrder] {
         guard !hub.settings.isOffline else {
             throw DownloadError("HF_HUB_OFFLINE is set. Unset it to download \(url).")
         }
@@ -195,6 +286,11 @@ public final class ModelDownload {
                     digest: facts.digest, version: facts.version, hasParts: facts.hasParts,
                     path: "\(folder)/files/\(name)"))
         }
+        return orders
+    }
+
+    private func fetchFile(at url: String) throws(DownloadError) -> DownloadedModel {
+        let orders = try orders(forFileAt: url)
         totalByteCount = orders.reduce(0) { $0 + $1.byteCount }
         try Disk.makeFolder(folder + "/files")
         for order in orders {

@@ -62,6 +62,9 @@ public struct RepositoryListing: Hashable, Sendable {
     /// server reports no hash.
     public var commit: String
     public var files: [RepositoryFile]
+    /// Whether a repository's file list comes from the local Hugging Face cache, because the server
+    /// is unreachable or must not be contacted.
+    var isFromCache = false
 
     public init(name: String, commit: String, files: [RepositoryFile]) {
         self.name = name

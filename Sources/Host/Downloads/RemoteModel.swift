@@ -1,0 +1,28 @@
+/// The location and size of the files of a model that has not been downloaded.
+public struct RemoteModel: Hashable, Sendable {
+    /// One file of a model that has not been downloaded.
+    struct File: Hashable, Sendable {
+        var name: String
+        var byteCount: Int
+        /// Where to fetch a model's file; nil if only its local copy is available.
+        var url: String?
+        /// The path of an unverified copy of a model's file in another tool's cache.
+        var copy: String?
+    }
+
+    /// The argument of `bored model get` that downloads this model.
+    public let source: String
+    /// The model's Hugging Face repository, as `owner/name`; nil for a direct file URL.
+    let repository: String?
+    let files: [File]
+    /// Whether the model is a safetensors directory rather than one or more GGUF files.
+    let isFolder: Bool
+
+    /// The total size of the model's files.
+    public var byteCount: Int { files.reduce(0) { $0 + $1.byteCount } }
+
+    /// The size of the model's files that no other tool on this machine has a copy of.
+    public var missingByteCount: Int {
+        files.reduce(0) { $0 + ($1.copy == nil ? $1.byteCount : 0) }
+    }
+}
