@@ -23,7 +23,8 @@ enum GetCommand: Command {
             "commands. With --service, which requires sudo, the installed service starts serving",
             "it. Downloads honor HF_ENDPOINT (default: \(HubSettings.standardEndpoint)), HF_TOKEN,",
             "HF_HOME, HF_HUB_CACHE, HF_HUB_OFFLINE and https_proxy. To resume an interrupted",
-            "download, run the command again.",
+            "download, run the command again. An unsupported model is refused before its weights",
+            "are downloaded, and one that does not fit the mesh gets a warning.",
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
@@ -39,7 +40,7 @@ enum GetCommand: Command {
         }
         try folder.change { try checkName(settings, for: ModelStore(in: $0)) }
         let desk = try folder.desk()
-        let model = try desk.user.act { try download(name, to: desk, settings) }
+        let model = try download(name, to: desk, for: folder, settings)
         Interruption.ignore()
         let code: Int32
         do {
@@ -58,28 +59,33 @@ enum GetCommand: Command {
     }
 
     /// Whether the argument of `bored model get` can only be a local path, not a model to download.
-    private static func isFile(_ word: String) -> Bool {
+    static func isFile(_ word: String) -> Bool {
         ["/", "./", "../", "~/"].contains { word.hasPrefix($0) } || word == "." || word == ".."
             || word.split(separator: "/").count < 2 && ModelFiles.isThere(word)
     }
 
     private static func download(
-        _ name: String, to desk: TargetDirectory.Desk, _ settings: Settings
+        _ name: String, to desk: TargetDirectory.Desk, for folder: TargetDirectory,
+        _ settings: Settings
     ) throws -> DownloadedModel {
         let display = DownloadDisplay(wantsBar: !settings.wantsJSON)
         defer { display.finish() }
-        do throws(DownloadError) {
-            let download = try ModelDownload(
-                into: desk.folder, environment: desk.environment, now: SystemClock.now,
-                refusal: refusal
-            ) { event in
-                // Until there is progress to save, signals keep their default action.
-                if case .progress = event { Interruption.watch() }
-                display.show(event)
-                return !Interruption.hasCome
+        do {
+            let download = try desk.user.act {
+                try ModelDownload(
+                    into: desk.folder, environment: desk.environment, now: SystemClock.now,
+                    refusal: refusal
+                ) { event in
+                    // Until there is progress to save, signals keep their default action.
+                    if case .progress = event { Interruption.watch() }
+                    display.show(event)
+                    return !Interruption.hasCome
+                }
             }
-            return try download.run(name)
-        } catch {
+            let model = try desk.user.act { try DownloadCheck.inspect(name, with: download) }
+            if let model { try DownloadCheck.warnUnlessFitting(model, folder) }
+            return try desk.user.act { try download.run(name) }
+        } catch let error as DownloadError {
             let isPoorer = environmentValue("SUDO_UID") != nil && error.isOutOfReach
             let hint =
                 isPoorer

@@ -1,0 +1,156 @@
+#!/usr/bin/env python3
+"""Compares the speeds that `bored model plan` predicts with those of `bored prompt`. Needs root.
+
+Each model is split over two nodes with one thread each: first on loopback, then over emulated cable
+links. The plan is made twice: "before", while the nodes hold only the built-in model, and "after",
+when they hold the model and report its timings. Exits with 1 if a prediction is off by over 25 %.
+Use a release build on an otherwise idle machine with at least two cores.
+"""
+
+import argparse
+import json
+import os
+import shutil
+import statistics
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+from link_lab import Host, Lab, Link
+
+CABLE = Link(20, 100, delay=0.010)
+TOLERANCE, PROMPT_TOKENS, RESPONSE_TOKENS, PORT = 0.25, 512, 48, 7777
+
+
+def last_object(command: list[str], check: bool = True) -> dict[str, Any]:
+    done = subprocess.run(command, capture_output=True, text=True, timeout=900, check=False)
+    if check and done.returncode:
+        sys.exit(f"{' '.join(command)[:200]} failed: {done.stderr or done.stdout}")
+    return dict(json.loads(done.stdout.splitlines()[-1])) if done.stdout else {}
+
+
+class Mesh:
+    """Two nodes and a client in a lab. With one host, they all share its loopback interface."""
+
+    def __init__(self, bored: str, lab: Lab, store: Path, memory_mebibytes: int) -> None:
+        self.bored, self.lab, self.memory = bored, lab, memory_mebibytes
+        self.work = Path(tempfile.mkdtemp(dir=store.parent))
+        self.hosts: list[Host] = lab.hosts * 3 if len(lab.hosts) == 1 else lab.hosts
+        self.addresses = ["127.0.0.1" if len(lab.hosts) == 1 else h.address for h in self.hosts]
+        self.nodes: list[subprocess.Popen[bytes]] = []
+        for name in ("0", "1", "client"):
+            models = self.work / name / "models"
+            models.parent.mkdir(mode=0o700)
+            shutil.copytree(store / "models", models, copy_function=os.link)
+
+    def start(self, model: str) -> None:
+        """Starts both nodes in place of any earlier ones, and waits until they hold the model."""
+        for node in self.nodes:
+            node.terminate()
+            node.wait()
+        self.nodes = []
+        for index in range(2):
+            words = f"node --model {model} --memory {self.memory}M --run always --threads 1"
+            words += f" --listen {self.addresses[index]}:{PORT + index}"
+            words += " --no-port-mapping --no-local-discovery"
+            words += f" --peer {self.addresses[0]}:{PORT}" if index else ""
+            command = [self.bored, *words.split(), "--data", str(self.work / str(index))]
+            with (self.work / f"{index}.log").open("ab") as log:
+                self.nodes.append(self.lab.start(self.hosts[index], command, log, log))
+
+        def is_ready() -> bool:
+            health = self.client("health", check=False)
+            holders = [node for node in health.get("nodes", []) if node["holdings"]]
+            return len(holders) == 2 and bool(health["complete"])
+
+        wait_for(f"two nodes with {model}", is_ready)
+
+    def client(self, *words: str, check: bool = True) -> dict[str, Any]:
+        inside = ["ip", "netns", "exec", self.hosts[2].namespace]
+        options = ["--json", "--no-local-discovery", "--peer", f"{self.addresses[0]}:{PORT}"]
+        data = ["--data", str(self.work / "client")]
+        return last_object([*inside, self.bored, *words, *options, *data], check)
+
+    def predicted(self) -> tuple[float, float]:
+        plan = self.client("model", "plan", "measured", "--threads", "1")
+        if len(plan["stages"]) != 2:
+            sys.exit(f"the plan does not use both nodes: {plan}")
+        return plan["promptTokensPerSecond"], plan["tokensPerSecond"]
+
+    def prompt(self, text: str, token_count: int) -> dict[str, Any]:
+        options = f"--model measured --raw --seed 7 --max-tokens {token_count} --threads 1"
+        answer = self.client("prompt", text, *options.split(), "--draft", "none", "--check", "none")
+        if len(answer["chain"]) != 2:
+            sys.exit(f"the prompt did not use both nodes: {answer['chain']}")
+        return answer
+
+    def measured(self, rounds: int) -> tuple[float, float]:
+        prompts, responses = [], []
+        for number in range(rounds):
+            # Each prompt starts differently, so that no node has it in its prefix cache.
+            answer = self.prompt(f"{number}" + " the" * (PROMPT_TOKENS - 2), 1)
+            seconds = answer["stats"]["firstTokenMilliseconds"] / 1e3
+            prompts.append(len(answer["promptIds"]) / seconds)
+            answer = self.prompt("One, two, three, four, five, six, seven,", RESPONSE_TOKENS)
+            responses.append(answer["stats"]["tokensPerSecond"])
+        return statistics.median(prompts), statistics.median(responses)
+
+
+def wait_for(what: str, condition: Callable[[], bool], seconds: float = 180) -> None:
+    deadline = time.monotonic() + seconds
+    while not condition():
+        if time.monotonic() > deadline:
+            sys.exit(f"timed out waiting for {what}")
+        time.sleep(0.5)
+
+
+def compare(bored: str, model: str, work: Path, links: list[str], rounds: int) -> bool:
+    """Prints a model's predicted and measured speeds. Returns whether they agree."""
+    store, agrees = work / "store", True
+    data = ["--json", "--data", str(store)]
+    source = str(Path(model).resolve()) if Path(model).exists() else model
+    last_object([bored, "model", "get", source, "--name", "measured", *data])
+    layers = last_object([bored, "model", "info", "measured", *data])["layerBytes"]
+    half = (len(layers) + 1) // 2
+    memory = max(sum(layers[:half]), sum(layers[half:])) // 2**20 + 1
+    for link in links:
+        with Lab(CABLE, 1 if link == "loopback" else 3) as lab:
+            mesh = Mesh(bored, lab, store, memory)
+            mesh.start("boredling")
+            before = mesh.predicted()
+            mesh.start("measured")
+            actual, after = mesh.measured(rounds), mesh.predicted()
+        for index, phase in enumerate(("prompt", "generation")):
+            errors = [plan[index] / actual[index] - 1 for plan in (before, after)]
+            agrees = agrees and all(abs(error) <= TOLERANCE for error in errors)
+            print(
+                f"{model}, {link}, {phase}: measured {actual[index]:.1f} tokens/s, planned "
+                f"{before[index]:.1f} ({errors[0]:+.0%}) before and "
+                f"{after[index]:.1f} ({errors[1]:+.0%}) after",
+                flush=True,
+            )
+    return agrees
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("bored", type=Path)
+    parser.add_argument("models", nargs="+", help="files, directories or Hugging Face names")
+    parser.add_argument("--link", choices=["loopback", "cable"], help="default: both")
+    parser.add_argument("--rounds", type=int, default=3)
+    arguments = parser.parse_args()
+    bored = str(arguments.bored.resolve())
+    links = [arguments.link] if arguments.link else ["loopback", "cable"]
+    results = []
+    for model in arguments.models:
+        with tempfile.TemporaryDirectory(prefix="bored-plan-") as work:
+            results.append(compare(bored, model, Path(work), links, arguments.rounds))
+    return 0 if all(results) else 1
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,136 @@
+import Glibc
+import Identity
+import MeshNode
+import Platform
+import Primitives
+import Runtime
+import Service
+import Store
+import Transformers
+import Wire
+
+/// The nodes that could hold a new model: those that `bored health` shows, or else this computer.
+struct MeshCapacity {
+    var nodes: [PlanNode]
+    /// For each node ID, the models that the node holds and the memory that each takes there.
+    private var holdings: [String: [(model: Digest, byteCount: Int)]] = [:]
+
+    /// Whether no node was found, so that a model would have to run on this computer.
+    var isAlone: Bool { nodes.allSatisfy { $0.id == nil } }
+
+    /// The smallest total of loaded layers whose timing predicts a large model's speed. Fewer
+    /// weights stay in the CPU cache.
+    private static let telltaleByteCount = 64 << 20
+
+    /// This computer alone, with the memory from `--memory` or a node's default.
+    init(alone settings: Settings) throws {
+        let memory = try settings.byteCount("memory") ?? Int(clamping: MachineMemory.byteCount / 2)
+        nodes = [PlanNode(id: nil, memoryByteCount: memory)]
+    }
+
+    /// Asks the mesh for its nodes. Throws if a peer is known but does not respond.
+    init(_ settings: Settings) throws {
+        try self.init(alone: settings)
+        guard !settings.flag("alone") else { return }
+        let contacts: BootstrapPeers
+        do {
+            contacts = try ClientNode.contacts(settings, try? settings.dataDirectory())
+        } catch is CommandError where settings.list("peer").isEmpty { return }
+        // The client node catches these signals, which must still end the command afterward.
+        let actions = [SIGINT, SIGTERM, SIGHUP].map(SignalAction.init)
+        defer { for action in actions { action.restore() } }
+        var loop = try ClientNode.start(
+            settings, store: nil, contacts: contacts.addresses, isObserver: true)
+        let report = try HealthCommand.look(&loop, patience: try settings.seconds("wait"))
+        let lines = report?.nodes.filter { $0.state.presence != .leaving } ?? []
+        var manifests: [Digest: ModelManifest] = [:]
+        for model in lines.flatMap({ $0.state.holdings.map(\.model) }) {
+            manifests[model] = loop.node.manifest(model)?.manifest
+        }
+        try loop.leave()
+        let isInterrupted = loop.isSignalled
+        loop.finish()
+        if isInterrupted { throw CommandError("Interrupted.", exitCode: 130) }
+        guard report != nil else { throw ClientNode.nobodyAnswers(at: contacts) }
+        guard !lines.isEmpty else { return }
+        nodes = lines.map { Self.node($0, manifests) }
+        for line in lines {
+            holdings[line.state.id.description] = line.state.holdings.map { holding in
+                (holding.model, manifests[holding.model]?.byteCount(of: holding.layers) ?? 0)
+            }
+        }
+    }
+
+    /// The mesh's nodes for planning a stored model, whose own layers do not count as occupied
+    /// memory. `digest` is nil for a model that is not stored.
+    func nodes(for digest: Digest?) -> [PlanNode] {
+        nodes.map { node in
+            var node = node
+            let own = holdings[node.id ?? ""]?.first { $0.model == digest }?.byteCount ?? 0
+            // Nodes report their used memory in whole mebibytes, rounded up.
+            let other = node.otherModelsByteCount - own
+            node.otherModelsByteCount = own > 0 && other < 1 << 20 ? 0 : other
+            return node
+        }
+    }
+
+    private static func node(_ line: HealthReport.NodeLine, _ manifests: [Digest: ModelManifest])
+        -> PlanNode
+    {
+        let state = line.state
+        var node = PlanNode(id: state.id.description, memoryByteCount: state.memoryMebibytes << 20)
+        node.busyReason = state.isWorking ? nil : state.presence.word
+        node.otherModelsByteCount = state.memoryUsedMebibytes << 20
+        // A node that did not answer a ping in time is at least that far away.
+        node.roundTripSeconds = (line.roundTrip ?? Limits.healthReachTime).seconds
+        node.uplinkBytesPerSecond = line.uplink.map { Double($0.bytesPerSecond) }
+        // A node reports the time per layer of its slowest model.
+        let layerByteCount = state.holdings.compactMap { holding -> Double? in
+            guard let manifest = manifests[holding.model],
+                manifest.byteCount(of: holding.layers) >= telltaleByteCount
+            else { return nil }
+            return manifest.decodeByteCount(perLayerOf: holding.layers)
+        }.max()
+        if let layerByteCount, layerByteCount > 0, state.layerMicroseconds > 0 {
+            node.bytesPerSecond = layerByteCount / (Double(state.layerMicroseconds) / 1e6)
+        }
+        return node
+    }
+}
+
+extension ModelManifest {
+    /// The size of a range of the model's layers, ignoring layers that the model does not have.
+    fileprivate func byteCount(of layers: LayerRange) -> Int {
+        let total = layers.range.clamped(to: 0..<layerCount).reduce(0.0) { sum, layer in
+            sum + Double(piece(ofLayer: layer).byteCount)
+        }
+        return Int(min(total, 0x1p60))
+    }
+
+    /// The mean bytes of weights that one generated token reads in each of a range of the model's
+    /// layers; nil if this version cannot read the model's shape.
+    fileprivate func decodeByteCount(perLayerOf layers: LayerRange) -> Double? {
+        guard let shape = try? ModelShape(decoding: shape) else { return nil }
+        let range = layers.range.clamped(to: 0..<min(layerCount, shape.layerCount))
+        let total = range.reduce(0.0) { sum, index in
+            let byteCount = Int(clamping: piece(ofLayer: index).byteCount)
+            let layout = PieceLayout.layer(index, of: shape)
+            return sum
+                + ModelWorkload.Layer(index, of: shape, layout, byteCount: byteCount)
+                .decodeByteCount
+        }
+        return total / Double(max(1, range.count))
+    }
+}
+
+/// A signal's handler at one moment, saved so that it can be reinstalled.
+private struct SignalAction {
+    let restore: () -> Void
+
+    init(_ number: Int32) {
+        // Both calls use only this local variable, which the closure keeps alive.
+        var action = sigaction()
+        unsafe sigaction(number, nil, &action)
+        restore = { unsafe sigaction(number, &action, nil) }
+    }
+}

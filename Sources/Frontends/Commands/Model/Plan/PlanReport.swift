@@ -1,0 +1,202 @@
+import Downloads
+import JSON
+import Presence
+import Primitives
+import Service
+import Store
+import Transformers
+
+/// The result of planning one model on a mesh, formatted as text or JSON.
+struct PlanReport {
+    let model: PlannedModel
+    let plan: MeshPlan
+    /// The model's expected speed; nil if it does not fit, generates no text or was not timed.
+    let speed: SpeedForecast?
+    private let nodes: [PlanNode]
+    private let isAlone: Bool
+
+    /// Places a model on a mesh and, if there is a `probe`, estimates its speed. An embedding model
+    /// is planned for this computer alone, where `bored embed` runs it.
+    init(_ model: PlannedModel, on mesh: MeshCapacity, _ settings: Settings, probe: SpeedProbe?)
+        throws
+    {
+        let isEncoder = model.outline.shape.isEncoder
+        let mesh = isEncoder ? try MeshCapacity(alone: settings) : mesh
+        let workload = model.workload
+        self.model = model
+        nodes = mesh.nodes(for: model.digest)
+        isAlone = mesh.isAlone
+        let isTimed = !isEncoder && MeshPlan(workload, nodes: nodes).fits
+        let here = isTimed ? try probe?.speed(for: model.outline) : nil
+        let plan = MeshPlan(workload, nodes: nodes, speed: here)
+        self.plan = plan
+        speed = here.map { SpeedForecast(workload, stages: plan.stages, here: $0) }
+    }
+
+    var option: QuantizationOption {
+        let byteCount = model.remote?.byteCount ?? model.byteCount
+        return QuantizationOption(
+            bitsPerWeight: 8 * Double(byteCount) / Double(max(1, model.outline.parameterCount)),
+            missingByteCount: plan.missingByteCount, tokensPerSecond: speed?.generation)
+    }
+
+    private var offeredByteCount: Int { nodes.reduce(0) { $0 + $1.memoryByteCount } }
+    private var layerCount: Int { model.outline.shape.layerCount }
+
+    private func byteCount(of layers: Range<Int>) -> Int {
+        layers.reduce(0) { $0 + model.pieceByteCounts[1 + $1] }
+    }
+
+    // MARK: Text
+
+    /// Says whether a model fits, and if not, how much memory is missing and how to get it.
+    var verdict: String {
+        let place = isAlone ? "on this computer alone" : "this mesh"
+        let offer =
+            "Its layers need \(sizeText(byteCount(of: 0..<layerCount))), and "
+            + (isAlone ? "a node here would offer" : "the mesh offers")
+            + " \(sizeText(offeredByteCount))"
+            + (isAlone ? "." : " on \(counted(nodes.count, "node")).")
+        guard !plan.fits else { return "The model fits \(place). \(offer)" }
+        return "The model does not fit \(place): \(sizeText(plan.missingByteCount)) of memory is "
+            + "missing. \(offer) Add a computer, raise --memory for bored node, or choose a "
+            + "smaller model."
+    }
+
+    /// The lines that describe a model's plan to the user.
+    ///
+    /// - Parameter downloadRate: the measured download speed in bytes per second, if any.
+    func lines(downloadRate: Double?) -> [String] {
+        var rows = [
+            ["model", TerminalText.shown(model.source)],
+            [
+                "architecture",
+                "\(model.outline.shape.architecture.name), \(counted(layerCount, "layer")), "
+                    + model.outline.quantisation,
+            ],
+        ]
+        if let remote = model.remote { rows.append(["download", text(remote, downloadRate)]) }
+        rows.append(
+            [
+                "size after import",
+                "\(sizeText(model.byteCount)), of which a client needs "
+                    + "\(sizeText(model.pieceByteCounts[0])) for the embedding and head",
+            ])
+        if let speed {
+            let prompt = "for \(ModelWorkload.promptTokenCount) tokens"
+            rows.append(["prompt", "about \(Self.text(speed.prompt)) tokens/s \(prompt)"])
+            rows.append(["generation", "about \(Self.text(speed.generation)) tokens/s"])
+        }
+        let width = Terminal.columnCount() ?? .max
+        let lines = columns(rows) + [""] + TextLines.wrap(verdict, width: width)
+        return isAlone || plan.stages.isEmpty ? lines : lines + [""] + columns(stageRows)
+    }
+
+    private func text(_ remote: RemoteModel, _ rate: Double?) -> String {
+        let byteCount = remote.missingByteCount
+        guard byteCount > 0 else { return "none, because another tool has the files" }
+        let time = durationText(seconds: Self.seconds(toDownload: byteCount, at: rate))
+        return "\(sizeText(byteCount)), about \(time) at \(rate == nil ? "an assumed " : "")"
+            + LinkText.rate(Int(rate ?? Self.assumedDownloadRate))
+    }
+
+    private var stageRows: [[String]] {
+        var rows = [["node", "layers", "memory", "notes"]]
+        for stage in plan.stages {
+            let (node, byteCount) = (stage.node, byteCount(of: stage.layers))
+            var notes = node.busyReason.map { ["busy now (\($0))"] } ?? []
+            if displacesOthers(stage) { notes.append("must unload other models") }
+            if node.bytesPerSecond == nil, speed != nil { notes.append("speed assumed") }
+            rows.append(
+                [
+                    String(node.id?.prefix(8) ?? ""), Self.text(stage.layers),
+                    "\(sizeText(byteCount)) of \(sizeText(node.memoryByteCount))",
+                    notes.isEmpty ? "-" : notes.joined(separator: ", "),
+                ])
+        }
+        guard !plan.fits else { return rows }
+        let missing = (plan.stages.last?.layers.upperBound ?? 0)..<layerCount
+        return rows + [["none", Self.text(missing), sizeText(plan.missingByteCount), "missing"]]
+    }
+
+    /// The heading of the table that compares a repository's quantizations.
+    static let comparisonHeader = [
+        "quantization", "download", "after import", "fits", "prompt/s", "tokens/s",
+    ]
+
+    /// A model's row in the table that compares a repository's quantizations.
+    var comparisonRow: [String] {
+        [
+            Self.selector(of: model.source), sizeText(model.remote?.byteCount ?? 0),
+            sizeText(model.byteCount),
+            plan.fits ? "yes" : "\(sizeText(plan.missingByteCount)) short",
+            speed.map { Self.text($0.prompt) } ?? "-",
+            speed.map { Self.text($0.generation) } ?? "-",
+        ]
+    }
+
+    /// The quantization or file name that follows the repository in a model's address.
+    static func selector(of source: String) -> String {
+        TerminalText.shown(String(source.split(separator: ":").last ?? ""))
+    }
+
+    private static func text(_ speed: Double) -> String { decimal(speed, speed < 10 ? 1 : 0) }
+
+    private static func text(_ layers: Range<Int>) -> String {
+        "\(layers.lowerBound)" + (layers.count > 1 ? "-\(layers.upperBound - 1)" : "")
+    }
+
+    private func displacesOthers(_ stage: MeshPlan.Stage) -> Bool {
+        byteCount(of: stage.layers) > stage.node.memoryByteCount - stage.node.otherModelsByteCount
+    }
+
+    /// The download speed that is assumed if none could be measured: 100 Mbit/s.
+    private static let assumedDownloadRate = 12.5e6
+
+    private static func seconds(toDownload byteCount: Int, at rate: Double?) -> Int {
+        Int(min(1e9, (Double(byteCount) / (rate ?? assumedDownloadRate)).rounded(.up)))
+    }
+
+    // MARK: JSON
+
+    /// A model's plan as `bored model plan --json` prints it.
+    ///
+    /// - Parameter downloadRate: the measured download speed in bytes per second, if any.
+    func json(downloadRate: Double?) -> JSONLine {
+        var line = JSONLine()
+        line.add("source", model.source)
+        line.add("fits", plan.fits)
+        line.add("architecture", model.outline.shape.architecture.name)
+        line.add("quantisation", model.outline.quantisation)
+        line.add("layers", layerCount)
+        line.add("bytes", model.byteCount)
+        line.add("endsBytes", model.pieceByteCounts[0])
+        line.add("neededBytes", byteCount(of: 0..<layerCount))
+        line.add("offeredBytes", offeredByteCount)
+        line.add("missingBytes", plan.missingByteCount)
+        line.add("alone", isAlone)
+        if let byteCount = model.remote?.missingByteCount {
+            line.add("downloadBytes", byteCount)
+            line.add("downloadSeconds", Self.seconds(toDownload: byteCount, at: downloadRate))
+            line.add("downloadMeasured", downloadRate != nil)
+        }
+        if let speed {
+            line.add("promptTokensPerSecond", speed.prompt)
+            line.add("tokensPerSecond", speed.generation)
+        }
+        line.add("stages", plan.stages.map(object))
+        return line
+    }
+
+    private func object(_ stage: MeshPlan.Stage) -> JSONLine {
+        var object = JSONLine()
+        if let id = stage.node.id { object.add("node", id) }
+        object.add("layers", [stage.layers.lowerBound, stage.layers.upperBound])
+        object.add("bytes", byteCount(of: stage.layers))
+        object.add("offeredBytes", stage.node.memoryByteCount)
+        object.add("busy", stage.node.busyReason != nil)
+        object.add("unloadsOthers", displacesOthers(stage))
+        object.add("speedMeasured", stage.node.id == nil || stage.node.bytesPerSecond != nil)
+        return object
+    }
+}

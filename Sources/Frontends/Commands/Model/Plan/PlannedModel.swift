@@ -1,0 +1,44 @@
+import Downloads
+import Primitives
+import Store
+import Transformers
+import Wire
+
+/// A model to plan for: its layout after import, and what must be downloaded to get it.
+struct PlannedModel {
+    /// The command-line argument that names this model.
+    let source: String
+    let outline: ModelOutline
+    /// The size of each of a model's pieces after import, starting with the embedding and head.
+    let pieceByteCounts: [Int]
+    /// The digest of a model that is already in the store.
+    private(set) var digest: Digest?
+    /// The files of a model that has yet to be downloaded.
+    private(set) var remote: RemoteModel?
+
+    init(_ source: String, _ outline: ModelOutline, remote: RemoteModel? = nil) {
+        self.source = source
+        self.outline = outline
+        self.remote = remote
+        pieceByteCounts = outline.layouts.map(\.byteCount) + [outline.mtpByteCount]
+    }
+
+    /// Reads the layout of a stored model, or of a model's files on this computer.
+    init(_ source: ModelSource) throws {
+        switch source {
+        case .checkpoint(let checkpoint, let name): self.init(name, try ModelOutline(checkpoint))
+        case .stored(let model, let store):
+            self.init(model.manifest, try ModelOutline(model, store: store))
+        }
+    }
+
+    private init(_ manifest: ModelManifest, _ outline: ModelOutline) {
+        source = manifest.name
+        self.outline = outline
+        pieceByteCounts = manifest.pieces.map { Int(clamping: $0.byteCount) }
+        digest = manifest.digest
+    }
+
+    var byteCount: Int { pieceByteCounts.reduce(0, +) }
+    var workload: ModelWorkload { ModelWorkload(outline, pieceByteCounts: pieceByteCounts) }
+}
