@@ -34,6 +34,7 @@ public enum Program {
         PresenceCommand.self,
         PauseCommand.self, ResumeCommand.self, CountersCommand.self, HealthCommand.self,
         DoctorCommand.self, DevicesCommand.self, ImportCommand.self, GetCommand.self,
+        PlanCommand.self,
         ListCommand.self,
         RemoveCommand.self, InfoCommand.self,
         LogitsCommand.self, GenerateCommand.self, PerplexityCommand.self, TokenizeCommand.self,
