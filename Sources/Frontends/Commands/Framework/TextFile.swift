@@ -32,12 +32,7 @@ struct TextReader {
         var bytes = pending.isEmpty ? part : pending + part
         pending = []
         if encoding == nil {
-            guard
-                isAtEnd
-                    || !Self.marks.contains(where: { mark in
-                        bytes.count < mark.bytes.count && mark.bytes.starts(with: bytes)
-                    })
-            else {
+            guard isAtEnd || !Self.isTooShortToTell(bytes) else {
                 pending = bytes
                 return []
             }
@@ -57,11 +52,34 @@ struct TextReader {
         return Array(String(decoding: units, as: UTF16.self).utf8)
     }
 
+    /// How many bytes at the start of a text without a byte order mark decide its encoding.
+    private static let sampleByteCount = 32
+
+    /// Whether the first bytes of a text leave its encoding open: they are part of a byte order
+    /// mark, or a few characters that look like UTF-16.
+    private static func isTooShortToTell(_ bytes: [UInt8]) -> Bool {
+        marks.contains { bytes.count < $0.bytes.count && $0.bytes.starts(with: bytes) }
+            || (2..<sampleByteCount).contains(bytes.count) && hasAlternatingZeros(bytes[...])
+    }
+
+    /// Whether exactly every second byte is zero, as in ASCII text that was saved as UTF-16.
+    private static func hasAlternatingZeros(_ bytes: ArraySlice<UInt8>) -> Bool {
+        zip(bytes, bytes.dropFirst()).allSatisfy { ($0 == 0) != ($1 == 0) }
+    }
+
     /// Guesses the encoding of text that has no byte order mark. Almost all text starts with an
-    /// ASCII character, which has one zero byte in UTF-16.
+    /// ASCII character, which has one zero byte in UTF-16. UTF-8 can contain a zero byte too, so
+    /// the zeros must go on alternating, or the start must be unreadable as UTF-8.
     private static func unmarkedEncoding(of bytes: [UInt8]) -> Encoding {
         guard bytes.count > 1, (bytes[0] == 0) != (bytes[1] == 0) else { return .utf8 }
-        return .utf16(isHighFirst: bytes[0] == 0)
+        let sample = bytes.prefix(sampleByteCount)
+        // The sample may end in the middle of a character.
+        let scalars = String(decoding: sample, as: UTF8.self).unicodeScalars
+        let isUnreadable =
+            scalars.dropLast().contains("\u{FFFD}")
+            || sample.contains { (1...8).contains($0) || (0x0E...0x1A).contains($0) }
+        let isUTF16 = isUnreadable || hasAlternatingZeros(sample) && sample.count % 2 == 0
+        return isUTF16 ? .utf16(isHighFirst: bytes[0] == 0) : .utf8
     }
 
     private static let marks: [(bytes: [UInt8], encoding: Encoding)] = [
