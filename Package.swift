@@ -140,7 +140,7 @@ let package = Package(
             "Host/Runtime",
             [
                 "CLinux", "Identity", "JSON", "Mailboxes", "MeshNode", "Pieces", "Pipelines",
-                "Presence", "Primitives", "Tensors", "Transformers", "Wire", "Platform",
+                "Presence", "Primitives", "Tensors", "Transformers", "Trust", "Wire", "Platform",
                 "Networking", "Store", "Sensors", "Engine",
             ]),
         module(
@@ -319,7 +319,7 @@ let package = Package(
                 "Primitives", "Identity", "Wire", "JSON", "Discovery", "Sessions", "Pipelines",
                 "MeshNode", "Tensors", "Checkpoints", "Tokenizers", "Transformers", "Platform",
                 "Networking", "Store", "Sensors", "Engine", "Runtime", "Devices", "Commands",
-                "BoredInference", "BoredClient", "TestServer", "TestModels",
+                "BoredInference", "BoredClient", "TestServer", "TestModels", "Trust",
             ]),
     ]
 )

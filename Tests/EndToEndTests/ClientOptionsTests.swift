@@ -21,17 +21,19 @@ import Wire
     }
 
     /// Starts nodes that each hold all layers, and returns the options that join their mesh.
-    private func start(nodeCount: Int = 1) throws -> [String] {
-        try mesh.start(0)
+    private func start(nodeCount: Int = 1, _ extra: [String] = []) throws -> [String] {
+        try mesh.start(0, extra)
         let first = try mesh.address(0)
-        for index in 1..<nodeCount { try mesh.start(index, peer: first) }
+        for index in 1..<nodeCount { try mesh.start(index, peer: first, extra) }
         for index in 0..<nodeCount { try mesh.waitForLayers(index) }
         return ["--peer", first.description, "--swarm", mesh.swarm]
     }
 
-    private func body(seed: Int = 7, model: String = "boredling") -> String {
+    private func body(seed: Int = 7, model: String = "boredling", _ question: String = question)
+        -> String
+    {
         #"{"model":"\#(model)","max_tokens":24,"seed":\#(seed),"#
-            + #""messages":[{"role":"user","content":"\#(Self.question)"}]}"#
+            + #""messages":[{"role":"user","content":"\#(question)"}]}"#
     }
 
     /// Runs a batch, and returns its results in the order of `bodies`.
@@ -201,14 +203,20 @@ import Wire
     @Test func `a batch run twice reports a dispute, or settles it and names the faulty node`()
         throws
     {
-        let peer = try start(nodeCount: 2)
+        // The client lacks this model's layers, so it can't break the tie itself.
+        let (path, request) = (try TinyModelFile().write(in: mesh), [body(model: "tiny", "Hi")])
+        for data in [mesh.data(0), mesh.data(1)] {
+            _ = try mesh.run(["model", "import", path, "--name", "tiny", "--data", data])
+        }
+        let peer = try start(nodeCount: 2, ["--model", "tiny"])
         try mesh.spoilWeights(of: 1)
-        let disputed = try batch([body()], peer + ["--twice", "--wait", "2"])
+        let disputed = try batch(request, peer + ["--twice", "--wait", "2"])
         #expect(disputed.run.code == 1, "\(disputed.run.output)")
         #expect(disputed.results.first?["error"]?["code"]?.string == "answers_differ")
         // The first node's machine has the model, so it can break the tie.
-        let settled = try batch([body()], ["--twice", "--swarm", mesh.swarm], data: mesh.data(0))
-        #expect(contents(settled.results) == contents(try batch([body()], ["--alone"]).results))
+        let settled = try batch(request, ["--twice", "--swarm", mesh.swarm], data: mesh.data(0))
+        let alone = try batch(request, ["--alone"], data: mesh.data(0))
+        #expect(contents(settled.results) == contents(alone.results))
         let faulty = try DataDirectory(mesh.data(1)).keys().id.short
         #expect(settled.run.output.contains("evidence/\(faulty)"), "\(settled.run.output)")
     }

@@ -196,6 +196,7 @@ public struct DistributedGeneration {
     public mutating func poll(
         on loop: inout NodeLoop, _ buffers: inout HeadBuffers
     ) throws(AnswerError) -> ReturnedRows? {
+        if let failure = generation.failure { throw .generation(failure) }
         if isResting { goOn(on: &loop, &buffers) }
         while let step = try privateSequence?.advance(on: &loop) {
             if let returned = receive(step) { return returned }
@@ -225,6 +226,11 @@ public struct DistributedGeneration {
             restartPrivateSequence(on: loop)
             goOn(on: &loop, &buffers)
         case .stepDone(let step) where step.request == request:
+            if let failure = generation.failure { throw .generation(failure) }
+            // Stages check their own output, but older or dishonest ones may not.
+            guard Step.isFinite(step.rows) else {
+                throw .generation(.notFinite(nodes: answer.chain.map(\.node.short)))
+            }
             if let privateSequence {
                 privateSequence.receive(step)
                 return nil
@@ -232,6 +238,8 @@ public struct DistributedGeneration {
             if let returned = receive(step) { return returned }
             goOn(on: &loop, &buffers)
         case .requestFailed(request, let end):
+            if let failure = generation.failure { throw .generation(failure) }
+            if end.isComputeFailure(at: loop.node.id) { throw .generation(.notFinite(nodes: [])) }
             guard firstAt != nil, end.isWantOfMemory else { throw .request(end) }
             // Keep the partial response, as if it had reached its length limit.
             answer.isCutShort = true
@@ -279,6 +287,7 @@ public struct DistributedGeneration {
     /// Sends as many of a response's steps as its chain accepts, so that a long prompt keeps all
     /// stages busy.
     public mutating func goOn(on loop: inout NodeLoop, _ buffers: inout HeadBuffers) {
+        if generation.failure != nil, let request { return loop.abandon(request) }
         guard !isFinished, !isHeld, let request else { return }
         guard generation.cachePositionCount == openedPositionCount else {
             // The sequence has outgrown its KV caches, so recompute it in larger ones.
@@ -368,6 +377,12 @@ public struct DistributedGeneration {
 }
 
 extension RequestEnd {
+    /// Whether the request failed because the given node could not compute one of its steps.
+    fileprivate func isComputeFailure(at node: NodeID) -> Bool {
+        guard case .failed(.stageLost(let loss)) = self else { return false }
+        return loss.node == node && loss.cause == .failed(.computeFailed)
+    }
+
     /// Whether the request failed because the available nodes lack the memory for it.
     fileprivate var isWantOfMemory: Bool {
         guard case .failed(.stageLost(let loss)) = self else { return false }

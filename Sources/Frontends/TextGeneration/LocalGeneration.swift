@@ -51,6 +51,7 @@ public enum LocalGeneration {
             first = first ?? SystemClock.now()
             return writer.append(id)
         }
+        if let failure = generation.failure { throw failure }
         writer.finish()
         let end = SystemClock.now()
         answer.take(generation, writer)

@@ -8,6 +8,7 @@ import Runtime
 public import Store
 import Synchronization
 public import Tensors
+import Transformers
 public import Wire
 
 /// The layers of a model that must run in this process, whatever the mesh offers.
@@ -109,6 +110,7 @@ final class PrivateSequence {
         if let output = outputs.next() {
             isComputing = false
             guard let output else { throw .privateCacheFull }
+            guard Step.isFinite(output.rows) else { throw .generation(.notFinite(nodes: [])) }
             if output.isLast { done = output } else { unsent.append(output) }
         }
         while let step = unsent.first {

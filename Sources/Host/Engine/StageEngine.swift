@@ -72,6 +72,8 @@ public final class StageEngine: Sendable {
         /// The memory-mapped files that hold the loaded layers' weights, checked for disk failures
         /// after each batch.
         var files: [MappedFile]
+        /// The bytes of each loaded layer's piece, which can be compared with the model's hashes.
+        var pieces: [WeightBytes]
     }
 
     /// One request's KV cache and what is needed to run its steps.
@@ -214,7 +216,7 @@ public final class StageEngine: Sendable {
             shape: shape, kernels: kernels, positionCountMaximum: Limits.cachePositionCount)
         let loaded = LoadedLayers(
             layers: layers, weights: weights, forward: forward,
-            files: pieces.compactMap { $0.owner as? MappedFile })
+            files: pieces.compactMap { $0.owner as? MappedFile }, pieces: pieces)
         return state.withLock { state in
             // Cached pages belong to the layers that were loaded before.
             if state.models[model]?.layers != layers { state.pool.forgetKept() }

@@ -13,6 +13,7 @@ public import Sensors
 public import Store
 public import Tensors
 import Transformers
+import Trust
 public import Wire
 
 /// A node's settings, plus the machine resources that its event loop may use.
@@ -68,6 +69,7 @@ public struct NodeLoop: ~Copyable {
     private var interfaces: InterfaceWatch?
     var outbox = Outbox()
     var openedCaches = OpenedCaches()
+    var weightChecks = WeightCheckSchedule()
     let answers: Mailbox<LoopAnswer>
     package let compute: WorkerThread
     let disk: WorkerThread
@@ -77,14 +79,11 @@ public struct NodeLoop: ~Copyable {
     /// The last model whose manifest was found in the mesh. Every queried holder reports it, but
     /// the user is told only once.
     private var lastFound: Digest?
-    private let warn: @Sendable (String) -> Void
+    let warn: @Sendable (String) -> Void
     private let watch: PresenceWatch?
     private let routerPort: PortMapper?
     private let board: CounterBoard
     private let dailyByteLimit: UInt64?
-    /// Whether the node stops all traffic once it reaches the owner's daily limit. False in the
-    /// idle detection mode `always`, where only a pause stops the node.
-    private let fallsSilent: Bool
     private var toldPieceBudget = Int.min
     /// The node's events that the event loop has yet to return to its caller.
     private var pendingEvents: [NodeEvent] = []
@@ -96,6 +95,9 @@ public struct NodeLoop: ~Copyable {
     enum LoopAnswer: Sendable {
         case loaded(model: Digest, LayerRange, layerMicroseconds: Int?)
         case lost(model: Digest)
+        /// A model's layers on this node produced NaN or infinity.
+        case notFinite(model: Digest)
+        case weightsChecked
         case stage(StageResult)
         case disk(DiskAnswer)
         case presence(PresenceChange)
@@ -124,9 +126,7 @@ public struct NodeLoop: ~Copyable {
             positionCountMaximum: settings.positionCountMaximum)
         // Everything that can throw comes before the first property is set.
         let compute = try WorkerThread(name: "bored-compute", isBackground: isBackground) {
-            let round = engine.runRound { answers.post(.stage($0)) }
-            for model in engine.takeLostModels() { answers.post(.lost(model: model)) }
-            return round
+            Self.runRound(of: engine, answers: answers)
         }
         let disk = try WorkerThread(name: "bored-disk", isBackground: isBackground)
         let routerPort =
@@ -157,17 +157,31 @@ public struct NodeLoop: ~Copyable {
         self.store = store
         directory = settings.directory
         warn = settings.warn
+        var nodeSettings = settings.node
+        nodeSettings.trust.tiebreakByteLimit = MachineMemory.byteCount / 2
         node = Node(
             keys: keys, addresses: reachableAddresses(of: socket.address),
-            settings: settings.node, entropy: Bytes32(SystemEntropy.bytes(32)),
+            settings: nodeSettings, entropy: Bytes32(SystemEntropy.bytes(32)),
             seed: SystemEntropy.seed(), at: SystemClock.now())
         self.socket = socket
         self.events = events
         self.interfaces = interfaces
         dailyByteLimit = settings.presence?.policy.dailyByteLimit
-        fallsSilent = settings.presence?.policy.mode != .always
         for news in watch?.first ?? [] { answers.post(.presence(news)) }
         tellCalendar()
+    }
+
+    /// Runs one batch of steps on the compute thread, and posts the results to the event loop.
+    private static func runRound(of engine: StageEngine, answers: Mailbox<LoopAnswer>)
+        -> ComputeRound
+    {
+        let round = engine.runRound { unchecked in
+            let (result, failedModel) = engine.screen(unchecked)
+            if let failedModel { answers.post(.notFinite(model: failedModel)) }
+            answers.post(.stage(result))
+        }
+        for model in engine.takeLostModels() { answers.post(.lost(model: model)) }
+        return round
     }
 
     private mutating func tellCalendar() {
@@ -204,7 +218,8 @@ public struct NodeLoop: ~Copyable {
         perform()
         if !pendingEvents.isEmpty { return takeEvents() }
         socket.send(&outbox)
-        let deadline = min(node.nextDeadline, interfaces?.nextLook ?? .never)
+        let deadline = min(
+            node.nextDeadline, interfaces?.nextLook ?? .never, weightChecks.nextDeadline)
         let happened = try events.wait(until: min(limit, deadline))
         if happened.contains(.signal) { isSignalled = true }
         tellCalendar()
@@ -222,7 +237,15 @@ public struct NodeLoop: ~Copyable {
         if watch != nil { board.update(node, socket.counters, engine, at: now) }
         routerPort?.note(doubtCount: node.portMappingDoubtCount)
         tellPieceBudget(at: now)
+        checkWeights(at: now)
         return takeEvents()
+    }
+
+    /// Cancels one of this node's own requests, and reports it as failed in the event loop's next
+    /// iteration.
+    package mutating func abandon(_ request: RequestID) {
+        with { node, now, outbox in node.cancelRequest(request, at: now, into: &outbox) }
+        pendingEvents.append(.requestFailed(request, .failed(.abandoned)))
     }
 
     /// Passes the new addresses to the node if the machine's network has changed.
@@ -237,9 +260,7 @@ public struct NodeLoop: ~Copyable {
     /// daily limit, minus a reserve for steps and gossip. At the limit the socket goes silent.
     private mutating func tellPieceBudget(at now: Instant) {
         guard let limit = dailyByteLimit, let watch else { return }
-        if fallsSilent {
-            socket.trafficByteLimit = UInt64(clamping: Int(limit) - watch.trafficOffset)
-        }
+        socket.trafficByteLimit = UInt64(clamping: Int(limit) - watch.trafficOffset)
         let kept = UInt64(Limits.pieceBudgetReserve)
         let left = Int(clamping: limit - min(limit, watch.todayByteCount + kept))
         guard left / Limits.chunkByteCount != toldPieceBudget / Limits.chunkByteCount else {
@@ -526,6 +547,8 @@ extension NodeLoop {
                 compute.require { [store] in store?.doubtPieces(of: manifest) }
             }
             node.layersLost(model: model, at: now, into: &outbox)
+        case .notFinite(let model): weightChecks.doubt(model, because: .notFinite)
+        case .weightsChecked: weightChecks.finish(at: now)
         case .stage(let result): give(result, at: now)
         case .disk(let answer): give(answer, at: now)
         case .presence(.verdict(let verdict)):

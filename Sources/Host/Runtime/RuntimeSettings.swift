@@ -16,4 +16,8 @@ public enum RuntimeSettings {
     public static let metricsInterval = Interval.milliseconds(250)
     /// How often the count of the node's traffic today is saved to disk, if it has changed.
     static let trafficKeepSeconds: UInt64 = 10
+    /// After comparing its loaded weights with their hashes, a node waits this many times as long
+    /// as that took before it does so again, and at least the time that follows.
+    static let weightCheckRestFactor = 50
+    static let weightCheckRestLowest = Interval.seconds(60)
 }

@@ -3,6 +3,7 @@ import Identity
 public import Platform
 import Primitives
 public import Tensors
+import Transformers
 public import Wire
 
 /// Memory-maps weights directly from piece files, which are laid out as the kernels read them.
@@ -14,12 +15,42 @@ extension ModelStore {
     /// Maps the weights of a complete piece.
     ///
     /// Throws if the piece is incomplete or corrupt. A corrupt piece then counts as incomplete, and
-    /// only its bad chunks are fetched again.
+    /// only its bad chunks are fetched again. A piece of the built-in model is restored from the
+    /// executable instead.
     ///
     /// - Parameter isGuarded: lets a `StageEngine` survive a later disk failure.
     public func readPiece(_ entry: PieceEntry, isGuarded: Bool = false) throws(DataError)
         -> WeightBytes
     {
+        do { return try mapPiece(entry, isGuarded: isGuarded) } catch {
+            guard (try? restoreFromProgram(entry)) == true else { throw error }
+            return try mapPiece(entry, isGuarded: isGuarded)
+        }
+    }
+
+    /// Rewrites the missing or damaged chunks of a piece of the built-in model from the executable.
+    /// Returns false if this executable does not contain the piece.
+    private func restoreFromProgram(_ entry: PieceEntry) throws -> Bool {
+        let builtIn = models().map(\.manifest).filter { programFile($0.digest) != nil }
+        guard let index = builtIn.compactMap({ $0.pieces.firstIndex(of: entry) }).first else {
+            return false
+        }
+        let builder = try Self.builder(of: EmbeddedModel.checkpoint())
+        guard index < builder.pieceCount else { return false }
+        let bytes = try builder.build(index)
+        guard try begin(entry, chunkDigests: PieceEntry.digests(of: bytes).digests) else {
+            return false
+        }
+        for chunk in try missingChunks(of: entry) {
+            let start = chunk * Limits.chunkByteCount
+            let part = bytes[start..<start + entry.byteCount(ofChunk: chunk)]
+            _ = try store(Array(part), chunk: chunk, of: entry)
+        }
+        return isComplete(entry)
+    }
+
+    /// Maps a piece's file, and verifies it if it has changed since the last verification.
+    private func mapPiece(_ entry: PieceEntry, isGuarded: Bool) throws(DataError) -> WeightBytes {
         guard let place = place(of: entry) else {
             throw DataError(
                 "A piece of the model is missing (\(entry.root.short)): it was removed or never "
@@ -59,9 +90,7 @@ extension ModelStore {
         let known = try files.chunkDigests(of: entry)
         var digests: [Digest] = []
         for index in 0..<entry.chunkCount {
-            let start = index * Limits.chunkByteCount
-            let bytes = weights.bytes(in: start..<start + entry.byteCount(ofChunk: index))
-            let digest = Digest.of(bytes, for: .chunk)
+            let digest = entry.digest(ofChunk: index, in: weights)
             if let known, known[index] != digest { return index }
             digests.append(digest)
         }
@@ -69,5 +98,18 @@ extension ModelStore {
         guard PieceEntry.root(of: digests) == entry.root else { return 0 }
         try files.keep(chunkDigests: digests, of: entry)
         return nil
+    }
+}
+
+extension PieceEntry {
+    /// Whether weights in memory match this piece's root hash. Reads all of them.
+    package func matches(_ weights: WeightBytes) -> Bool {
+        weights.byteCount == Int(byteCount)
+            && matches(chunkDigests: (0..<chunkCount).map { digest(ofChunk: $0, in: weights) })
+    }
+
+    fileprivate func digest(ofChunk index: Int, in weights: WeightBytes) -> Digest {
+        let start = index * Limits.chunkByteCount
+        return Digest.of(weights.bytes(in: start..<start + byteCount(ofChunk: index)), for: .chunk)
     }
 }

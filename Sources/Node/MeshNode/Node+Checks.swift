@@ -1,8 +1,9 @@
 internal import Identity
 public import Pipelines
-internal import Primitives
+public import Primitives
 internal import Sessions
 internal import Trust
+internal import Wire
 
 /// Connects the verification of a node's own requests to request routing, the pipeline client and
 /// the driver.
@@ -16,6 +17,10 @@ extension Node {
         verifier.outcome(of: id) ?? router[id]?.outcome ?? .unchecked
     }
 
+    /// Removes and returns the models for which a client has disputed this node's results. The
+    /// driver should compare their loaded weights with the hashes.
+    public mutating func takeDisputedModels() -> [Digest] { pipelines.server.takeDisputedModels() }
+
     /// Reports a request's progress to whoever opened the request: the driver, or the verifier if
     /// it runs to check results.
     mutating func report(_ update: RequestUpdate, of id: RequestID) {
@@ -25,7 +30,7 @@ extension Node {
     /// Lets the verifier process one queued progress update of a request that runs to check
     /// results. Returns false if there was none.
     mutating func advanceVerifier(at now: Instant) -> Bool {
-        guard let (id, update) = verifier.nextUpdate() else { return false }
+        guard let (id, update) = verifier.nextUpdate() else { return unloadAfterTiebreak(at: now) }
         let strangers = strangers(in: id)
         let events = verifier.handle(
             update, of: id, strangers: strangers, chain: { pipelines.client.chain(of: $0) },
@@ -72,12 +77,12 @@ extension Node {
             case .openReplica(let check):
                 let id = pipelines.client.newRequest()
                 if let replica = verifier.addReplica(id, to: check, at: now) {
-                    open(replica, at: now)
+                    openTiebreak(replica, at: now)
                 }
             case .openRerun(let replica):
                 let id = pipelines.client.newRequest()
                 if let rerun = verifier.beginRerun(id, of: replica, at: now) {
-                    open(rerun, at: now)
+                    openTiebreak(rerun, at: now)
                 }
             case .promote(let id, let patience): router.setPatience(patience, of: id, at: now)
             case .requestAttestations(let id):
@@ -86,6 +91,32 @@ extension Node {
             case .cancel(let id): drop(id)
             }
         }
+    }
+
+    /// Opens a request that settles a disagreement between chains. A client that has the model runs
+    /// it itself, because peers that share a fault would outvote an honest one.
+    private mutating func openTiebreak(_ request: RoutedRequest, at now: Instant) {
+        var request = request
+        if isTransient, let entry = catalog[request.model] {
+            let window = entry.window(around: 0, byteLimit: settings.trust.tiebreakByteLimit)
+            request.isLocal = window == LayerRange(0, request.layerCount)
+            if request.isLocal, entry.loaded == nil, !settings.runsOwnLayers {
+                verifier.loadsForTiebreak(request.model)
+            }
+        }
+        open(request, at: now)
+    }
+
+    /// Unloads a model that was loaded only to settle a disagreement between chains, once no
+    /// request uses it. Returns whether it did.
+    private mutating func unloadAfterTiebreak(at now: Instant) -> Bool {
+        guard verifier.hasTiebreakModels else { return false }
+        let settled = verifier.takeSettledModel { [router, catalog, stageCount] model in
+            stageCount > 0 || catalog[model]?.isLoading == true
+                || router.ids.contains { router[$0]?.isLocal == true }
+        }
+        if let settled { giveBackOwnLayers(of: settled, at: now) }
+        return settled != nil
     }
 
     /// Sends the queued steps of a request under verification to each chain that runs it, as many

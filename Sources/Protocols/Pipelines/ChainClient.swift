@@ -481,6 +481,9 @@ struct ClientRequest: Sendable {
     var lastDone: (index: Int, position: Int)?
     /// Results of a request's steps that reached the entry out of order, by step index.
     var arrived = OrderedTable<Int, Step>()
+    /// The furthest token position at which a stage has failed to compute a step of a request, and
+    /// how often stages have failed since then without getting further.
+    var computeFailures = (position: 0, count: 0)
     var timeout = StepTimeout()
     /// The throughput of a request's chain in tokens per second, measured over its latest completed
     /// step.

@@ -56,6 +56,15 @@ extension ChainClient {
             } else {
                 lose([place + 1], .unreachable, of: &request, at: now)
             }
+        case .computeFailed:
+            let stage = request.stages[place]
+            guard stage.isLost || request.retriesComputing() else {
+                cancel(request.id, into: &outgoing)
+                let loss = StageLoss(
+                    node: stage.node, layers: stage.layers, cause: .failed(.computeFailed))
+                return emit(.failed(request.id, .stageLost(loss)))
+            }
+            lose([place], .failed(.computeFailed), of: &request, at: now)
         default: lose([place], .failed(failure.reason), of: &request, at: now)
         }
         requests[number] = request
@@ -286,6 +295,16 @@ extension ChainClient {
 }
 
 extension ClientRequest {
+    /// Counts a stage's failure to compute a step, and returns whether a failover may still help.
+    /// It can't if the entry runs all layers itself, or if replacements keep failing too.
+    mutating func retriesComputing() -> Bool {
+        let position = resumePoint.position
+        if position > computeFailures.position { computeFailures = (position, 0) }
+        computeFailures.count += 1
+        return computeFailures.count < PipelineSettings.computeFailureCount
+            && stages.contains { $0.node != id.entry }
+    }
+
     /// Marks a request's chain as broken or changing, and excludes its steps in flight from
     /// round-trip time estimates.
     mutating func disturb() {

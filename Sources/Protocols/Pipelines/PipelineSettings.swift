@@ -10,6 +10,9 @@ public enum PipelineSettings {
     /// A node that is alive but leaves the entry's offer to run a stage unanswered for this long
     /// counts as lost.
     static let openTimeout = Interval.seconds(10)
+    /// A request fails once stages have failed this often to compute the same tokens, because the
+    /// cause is then the model or the prompt rather than a node.
+    static let computeFailureCount = 3
     /// The bounds of how long an entry waits for a step's result before it queries its stages, and
     /// that timeout's value before the first step completes.
     static let stepTimeoutLowest = Interval.milliseconds(100)

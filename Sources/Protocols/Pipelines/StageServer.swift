@@ -28,6 +28,9 @@ public struct StageServer: ~Copyable {
     /// The memory budget for the output activations that this node's stages keep for failover
     /// replay. `PipelineCore` sets it before each input.
     var budget = RowBudget(perRequest: 0, left: 0)
+    /// The loaded models for which an entry has disputed this node's results since the driver last
+    /// asked.
+    private var disputedModels: [Digest] = []
     var events: [PipelineEvent] = []
     var counters = PipelineCounters()
 
@@ -58,6 +61,12 @@ public struct StageServer: ~Copyable {
 
     /// The bytes of output activations that this node's stages keep for replay after a failover.
     public var keptByteCount: Int { senders.values.reduce(0) { $0 + $1.keptByteCount } }
+
+    /// Removes and returns the models for which an entry has disputed this node's results.
+    public mutating func takeDisputedModels() -> [Digest] {
+        defer { disputedModels = [] }
+        return disputedModels
+    }
 
     mutating func emit(_ event: PipelineEvent) { events.append(event) }
 
@@ -617,6 +626,9 @@ public struct StageServer: ~Copyable {
     ) {
         guard let request = request(of: message, from: peer) else { return }
         let offer = request.offer
+        if !disputedModels.contains(offer.model), disputedModels.count < Limits.modelsPerNode {
+            disputedModels.append(offer.model)
+        }
         if offer.source == nil {
             let testimony = Attestation(
                 request: offer.request, model: offer.model, layers: offer.layers,

@@ -99,6 +99,20 @@ public struct Reputation: Sendable {
         }
     }
 
+    /// Replaces what is known about a peer with what another record of reputations says about it.
+    public mutating func copyStanding(of peer: NodeID, from other: Reputation) {
+        if let standing = other.standings[peer] { keep(standing, of: peer) }
+    }
+
+    /// Lifts the bans that `acquittals` lists. A later ban of the same peer stays.
+    public mutating func liftBans(in acquittals: Reputation) {
+        for (peer, lifted) in zip(acquittals.standings.keys, acquittals.standings.values) {
+            standings.update(peer) {
+                if $0.shunnedUntil <= lifted.shunnedUntil { $0.shunnedUntil = 0 }
+            }
+        }
+    }
+
     public var encoded: [UInt8] {
         var writer = ByteWriter()
         writer.write(Self.version)

@@ -26,6 +26,9 @@ public struct TrustSettings: Sendable {
     public var privateLayerCount = 0
     /// In a fleet, restricts computation to nodes whose certificates name this region.
     public var region: String?
+    /// The size of the largest stored model that a client loads itself to settle a disagreement
+    /// between chains, instead of asking more peers, which may share a fault.
+    public var tiebreakByteLimit: UInt64 = 0
     /// The client's record from earlier runs of how reliable and how correct each peer has been.
     public var reputation = Reputation()
 

@@ -18,6 +18,7 @@ enum AuditCommand: Command {
         notes: [
             "FILE comes from the 'evidence' directory inside any data directory.",
             "If the result is wrong, this computer avoids the node for a week.",
+            "If it is right, a ban that this computer based on the same file is lifted.",
             "exit codes: 0 the node signed a wrong result, 2 not proven, 1 could not check.",
         ])
 
@@ -41,12 +42,16 @@ enum AuditCommand: Command {
             reputation.note(.lied, of: node, at: WallTime.now().seconds)
             try settings.dataDirectory().keep(reputation)
         }
+        let isLifted =
+            try verdict == .right
+            && settings.dataDirectory().acquit(evidence, at: WallTime.now().seconds)
         if settings.wantsJSON {
             var line = JSONLine()
             line.add("verdict", verdict.rawValue)
             line.add("node", node.description)
             line.add("modelDigest", testimony.model.description)
             line.add("layers", [testimony.layers.lower, testimony.layers.upper])
+            line.add("banLifted", isLifted)
             Console.line(line.text)
         } else {
             let words =
@@ -58,6 +63,9 @@ enum AuditCommand: Command {
                 case .unrelated: "signed a result for activations other than those in this file"
                 }
             Console.sentence("Node \(node.short) \(words).")
+            if isLifted {
+                Console.sentence("Its ban is lifted. Restart bored serve if it is running.")
+            }
         }
         return verdict == .lied ? 0 : 2
     }

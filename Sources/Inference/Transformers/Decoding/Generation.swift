@@ -46,6 +46,9 @@ public struct Generation: Sendable {
     public private(set) var ids: [Int]
     public let promptCount: Int
     public private(set) var finishReason: FinishReason?
+    /// The error that ended a response instead of a finish reason: logits that are NaN or infinite.
+    /// Callers must check it once there are no more forward passes to run.
+    public private(set) var failure: GenerationError?
     /// The logprobs of the generated tokens, if the settings request them.
     public private(set) var likelihoods: [LogProbabilities] = []
     /// The logprobs of the prompt tokens, if the settings request them. They start at the second
@@ -125,7 +128,7 @@ public struct Generation: Sendable {
     /// Returns the token positions for the next forward pass, or nil if all are in flight or
     /// generation has finished.
     public mutating func nextRows() -> Rows? {
-        guard finishReason == nil, issuedCount < ids.count else { return nil }
+        guard finishReason == nil, failure == nil, issuedCount < ids.count else { return nil }
         let start = issuedCount
         var count = settings.rowCount(left: ids.count - start, limit: stepRowLimit)
         let foretellsPrompt =
@@ -195,7 +198,10 @@ public struct Generation: Sendable {
             rows.yieldingRowCount > 0 && rows.start == acceptedCount, "rows out of order")
         precondition(finishReason == nil && logits.count % rows.yieldingRowCount == 0)
         let width = logits.count / rows.yieldingRowCount
-        if rows.foretellsPrompt { notePrompt(rows, logits, width: width) }
+        if rows.foretellsPrompt {
+            guard admit(logits.extracting(0..<rows.count * width)) else { return }
+            notePrompt(rows, logits, width: width)
+        }
         guard rows.yieldsToken else {
             acceptedCount += rows.count
             return
@@ -205,6 +211,7 @@ public struct Generation: Sendable {
         for row in 0...rows.draft.count {
             let place = (firstRow + row) * width
             let rowLogits = logits.extracting(place..<place + width)
+            guard admit(rowLogits) else { return }
             let allowed = matcher?.allowedIDs()
             if let allowed, allowed.isEmpty {
                 // No token in the vocabulary can continue the grammar.
@@ -235,6 +242,16 @@ public struct Generation: Sendable {
         heldDraftCount += heldCount
         budget.note(
             draftCount: rows.draft.count, acceptedCount: heldCount, microseconds: microseconds)
+    }
+
+    /// Returns whether logits can be sampled from, and fails the response if not. Negative infinity
+    /// only rules a token out, but NaN or positive infinity means that the forward pass went wrong.
+    private mutating func admit(_ logits: Span<Float>) -> Bool {
+        // The loop has no branch, so that it is vectorized.
+        var wrongCount: UInt32 = 0
+        for id in logits.indices { wrongCount &+= logits[id] < .infinity ? 0 : 1 }
+        if wrongCount > 0 { failure = .notFinite(nodes: []) }
+        return wrongCount == 0
     }
 
     /// Records the prompt logprobs from a prefill step's logits, skipping any already recorded.

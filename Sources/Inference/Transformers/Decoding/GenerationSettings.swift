@@ -173,7 +173,7 @@ public struct SamplingSettings: Hashable, Sendable {
     }
 }
 
-/// An error that prevents generation from starting.
+/// An error that prevents generation from starting or continuing.
 public enum GenerationError: Error, Hashable, Sendable, CustomStringConvertible {
     /// A sampling or length setting is out of range.
     case invalidSetting(String)
@@ -183,6 +183,9 @@ public enum GenerationError: Error, Hashable, Sendable, CustomStringConvertible 
     case promptTooLong(tokenCount: Int, contextLength: Int)
     /// The prompt contains a token ID that is not in the vocabulary.
     case unknownToken(Int)
+    /// A forward pass produced NaN or infinity. `nodes` names the peers that may have caused it,
+    /// and is empty if this computer did.
+    case notFinite(nodes: [String])
 
     public var description: String {
         switch self {
@@ -192,6 +195,13 @@ public enum GenerationError: Error, Hashable, Sendable, CustomStringConvertible 
             "The prompt has \(tokenCount) tokens, which leaves no room for a response in the "
                 + "model's context of \(contextLength); shorten it."
         case .unknownToken(let id): "The prompt's token ID \(id) is not in the vocabulary."
+        case .notFinite([]):
+            "Generation failed: the model produced NaN or infinity on this computer. Its weights "
+                + "may be damaged, or it overflows on this prompt. Try again, or get another copy "
+                + "of the model."
+        case .notFinite(let nodes):
+            "Generation failed: node \(nodes.joined(separator: " or ")) produced NaN or infinity. "
+                + "Restart and upgrade that node, or run the model on this computer with --alone."
         }
     }
 }

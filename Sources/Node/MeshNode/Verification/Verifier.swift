@@ -31,6 +31,8 @@ package struct Verifier: Sendable {
     /// Progress updates of the requests that run to verify results. They are queued because they
     /// can arise while an earlier decision of the verifier is still being applied.
     private var updates: [(request: RequestID, update: RequestUpdate)] = []
+    /// The models whose layers this node has loaded only to settle a disagreement between chains.
+    private var tiebreakModels: [Digest] = []
 
     /// Creates the verifier that checks the results of a node's own requests.
     ///
@@ -41,6 +43,8 @@ package struct Verifier: Sendable {
 
     var nextDeadline: Instant { attributions.reduce(.never) { min($0, $1.deadline) } }
     package var isAttributingFaults: Bool { !attributions.isEmpty }
+
+    var hasTiebreakModels: Bool { !tiebreakModels.isEmpty }
 
     func isChecking(_ id: RequestID) -> Bool { checks.contains(id) }
     package func outcome(of id: RequestID) -> CheckOutcome? { checks[id]?.outcome }
@@ -103,6 +107,18 @@ package struct Verifier: Sendable {
             check.openedCount += 1
         }
         return checks[id].map { RoutedRequest(replica, beside: $0.pattern, at: now) }
+    }
+
+    /// Records that this node loads a model's layers only to settle a disagreement between chains.
+    mutating func loadsForTiebreak(_ model: Digest) {
+        if !tiebreakModels.contains(model) { tiebreakModels.append(model) }
+    }
+
+    /// Removes and returns a model that was loaded to settle a disagreement and is no longer
+    /// needed.
+    mutating func takeSettledModel(isInUse: (Digest) -> Bool) -> Digest? {
+        guard attributions.isEmpty else { return nil }
+        return tiebreakModels.firstIndex { !isInUse($0) }.map { tiebreakModels.remove(at: $0) }
     }
 
     /// Ends the verification of a request, and raises the reputation of the peers whose results
