@@ -9,13 +9,16 @@ public struct PresencePolicy: Hashable, Sendable {
     /// BOINC's run modes.
     public enum Mode: String, Hashable, Sendable, CaseIterable {
         /// A run mode in which the node works for others regardless of its sensors. Only a manual
-        /// pause stops it.
+        /// pause and the limits that its owner set explicitly stop it.
         case always
         case auto
         case never
     }
 
     public var mode = Mode.auto
+    /// The reasons to suspend work whose limits the owner set explicitly. Unlike the default
+    /// limits, they also apply in the run mode `always`.
+    public var explicitLimits: Set<Presence> = []
     /// A node suspends work for others when other processes' CPU load exceeds this percentage
     /// (BOINC's `suspend_cpu_usage`); nil ignores load.
     public var foreignLoadPercentMaximum: Int? = 25
@@ -78,7 +81,7 @@ extension PresencePolicy {
     ///   applies, so that a value near the threshold does not flap.
     func condition(_ reason: Presence, _ signals: Signals, isHeld: Bool) -> Condition {
         if reason == .paused { return Condition(mode == .never || signals.pause != nil) }
-        guard mode == .auto else { return .off }
+        guard mode == .auto || explicitLimits.contains(reason) else { return .off }
         switch reason {
         case .outsideHours:
             return judge(signals.minuteOfDay, unless: hours.isEmpty) { minute in

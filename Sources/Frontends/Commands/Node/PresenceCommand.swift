@@ -227,6 +227,14 @@ extension OptionSpecification {
 
 /// Parses the command-line options for idle detection, which control when a node serves others.
 extension Settings {
+    /// The options that limit when a node serves others, each with the reason to suspend work that
+    /// it controls.
+    private static let limitOptions: [String: Presence] = [
+        "foreign-load": .foreignLoad, "user-idle": .userActive, "battery": .batteryLow,
+        "battery-celsius": .tooWarm, "zone-celsius": .tooWarm, "metered": .meteredLine,
+        "daily-data": .dataBudgetSpent, "hours": .outsideHours,
+    ]
+
     func presence() throws -> PresenceSettings {
         var policy = PresencePolicy()
         let mode = string("run") ?? "auto"
@@ -254,6 +262,7 @@ extension Settings {
             }
             return hours
         }
+        policy.explicitLimits = Set(Self.limitOptions.filter { isSet($0.key) }.values)
         return PresenceSettings(
             policy: policy, meteredInterfaces: list("metered"), signalFile: string("signals"))
     }
