@@ -64,8 +64,8 @@ public struct Certificate: Hashable, Sendable {
     }
 }
 
-/// A fleet's signed list of members that were revoked before their certificates expired. The list
-/// with the highest sequence number wins.
+/// A fleet's signed list of members that were revoked before their certificates expired. It can
+/// name node IDs as well as member IDs.
 public struct Revocations: Hashable, Sendable {
     private static let purpose = Array("bored revoked".utf8)
 
@@ -110,8 +110,7 @@ public struct FleetAdmission: Sendable {
 
     public let fleet: Fleet
     public let pass: [UInt8]
-    public private(set) var revocations: Revocations?
-    private var revoked: Set<NodeID> = []
+    public private(set) var revocations = RevocationHistory()
     /// The current time in Unix seconds, against which fleet certificates are checked for expiry.
     public var calendarSeconds: UInt64
     private let suite: CryptoSuite
@@ -136,7 +135,8 @@ public struct FleetAdmission: Sendable {
         guard pass.count == Self.passByteCount,
             let certificate = try? Certificate(decoding: reader.readBytes(Certificate.byteCount)),
             let key = try? reader.read32(PublicKey.self), let nonce = try? reader.readUInt64(),
-            holds(certificate), Puzzle.nodeID(of: key, nonce: nonce) == certificate.member,
+            holds(certificate, for: bearer),
+            Puzzle.nodeID(of: key, nonce: nonce) == certificate.member,
             certificate.isOf(fleet, suite: suite),
             suite.verify(
                 Signature(reader.readRemaining()),
@@ -145,19 +145,17 @@ public struct FleetAdmission: Sendable {
         return certificate
     }
 
-    /// Whether a fleet membership certificate is neither expired nor revoked.
-    public func holds(_ certificate: Certificate) -> Bool {
-        calendarSeconds < certificate.until && !revoked.contains(certificate.member)
+    /// Whether a fleet membership certificate is unexpired, and neither its member nor the node
+    /// that presents it (`bearer`) is revoked.
+    public func holds(_ certificate: Certificate, for bearer: NodeID) -> Bool {
+        calendarSeconds < certificate.until && !revocations.members.contains(certificate.member)
+            && !revocations.members.contains(bearer)
     }
 
-    /// Adopts a list of revoked fleet members if the fleet signed it and it is newer than the
-    /// current one. Returns whether the list was adopted.
+    /// Adopts a list of revoked fleet members if the fleet signed it and it is the newest or
+    /// revokes anyone new. Returns whether the list was adopted.
     @discardableResult
     public mutating func take(_ list: Revocations) -> Bool {
-        guard list.sequence > revocations?.sequence ?? 0, list.isOf(fleet, suite: suite) else {
-            return false
-        }
-        (revocations, revoked) = (list, Set(list.members))
-        return true
+        revocations.lacks(list) && list.isOf(fleet, suite: suite) && revocations.add(list)
     }
 }

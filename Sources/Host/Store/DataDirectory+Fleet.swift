@@ -1,43 +1,15 @@
 public import Identity
 public import Platform
-public import Primitives
-
-/// The signing key and member list of a fleet (a members-only swarm), kept by its administrator.
-public struct Roster: Sendable {
-    /// A node that has been issued a certificate for the fleet.
-    public struct Member: Sendable {
-        public var id: NodeID
-        public var name: String
-        public var region: String
-        /// When the fleet member's last certificate expires, in seconds since 1970.
-        public var until: UInt64
-        public var isRevoked = false
-
-        public init(id: NodeID, name: String, region: String, until: UInt64) {
-            (self.id, self.name, self.region, self.until) = (id, name, region, until)
-        }
-    }
-
-    public let name: String
-    public let keys: NodeKeys
-    /// The sequence number of the fleet's latest certificate revocation list.
-    public var sequence: UInt64 = 0
-    public var members: [Member] = []
-
-    public init(name: String, seed: Bytes32) {
-        self.name = name
-        keys = NodeKeys(onlySigningWith: seed)
-    }
-
-    public var fleet: Fleet { Fleet(key: keys.signingKey) }
-}
+import Primitives
 
 /// The fleet files in a data directory: `fleet/roster`, with the fleet's key and member list, on
-/// the administrator's machine, and the revocation list `revoked` on every member.
+/// the administrator's machine, and on every member the newest revocation list in `revoked` and
+/// older ones that still matter in `revoked-earlier`.
 extension DataDirectory {
     private static let rosterVersion: UInt8 = 1
 
-    public var rosterPath: String { path + "/fleet/roster" }
+    public static func rosterPath(in folder: String) -> String { folder + "/fleet/roster" }
+    public var rosterPath: String { Self.rosterPath(in: path) }
 
     /// Takes the lock that guards a read-modify-write of the fleet's member list.
     public func lockRoster() throws(DataError) -> DataLock {
@@ -63,6 +35,12 @@ extension DataDirectory {
                 member.isRevoked = try reader.readUInt8() != 0
                 roster.members.append(member)
             }
+            // Rosters of earlier versions end here.
+            while !reader.isAtEnd {
+                let index = try reader.readCount(limit: roster.members.count)
+                guard index < roster.members.count else { throw .invalid }
+                roster.members[index].nodes.append(try reader.read32(NodeID.self))
+            }
             return roster
         } catch {
             throw DataError(
@@ -84,6 +62,12 @@ extension DataDirectory {
             writer.write(member.until)
             writer.write(UInt8(member.isRevoked ? 1 : 0))
         }
+        for (index, member) in roster.members.enumerated() {
+            for node in member.nodes {
+                writer.writeVarint(index)
+                writer.write(node)
+            }
+        }
         guard writer.count <= Limits.fleetFileByteCount else {
             throw DataError("This fleet has reached its member limit. Create another fleet.")
         }
@@ -92,13 +76,30 @@ extension DataDirectory {
         }
     }
 
-    /// The fleet's most recently saved certificate revocation list. The caller must verify its
-    /// signer.
-    public func revocations() -> Revocations? {
-        try? Revocations(decoding: FileBytes.read(path + "/revoked"))
+    /// The revocation lists saved in a data directory, which may be of several fleets. The
+    /// caller must verify their signer.
+    public static func revocations(in folder: String) -> [Revocations] {
+        var lists = (try? [Revocations(decoding: FileBytes.read(folder + "/revoked"))]) ?? []
+        let limit = Limits.fleetFileByteCount
+        var reader = ByteReader(
+            (try? FileBytes.read(folder + "/revoked-earlier", limit: limit)) ?? [])
+        while let list = try? Revocations(decoding: reader.readBlob(limit: limit)) {
+            lists.append(list)
+        }
+        return lists
     }
 
+    /// Saves a fleet's revocation list, without losing the revocations that are already saved.
     public func keep(_ list: Revocations) throws(DataError) {
-        do { try Files.write(list.encoded, to: path + "/revoked") } catch { throw DataError(error) }
+        var history = RevocationHistory(Self.revocations(in: path))
+        guard history.add(list), let newest = history.lists.first else { return }
+        var earlier = ByteWriter()
+        for list in history.lists.dropFirst() { earlier.writeBlob(list.encoded) }
+        do throws(SystemError) {
+            // In this order, a crash between two steps loses no revocation.
+            if earlier.count > 0 { try Files.write(earlier.bytes, to: file("revoked-earlier")) }
+            try Files.write(newest.encoded, to: file("revoked"))
+            if earlier.count == 0 { try Files.remove(file("revoked-earlier")) }
+        } catch { throw DataError(error) }
     }
 }

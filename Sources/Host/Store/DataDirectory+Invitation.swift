@@ -14,4 +14,9 @@ extension DataDirectory {
             throw DataError(error)
         }
     }
+
+    /// Deletes the saved invite code, so that the node and commands no longer join its swarm.
+    public func forgetInvitation() throws(DataError) {
+        do { try Files.remove(Self.invitationPath(in: path)) } catch { throw DataError(error) }
+    }
 }

@@ -8,7 +8,8 @@ extension SessionCore {
     /// fleet.
     var pass: [UInt8] { context.door?.pass ?? [] }
 
-    public var revocations: Revocations? { context.door?.revocations }
+    /// The fleet's revocation lists that this node enforces; empty outside a fleet.
+    public var revocations: RevocationHistory { context.door?.revocations ?? RevocationHistory() }
 
     /// The fleet membership certificate with which a connected peer was admitted.
     public func certificate(of peer: NodeID) -> Certificate? {
@@ -23,20 +24,16 @@ extension SessionCore {
         shutOut(at: now, into: &outbox)
     }
 
-    /// Applies a list of revoked fleet memberships, and ends the sessions with those peers. Returns
-    /// true if the list was new.
-    public mutating func take(_ list: Revocations, at now: Instant, into outbox: inout Outbox)
-        -> Bool
-    {
-        guard context.door?.take(list) == true else { return false }
-        shutOut(at: now, into: &outbox)
-        return true
-    }
+    /// Adopts a list of revoked fleet members, and returns true if it was new. Their sessions last
+    /// until `shutOut`, so that they can be told first.
+    public mutating func take(_ list: Revocations) -> Bool { context.door?.take(list) == true }
 
-    private mutating func shutOut(at now: Instant, into outbox: inout Outbox) {
+    /// Ends the sessions with fleet members that are revoked or whose certificates have expired.
+    public mutating func shutOut(at now: Instant, into outbox: inout Outbox) {
         guard let door = context.door else { return }
         for slot in sessions.slots {
-            guard let certificate = sessions.entries[slot].certificate, !door.holds(certificate)
+            guard let certificate = sessions.entries[slot].certificate,
+                !door.holds(certificate, for: sessions.entries[slot].id)
             else { continue }
             end(slot, .protocolViolation, tellsPeer: true, at: now, into: &outbox)
         }

@@ -103,6 +103,10 @@ enum ClientNode {
         if let running = directory?.runningNode() {
             return running.swarm == swarm ? running.reachableAddress : nil
         }
+        if let service = ServiceFollowing.node(), PortState(of: service.reachableAddress) != .closed
+        {
+            return service.swarm == swarm ? service.reachableAddress : nil
+        }
         let usual = PeerAddress(127, 0, 0, 1, port: 7777)
         return swarm == "public" && PortState(of: usual) != .closed ? usual : nil
     }
@@ -138,6 +142,9 @@ struct BootstrapPeers {
         let places = Self.list(addresses)
         // A few addresses are enough to diagnose them all.
         let states = Set(addresses.prefix(3).map(state))
+        let revocation =
+            Fleet(swarm: swarm) == nil
+            ? "" : " A fleet's nodes also ignore members that were revoked."
         switch (states.first, states.count) {
         case (.closed, 1):
             return
@@ -148,11 +155,11 @@ struct BootstrapPeers {
         case (.silent, 1) where addresses.allSatisfy(\.isLoopback):
             return
                 "No node of swarm '\(swarm)' responds at \(places), although the port is in use. "
-                + "The node may be busy or in another swarm (see --swarm)."
+                + "The node may be busy or in another swarm (see --swarm)." + revocation
         default:
             return
                 "No response from \(places). Check that a node of swarm '\(swarm)' is running "
-                + "there and that its firewall allows UDP port \(first.port)."
+                + "there and that its firewall allows UDP port \(first.port)." + revocation
         }
     }
 

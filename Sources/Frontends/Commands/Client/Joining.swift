@@ -27,6 +27,7 @@ extension OptionSpecification {
 ///
 /// `bored node` saves the invitation in its data directory. Unless `--swarm` is given, every
 /// command that uses the directory then defaults to that swarm, and the node rejoins it on restart.
+/// A user who has joined nothing and passes no `--data` gets the installed service's swarm.
 enum Joining {
     static func fill(
         _ values: inout [String: [String]], of command: CommandSpecification,
@@ -54,19 +55,53 @@ enum Joining {
             values["peer", default: []] += invitation.addresses.map(\.description)
             return
         }
+        // A swarm that is named needs no saved state, unless it is a fleet.
+        guard values["swarm"]?.last.map({ Fleet(swarm: $0) != nil }) ?? true else { return }
         let folder = values["data"]?.last ?? DataDirectory.defaultPath(environment: environment)
-        let named = values["swarm"]?.last
-        // A path containing `#` stands for several.
-        guard named.map({ Fleet(swarm: $0) != nil }) ?? true, !folder.isEmpty,
-            !folder.contains("#"),
-            let bytes = readFile(DataDirectory.invitationPath(in: folder))
+        let isService = folder == ControlClient.service.path
+        let isAlone = values["alone"]?.last == "true"
+        // The gateway reads the node's settings itself, because it may start before the node does.
+        if isService, command.name != "node", values["swarm"] == nil, !isAlone,
+            let configured = try ServiceFollowing.configured(readFile)
+        {
+            values["swarm"] = [configured.swarm]
+            if configured.certificate != nil { return use(configured, &values, of: command) }
+        }
+        if let invitation = try saved(in: folder, readFile),
+            values["swarm"]?.last ?? invitation.swarm == invitation.swarm
+        {
+            return use(invitation, &values, of: command)
+        }
+        guard !isService, !isAlone else { return }
+        if values["data"] == nil, values["swarm"] == nil {
+            values["swarm"] = try ServiceFollowing.swarm(readFile).map { [$0] }
+        }
+        guard let swarm = values["swarm"]?.last,
+            let (invitation, nonce) = ServiceFollowing.credentials(for: swarm, readFile)
         else { return }
+        use(invitation, &values, of: command)
+        values["joined-nonce"] = [String(nonce)]
+    }
+
+    /// The invite code that is saved in a data directory, if any.
+    private static func saved(in folder: String, _ readFile: (String) -> [UInt8]?)
+        throws(UsageError) -> Invitation?
+    {
+        let path = DataDirectory.invitationPath(in: folder)
+        // A path containing `#` stands for several.
+        guard !folder.isEmpty, !folder.contains("#"), let bytes = readFile(path) else { return nil }
         guard let invitation = try? Invitation(in: String(decoding: bytes, as: UTF8.self)) else {
             throw UsageError(
-                "\(DataDirectory.invitationPath(in: folder)), which records the swarm that this "
-                    + "computer joined, is corrupt. Rejoin with --join, or delete the file.")
+                "\(path), which records the swarm that this computer joined, is corrupt. Rejoin "
+                    + "with --join, or delete the file.")
         }
-        guard named ?? invitation.swarm == invitation.swarm else { return }
+        return invitation
+    }
+
+    private static func use(
+        _ invitation: Invitation, _ values: inout [String: [String]],
+        of command: CommandSpecification
+    ) {
         values["joined"] = [invitation.text]
         values["swarm"] = [invitation.swarm]
         // Other commands go through the local node.
@@ -118,43 +153,36 @@ extension Settings {
             environment: { _ in nil }, readFile: { try? FileBytes.read($0) })
     }
 
-    /// Gives a node the credentials that prove its membership, if the swarm is a fleet. Throws if
-    /// this machine is not a member.
-    func addMembership(to loop: inout NodeLoopSettings, for bearer: NodeID) throws {
-        guard let fleet = Fleet(swarm: try swarmName()) else { return }
-        guard let invitation = joined(), let certificate = invitation.certificate else {
+    /// This machine's credentials if the swarm is a fleet, and nil otherwise. Throws if this
+    /// machine or user is not a member.
+    func membership() throws -> FleetMembership? {
+        guard let fleet = Fleet(swarm: try swarmName()) else { return nil }
+        let nonce = string("joined-nonce").flatMap { UInt64($0) } ?? 0
+        if let invitation = joined(),
+            let membership = try FleetMembership(invitation, nonce: nonce, in: dataDirectory())
+        {
+            return membership
+        }
+        guard (try? ServiceFollowing.swarm(ServiceFollowing.localFile)) == fleet.swarmName else {
             throw CommandError(
                 "This computer is not a member of fleet \(fleet.key.short). Get an invite code "
                     + "from bored fleet invite and pass it to bored fleet join.")
         }
-        let directory = try dataDirectory()
-        loop.node.sessions.door = try directory.door(
-            of: fleet, certificate, invitation.secret, bearer)
-        loop.node.region = certificate.region
-        loop.directory = directory
-    }
-}
-
-extension DataDirectory {
-    /// Sets up admission control for a fleet. Throws if the certificate does not admit this
-    /// machine.
-    @discardableResult
-    func door(
-        of fleet: Fleet, _ certificate: Certificate, _ secret: Bytes32?, _ bearer: NodeID
-    ) throws -> FleetAdmission {
-        let member = try secret.map { NodeKeys(onlySigningWith: $0) } ?? keys()
-        let now = WallTime.now().seconds
-        var door = FleetAdmission(
-            fleet, certificate: certificate, member: member, bearer: bearer, calendarSeconds: now)
-        if let list = revocations() { door.take(list) }
-        guard door.admits(door.pass, of: bearer) == nil else { return door }
-        let reason =
-            member.id != certificate.member
-            ? "is for node \(certificate.member.short), but this is node \(member.id.short)"
-            : certificate.until <= now
-                ? "expired on \(Day.text(certificate.until))" : "is not valid"
+        let remedy =
+            ModelFiles.isThere(ServiceSwarm.memberPath)
+            ? "Run sudo adduser \(UserAccount.current.name) bored, then log out and back in."
+            : "Share it by running sudo bored fleet join CODE --service."
         throw CommandError(
-            "The fleet certificate \(reason). Ask the holder of the fleet key for a new invite "
-                + "code.")
+            "The installed service is in a fleet, and this user cannot read its membership. "
+                + remedy + " The web UI and --alone work without it.")
+    }
+
+    /// Gives a node the credentials that prove its membership, if the swarm is a fleet. Throws if
+    /// this machine is not a member.
+    func addMembership(to loop: inout NodeLoopSettings, for bearer: NodeID) throws {
+        guard let membership = try membership() else { return }
+        loop.node.sessions.door = try membership.door(for: bearer)
+        loop.node.region = membership.certificate.region
+        loop.directory = try dataDirectory()
     }
 }

@@ -28,10 +28,14 @@ struct TargetDirectory {
 
     /// Selects the data directory that a model command works on, from `--service` or `--data`.
     ///
-    /// - Parameter isForChanges: Whether the command adds or removes a model. Only root may change
-    ///   the service's models.
-    init(_ settings: Settings, isForChanges: Bool = false) throws {
-        isOfService = settings.flag("service")
+    /// - Parameters:
+    ///   - isForChanges: Whether the command changes the directory. Only root may change the
+    ///     service's.
+    ///   - isForced: Whether to select the service's directory even without `--service`.
+    init(_ settings: Settings, isForChanges: Bool = false, isOfService isForced: Bool = false)
+        throws
+    {
+        isOfService = isForced || settings.flag("service")
         path =
             isOfService
             ? ControlClient.service.path
@@ -102,7 +106,7 @@ struct TargetDirectory {
 
     private static var needsRoot: CommandError {
         CommandError(
-            "The installed service's models belong to the service user. Run the command with "
+            "The installed service's files belong to the service user. Run the command with "
                 + "sudo:\n  \(commandForRoot)")
     }
 
@@ -112,13 +116,14 @@ struct TargetDirectory {
         let names = ["HF_ENDPOINT", "HF_TOKEN", "HF_HOME", "HF_HUB_CACHE", "https_proxy"]
             .filter { environmentValue($0)?.isEmpty == false }
         let kept = names.isEmpty ? "" : "--preserve-env=\(names.joined(separator: ",")) "
-        let words = CommandLine.arguments.dropFirst().map { word in
-            let isPlain = word.allSatisfy { character in
-                character.isLetter || character.isNumber || "-_./:=@,+".contains(character)
-            }
-            return isPlain && !word.isEmpty ? word : "'\(word.replacing("'", with: "'\\''"))'"
-        }
+        let words = CommandLine.arguments.dropFirst().map(quoted)
         return "sudo \(kept)bored \(words.joined(separator: " "))"
+    }
+
+    /// Quotes a word for a POSIX shell, unless it needs no quotes.
+    static func quoted(_ word: String) -> String {
+        let isPlain = word.allSatisfy { $0.isLetter || $0.isNumber || "-_./:=@,+".contains($0) }
+        return isPlain && !word.isEmpty ? word : "'\(word.replacing("'", with: "'\\''"))'"
     }
 }
 
@@ -153,7 +158,7 @@ extension TargetDirectory {
         _ = Self.restartNode()
     }
 
-    private static let settingsPath = ServedModels.folder + "/node.env"
+    private static let settingsPath = ServiceSwarm.nodeSettingsPath
 
     /// Whether the administrator has set `BORED_MODELS` in the installed service's `node.env`,
     /// which overrides the models added with `--service`.
@@ -167,13 +172,6 @@ extension TargetDirectory {
     /// Restarts the `bored-node` systemd service if it is running. Returns false if it is not, or
     /// on failure.
     private static func restartNode() -> Bool {
-        // The C string outlives the call.
-        guard unsafe access("/run/systemd/system", F_OK) == 0 else { return false }
-        return ["try-restart", "is-active"].allSatisfy { word in
-            let process = try? ChildProcess(
-                path: "/usr/bin/env", arguments: ["systemctl", word, "bored-node.service"],
-                log: "/dev/null")
-            return process?.wait() == 0
-        }
+        ["try-restart", "is-active"].allSatisfy { Systemd.control([$0, "bored-node.service"]) }
     }
 }

@@ -44,6 +44,11 @@ struct MeshCondition: Hashable, Sendable {
     var place = Place.folder
     /// Whether the user named bootstrap peers with `--peer`.
     var hasPeers = false
+    /// Whether this computer joined its swarm with an invite code that names other nodes.
+    var isInvited = false
+    var isFleet = false
+    /// The number of models that the local node should serve but cannot find anywhere.
+    var unknownModelCount = 0
     var answers = true
     /// The number of other nodes that `bored doctor` learned of. `reachedCount` is how many of them
     /// responded.
@@ -176,6 +181,14 @@ enum Diagnosis {
             findings.append(addresses(mesh.addresses))
         }
         findings.append(neighbours(mesh))
+        if mesh.unknownModelCount > 0 {
+            findings.append(
+                Finding(
+                    "served models", .fault,
+                    "\(mesh.unknownModelCount) not found on this computer or any known node.",
+                    "Compare --model or BORED_MODELS with the names in bored health and bored "
+                        + "model list."))
+        }
         if mesh.incompleteModelCount > 0 {
             findings.append(
                 Finding(
@@ -197,7 +210,7 @@ enum Diagnosis {
             return Finding(
                 "node", .fault, "No response from the --peer addresses.",
                 "Check that a node in the same swarm is running there and that no firewall blocks "
-                    + "UDP.")
+                    + "UDP." + revocationHint(mesh))
         }
         guard mesh.place == .folder else {
             return Finding(
@@ -208,6 +221,33 @@ enum Diagnosis {
         return Finding(
             "node", .fault, "Running, but not responding.", "Restart the node and check its log."
         )
+    }
+
+    private static func revocationHint(_ mesh: MeshCondition) -> String {
+        mesh.isFleet ? " A fleet's nodes also ignore members that were revoked." : ""
+    }
+
+    /// Diagnoses this computer's fleet membership, and tells whether it keeps `bored doctor` from
+    /// querying the fleet. Returns nil outside a fleet.
+    static func fleet(of client: Settings, node: NodeID?) -> (finding: Finding, isShutOut: Bool)? {
+        do {
+            guard let status = try client.membership()?.status(of: node) else { return nil }
+            let outcome: Finding.Outcome = status.remedy.isEmpty ? .good : .fault
+            return (Finding("fleet", outcome, status.sentence, status.remedy), status.hasEnded)
+        } catch {
+            // The error names the fleet or the user, so it is not shown.
+            let finding = Finding(
+                "fleet", .fault, "This user has no access to a membership of the fleet.",
+                "Run bored health to see the exact error and its fix.")
+            return (finding, true)
+        }
+    }
+
+    /// The diagnosis for an installed systemd service that exits with an error.
+    static func failure(of unit: String) -> Finding {
+        Finding(
+            "service", .fault, "\(unit) has failed.",
+            "Run sudo journalctl -u \(unit) -n 5 to see its last error.")
     }
 
     /// Diagnoses whether the API server is listening on its default port.
@@ -237,6 +277,12 @@ enum Diagnosis {
                 "No bootstrap peer on the internet responds.",
                 "Check that one is running, in the same swarm, and that this network allows "
                     + "outbound UDP. There is no fallback to TCP.")
+        }
+        if mesh.otherCount == 0, mesh.isInvited {
+            return Finding(
+                "other nodes", .fault, "No node responds at the invite code's addresses.",
+                "Check that the computer that invited this one is running, or get a new code."
+                    + revocationHint(mesh))
         }
         if mesh.otherCount == 0 {
             return Finding(

@@ -1,3 +1,4 @@
+import Discovery
 import Glibc
 import HTTP
 import Identity
@@ -39,7 +40,9 @@ enum DoctorCommand: Command {
             print([finding], settings)
             return 1
         }
-        var mesh = try look(settings, here)
+        let client = try client(settings, here)
+        let fleet = Diagnosis.fleet(of: client, node: here.running?.id)
+        var mesh = fleet?.isShutOut == true ? MeshCondition() : try look(settings, as: client, here)
         var findings = folder(here, lag: mesh.clockLagMilliseconds)
         let running = here.node.flatMap { $0.askPresence() }
         let report = try running ?? measured(settings, here)
@@ -48,7 +51,12 @@ enum DoctorCommand: Command {
             mesh.isHeld = running.presence != Presence.idle.word
             mesh.isCutOff = running.signals.contains(PresenceReport.cutOffSignal)
         }
-        findings += Diagnosis.mesh(mesh)
+        if let fleet { findings.append(fleet.finding) }
+        if fleet?.isShutOut != true { findings += Diagnosis.mesh(mesh) }
+        if ServiceMembership.isLeftOut(by: settings) {
+            findings += ["bored-node", "bored-serve"].filter(Systemd.hasFailed).map(
+                Diagnosis.failure)
+        }
         findings.append(Diagnosis.gateway(gateway, isInstalled: TargetDirectory.isServiceHere))
         if let store = here.store { findings.append(Diagnosis.store(store.models())) }
         findings += Diagnosis.environment(environmentNames)
@@ -131,8 +139,30 @@ enum DoctorCommand: Command {
         }
     }
 
+    /// The options with which `bored doctor` joins the local node's swarm, or that of `--peer`.
+    private static func client(_ settings: Settings, _ here: Surroundings) throws -> Settings {
+        guard settings.list("peer").isEmpty, let swarm = here.running?.swarm,
+            try swarm != settings.swarmName()
+        else { return settings }
+        return try Settings.visiting(swarm, from: settings.string("data"))
+    }
+
+    /// The number of models that the local node should serve, but that are neither stored here nor
+    /// held by a known node.
+    private static func unknownModelCount(_ report: HealthReport, _ here: Surroundings) -> Int {
+        (here.running?.models ?? []).count { name in
+            (try? here.store?.model(named: name)) == nil
+                && !report.models.contains { model in
+                    model.name.lowercased() == name.lowercased()
+                        || model.digest.description.hasPrefix(name.lowercased())
+                }
+        }
+    }
+
     /// Observes the state of the mesh by querying the local node, or the nodes given with `--peer`.
-    private static func look(_ settings: Settings, _ here: Surroundings) throws -> MeshCondition {
+    private static func look(_ settings: Settings, as client: Settings, _ here: Surroundings) throws
+        -> MeshCondition
+    {
         let names = try settings.contactNames()
         var mesh = MeshCondition()
         mesh.hasPeers = !names.isEmpty
@@ -151,13 +181,13 @@ enum DoctorCommand: Command {
         }
         mesh.answers = false
         guard !contacts.isEmpty else { return mesh }
-        let own = names.isEmpty ? here.running?.swarm : nil
-        let asked = try own ?? settings.swarmName()
-        let client = try Settings.visiting(asked, from: settings.string("data"))
+        mesh.isInvited = client.joined()?.addresses.isEmpty == false
+        mesh.isFleet = Fleet(swarm: try client.swarmName()) != nil
         var loop = try ClientNode.start(client, store: nil, contacts: contacts, isObserver: true)
         let report = try HealthCommand.look(&loop, patience: try settings.seconds("wait"))
         if let report {
             mesh.answers = true
+            mesh.unknownModelCount = unknownModelCount(report, here)
             take(report, loop.node.knownStates, own: here.running?.id, into: &mesh)
         }
         try loop.leave()

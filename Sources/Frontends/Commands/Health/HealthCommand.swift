@@ -31,6 +31,12 @@ enum HealthCommand: Command {
         let directory = try? settings.dataDirectory()
         let contacts = try ClientNode.contacts(settings, directory)
         let isSurvey = settings.flag("all")
+        // If this computer's fleet membership has ended, no node can respond.
+        if let membership = try settings.membership(),
+            case let status = membership.status(of: nil), status.hasEnded
+        {
+            throw CommandError(status.sentence + " " + status.remedy, exitCode: 2)
+        }
         var loop = try ClientNode.start(
             settings, store: nil, contacts: contacts.addresses,
             neighbourhoodLimit: isSurvey ? Limits.surveyNodeCount : nil, isObserver: true)
@@ -43,9 +49,10 @@ enum HealthCommand: Command {
             if settings.wantsJSON {
                 Console.line(report.json.text)
             } else {
+                let table = report.table(names: memberNames(loop.node, directory))
                 // Clear the screen and home the cursor so that the table redraws in place.
                 let isStill = settings.flag("watch") && Console.isScreen
-                Console.out((isStill ? "\u{1B}[2J\u{1B}[H" : "") + report.table)
+                Console.out((isStill ? "\u{1B}[2J\u{1B}[H" : "") + table)
                 if settings.flag("watch"), !isStill { Console.out("\n") }
             }
             guard settings.flag("watch") else {
@@ -58,11 +65,27 @@ enum HealthCommand: Command {
         return 0
     }
 
+    /// The fleet member that each connected node joined as, by name or else by ID. Empty unless the
+    /// data directory has the fleet's roster.
+    private static func memberNames(_ node: borrowing Node, _ directory: DataDirectory?)
+        -> [NodeID: String]
+    {
+        guard let roster = try? directory?.roster() else { return [:] }
+        var names: [NodeID: String] = [:]
+        for id in node.knownStates.map(\.state.id) {
+            guard let member = node.certificate(of: id)?.member else { continue }
+            let name = roster.members.first { $0.id == member }?.name ?? ""
+            names[id] = name.isEmpty ? member.short : name
+        }
+        return names
+    }
+
     /// A copy of the command's options that makes `bored health` query the node on this machine, at
     /// its port and in its swarm.
     private static func ofOwnNode(_ settings: Settings) throws -> Settings {
         let directory = try settings.dataDirectory()
-        guard let node = directory.runningNode() else {
+        let service = settings.string("data") == nil ? ServiceFollowing.node() : nil
+        guard let node = directory.runningNode() ?? service else {
             throw CommandError(
                 "No local node is running. Start one with bored node, or pass --data DIR.",
                 exitCode: 2)
@@ -74,7 +97,8 @@ enum HealthCommand: Command {
             arguments.append("--" + name)
         }
         return try Settings(
-            specification, arguments: arguments, environment: { _ in nil }, readFile: { _ in nil })
+            specification, arguments: arguments, environment: { _ in nil },
+            readFile: ServiceFollowing.localFile)
     }
 
     /// Asks peers for the node states that they know, then measures the round-trip time to each
@@ -131,7 +155,7 @@ enum HealthCommand: Command {
         }
     }
 
-    private static func rest(_ loop: inout NodeLoop, _ time: Interval) throws {
+    static func rest(_ loop: inout NodeLoop, _ time: Interval) throws {
         let end = SystemClock.now() + time
         while SystemClock.now() < end, !loop.isSignalled { _ = try loop.turn(until: end) }
     }
@@ -139,7 +163,10 @@ enum HealthCommand: Command {
 
 /// Formats the nodes and models of a `bored health` report as a table for the terminal.
 extension HealthReport {
-    var table: String {
+    var table: String { table(names: [:]) }
+
+    /// Formats a mesh health report, with a column for fleet member names if any is given.
+    func table(names: [NodeID: String]) -> String {
         let count = max(nodeCountEstimate, nodes.count)
         var lines = ["nodes seen: \(nodes.count), idle: \(idleCount)"]
         if count > nodes.count { lines[0] += ", about \(count) in the swarm" }
@@ -149,6 +176,9 @@ extension HealthReport {
         // Uplink figures do not exist between nodes on the same local network.
         if nodes.contains(where: { $0.uplink != nil }) {
             rows = zip(rows, [["uplink", "loss"]] + nodes.map(uplinkCells)).map { $0 + $1 }
+        }
+        if !names.isEmpty {
+            rows = zip(rows, ["member"] + nodes.map { names[$0.state.id] ?? "-" }).map { $0 + [$1] }
         }
         lines += columns(rows)
         let width = Terminal.columnCount() ?? .max

@@ -33,7 +33,9 @@ enum InviteCommand: Command {
                 "This node is in a fleet. The holder of the fleet key can invite members with "
                     + "bored fleet invite.")
         }
-        let known = try addresses(of: node, settings)
+        let known = try addresses(
+            of: node, as: try Settings.visiting(node.swarm, from: settings.string("data")),
+            patience: try settings.seconds("wait"))
         let addresses = known.filter { !$0.isLoopback && !$0.isUnspecified }
         guard !addresses.isEmpty else {
             throw CommandError(
@@ -80,11 +82,15 @@ enum InviteCommand: Command {
     }
 
     /// The local node's addresses, or none if no local node is running in the swarm.
-    static func addresses(in swarm: String, _ settings: Settings) throws -> [PeerAddress] {
-        guard let node = settings.askedNode(try settings.dataDirectory()), node.swarm == swarm
-        else { return [] }
+    ///
+    /// - Parameter client: The options of a client that may join that swarm.
+    static func addresses(ofOwnNode client: Settings) throws -> [PeerAddress] {
+        let (directory, swarm) = (try client.dataDirectory(), try client.swarmName())
+        guard let address = ClientNode.ownNode(directory, swarm: swarm) else { return [] }
+        let node = directory.runningNode() ?? ServiceFollowing.node()
         return try addresses(
-            of: Place(address: node.reachableAddress, swarm: swarm, id: node.id), settings)
+            of: Place(address: address, swarm: swarm, id: node?.id), as: client,
+            patience: try client.seconds("wait"))
     }
 
     /// The address, swarm and ID of the local node.
@@ -112,9 +118,9 @@ enum InviteCommand: Command {
 
     /// The addresses for an invite code: those in the local node's signed record, preceded by its
     /// home relays if it is behind NAT.
-    private static func addresses(of place: Place, _ given: Settings) throws -> [PeerAddress] {
-        let settings = try Settings.visiting(place.swarm, from: given.string("data"))
-        let patience = try given.seconds("wait")
+    private static func addresses(of place: Place, as settings: Settings, patience: Interval) throws
+        -> [PeerAddress]
+    {
         var loop = try ClientNode.start(settings, store: nil, contacts: [place.address])
         let end = SystemClock.now() + patience
         while SystemClock.now() < end, !loop.isSignalled {

@@ -72,6 +72,10 @@ enum NodeCommand: Command {
         }
         defer { metrics?.finish() }
         let keys = try directory.keys()
+        // Without the file, `bored key` tells users to run it with sudo.
+        if directory.path == ControlClient.service.path {
+            try? PublicKeys(keys).save(in: directory)
+        }
         let store = ModelStore(in: directory)
         let log = NodeLog(isJSON: settings.wantsJSON, swarm: try settings.swarmName())
         let (startedAt, first) = (
@@ -82,7 +86,7 @@ enum NodeCommand: Command {
         try settings.addMembership(to: &given, for: keys.id)
         remember(settings.invitation(), in: directory, log)
         given.warn = { log.write("model", $0) }
-        var loop = try NodeLoop(keys: keys, settings: given, store: store)
+        var loop = try start(keys: keys, given, store: store)
         try loop.watchSignals()
         let swarm = try settings.swarmName()
         var running = RunningNode(
@@ -105,7 +109,8 @@ enum NodeCommand: Command {
         }
         let local = localNetwork(settings, swarm: swarm, log: log, loop)
         try serve(
-            &contacts, local, directory: directory, log: log, metrics: metrics, loop: &loop
+            &contacts, local, certificate: settings.joined()?.certificate, directory: directory,
+            log: log, metrics: metrics, loop: &loop
         ) {
             try? directory.noteSequence(first + SystemClock.now().since(startedAt).milliseconds)
         }
@@ -117,6 +122,29 @@ enum NodeCommand: Command {
         directory.withdraw(holding: lock)
         loop.finish()
         return 0
+    }
+
+    /// Creates a node's event loop. If its port is taken, the error says by what, and what to do.
+    private static func start(keys: NodeKeys, _ settings: NodeLoopSettings, store: ModelStore)
+        throws
+        -> NodeLoop
+    {
+        do throws(SystemError) {
+            return try NodeLoop(keys: keys, settings: settings, store: store)
+        } catch {
+            guard error.code == EADDRINUSE else { throw error }
+            let port = settings.listen.port
+            let other = "--listen [::]:\(port == 7778 ? 7779 : 7778)"
+            guard ServiceFollowing.node()?.address.port == port else {
+                throw CommandError(
+                    "\(error). Stop the program that has the port, or pass \(other).")
+            }
+            throw CommandError(
+                "The installed service bored-node already runs a node on port \(port). Change its "
+                    + "options in \(ServiceSwarm.nodeSettingsPath), or move it to another swarm "
+                    + "with sudo bored fleet join CODE --service. For a second node, pass \(other)."
+            )
+        }
     }
 
     private static func loopSettings(
@@ -233,10 +261,12 @@ enum NodeCommand: Command {
     }
 
     private static func serve(
-        _ contacts: inout ContactSearch, _ local: LocalNetwork?, directory: DataDirectory,
+        _ contacts: inout ContactSearch, _ local: LocalNetwork?, certificate: Certificate?,
+        directory: DataDirectory,
         log: NodeLog, metrics: MetricsServer?, loop: inout NodeLoop, noteSequence: () -> Void
     ) throws {
         var surroundings = NetworkChangeLog(loop.node)
+        var membership = MembershipLog(certificate)
         while !loop.isSignalled {
             if surroundings.write(loop.node, to: log) { contacts.hurry() }
             metrics?.update(loop.node, at: SystemClock.now())
@@ -245,7 +275,8 @@ enum NodeCommand: Command {
                 log.write("found", "a node on the local network at \(address)")
                 loop.with { node, now, outbox in node.meet([address], at: now, into: &outbox) }
             }
-            let nextLook = try contacts.advance(&loop, log)
+            let nextLook = min(
+                try contacts.advance(&loop, log), membership.write(loop.node, to: log))
             for event in try loop.turn(until: nextLook) {
                 switch event {
                 case .note(let note): log.write(note)

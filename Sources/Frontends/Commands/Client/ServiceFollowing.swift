@@ -1,0 +1,63 @@
+import Discovery
+import Identity
+import Platform
+import Primitives
+import Runtime
+import Store
+
+/// Finds the installed service's swarm and fleet membership, which commands use by default.
+enum ServiceFollowing {
+    /// A function that returns a file's contents, or nil if this user cannot read the file.
+    typealias FileReader = (String) -> [UInt8]?
+
+    static func localFile(_ path: String) -> [UInt8]? { try? FileBytes.read(path) }
+
+    /// The installed service's node as described in its `node.json`, which anyone can read. A node
+    /// that was killed leaves the file behind.
+    static func node(_ readFile: FileReader = localFile) -> RunningNode? {
+        readFile(ControlClient.service.path + "/node.json").flatMap { RunningNode(json: $0) }
+    }
+
+    /// The swarm that the installed service's `node.env` chooses, if any, with its invite code.
+    static func configured(_ readFile: FileReader) throws(UsageError) -> Invitation? {
+        let values = ServiceSwarm.overrides(in: readFile(ServiceSwarm.nodeSettingsPath) ?? [])
+        guard let code = values["BORED_JOIN"] else {
+            let fleet = values["BORED_FLEET"].map { "fleet:" + $0.lowercased() }
+            return (fleet ?? values["BORED_SWARM"]).map { Invitation(swarm: $0, addresses: []) }
+        }
+        guard let invitation = try? Invitation(in: code) else {
+            throw UsageError(
+                "BORED_JOIN in \(ServiceSwarm.nodeSettingsPath) is not a valid invite code. "
+                    + "Replace it with: sudo bored fleet join CODE --service")
+        }
+        return invitation
+    }
+
+    /// The name of the installed service's swarm, or nil if nothing on this machine names one.
+    static func swarm(_ readFile: FileReader) throws(UsageError) -> String? {
+        try configured(readFile)?.swarm ?? lines(readFile(ServiceSwarm.namePath)).first
+            ?? node(readFile)?.swarm
+    }
+
+    /// The installed service's invite code for a swarm and the proof-of-work nonce of the key in
+    /// it, or nil if this user has no access to one.
+    static func credentials(for swarm: String, _ readFile: FileReader) -> (
+        invitation: Invitation, nonce: UInt64
+    )? {
+        let shared = lines(readFile(ServiceSwarm.memberPath))
+        if shared.count == 2, let invitation = try? Invitation(in: shared[0]),
+            let nonce = UInt64(shared[1]), invitation.swarm == swarm
+        {
+            return (invitation, nonce)
+        }
+        // A code from `bored fleet admit` works only with the service's own key.
+        guard let invitation = try? configured(readFile), invitation.swarm == swarm,
+            invitation.certificate == nil || invitation.secret != nil
+        else { return nil }
+        return (invitation, 0)
+    }
+
+    private static func lines(_ bytes: [UInt8]?) -> [String] {
+        String(decoding: bytes ?? [], as: UTF8.self).split(separator: "\n").map(String.init)
+    }
+}

@@ -1,0 +1,163 @@
+import Discovery
+import Identity
+import JSON
+import Platform
+import Primitives
+import Store
+
+/// `bored fleet admit`: issues a fleet membership certificate for an existing node's key.
+enum FleetAdmitCommand: Command {
+    static let specification = CommandSpecification(
+        "fleet admit", "admit a node to the fleet, or extend its membership", operands: "NODE",
+        operandCount: 1...1,
+        options: Admission.options,
+        notes: [
+            "NODE is the ID that bored key prints on that computer. The code works only there. If "
+                + "the node joined by invitation and is offline, pass that member's --name.",
+            "example: bored node --join CODE",
+        ])
+
+    static func run(_ settings: Settings) throws -> Int32 {
+        try Admission.run(
+            try NodeID(typed: settings.operands[0], for: "bored fleet admit"), secret: nil, settings
+        )
+    }
+}
+
+/// `bored fleet invite`: prints an invite code that contains a new member key and its fleet
+/// certificate.
+enum FleetInviteCommand: Command {
+    static let specification = CommandSpecification(
+        "fleet invite", "print an invite code that adds a computer to the fleet",
+        options: Admission.options,
+        notes: [
+            "Treat the code as a password: anyone who has it is this member. Create one code per "
+                + "computer, and use it there to join.",
+            "example: bored node --join CODE",
+            "example: sudo bored fleet join CODE --service",
+        ])
+
+    static func run(_ settings: Settings) throws -> Int32 {
+        let secret = Bytes32(SystemEntropy.bytes(32))
+        return try Admission.run(NodeKeys(onlySigningWith: secret).id, secret: secret, settings)
+    }
+}
+
+/// The options and logic with which the holder of a fleet key admits members.
+enum Admission {
+    static let terms: [OptionSpecification] = [
+        .init("name", .value("NAME"), "the member's name in bored fleet list"),
+        .init("region", .value("NAME"), "the member's region, up to 8 characters"),
+        .init(
+            "until", .value("DAY"),
+            "date the membership expires, such as 2027-01-31 (default: in a year)"),
+    ]
+    static let ways: [OptionSpecification] = [
+        .init("peer", .list("ADDR:PORT"), "a node in the fleet (default: the local node)"),
+        .init("wait", .value("SECONDS"), "how long to wait for the node", standard: "5"),
+        .data, .config, .json,
+    ]
+    static let options = terms + ways
+
+    static func run(_ member: NodeID, secret: Bytes32?, _ settings: Settings) throws -> Int32 {
+        let invitation = try FleetKeyDirectory(settings).use { directory in
+            let lock = try directory.lockRoster()
+            var roster = try directory.currentRoster()
+            let visit = try FleetVisit(to: roster, from: directory, settings, looksAround: false)
+            if secret != nil {
+                try requireUnusedName(in: roster, settings)
+            } else if !roster.members.contains(where: { $0.ids.contains(member) }) {
+                // The node may be in the fleet already, with an invite code.
+                try? visit.update(&roster, seeking: member.description)
+            }
+            var invitation = try admit(member, to: &roster, settings)
+            invitation.secret = secret
+            invitation.addresses =
+                settings.list("peer").isEmpty
+                ? (try? InviteCommand.addresses(ofOwnNode: visit.settings)) ?? []
+                : Array(try settings.contacts(exitCode: 1).prefix(Limits.directAddressCount))
+            try directory.keep(roster, holding: lock)
+            return invitation
+        }
+        var line = JSONLine()
+        line.add("invitation", invitation.text)
+        line.add("member", member.description)
+        line.add("addresses", invitation.addresses.map(\.description))
+        Console.line(settings.wantsJSON ? line.text : invitation.text)
+        if invitation.addresses.isEmpty {
+            Console.note(
+                "(No local fleet node responded, so the code contains no address. Add one with "
+                    + "--peer.)")
+        }
+        return 0
+    }
+
+    static func name(_ typed: String) throws -> String {
+        let name = String(typed.trimmingSpaces)
+        guard name.isPlain, name.utf8.count <= Limits.clientNameByteCount else {
+            throw UsageError(
+                "A name must be plain text of at most \(Limits.clientNameByteCount) bytes.")
+        }
+        return name
+    }
+
+    private static func requireUnusedName(in roster: Roster, _ settings: Settings) throws {
+        let (wanted, now) = (try name(settings.string("name") ?? ""), WallTime.now().seconds)
+        guard roster.members(named: wanted).contains(where: { !$0.isRevoked && $0.until > now })
+        else { return }
+        throw CommandError(
+            "A member is already named '\(wanted)'. Choose another name, renew that member with "
+                + "bored fleet admit, or revoke it first.")
+    }
+
+    /// Adds a node to a fleet's member list and issues its certificate. A node that is a member
+    /// under any ID keeps its name and region unless new ones are given.
+    static func admit(_ id: NodeID, to roster: inout Roster, _ settings: Settings) throws
+        -> Invitation
+    {
+        let typedName = try settings.string("name").map(name)
+        let now = WallTime.now().seconds
+        // A node that takes a member's name is that member, so that the name revokes both.
+        for member in roster.members(named: typedName ?? "")
+        where !member.isRevoked && member.until > now { roster.link(id, to: member.id) }
+        let own = roster.members.first { $0.id == id }
+        let related = roster.members.filter { $0.ids.contains(id) }
+        guard !related.contains(where: \.isRevoked) else {
+            throw CommandError(
+                "\(id.short) was revoked, and its key cannot be readmitted. To get a new key, "
+                    + "delete the file 'key' in that computer's data directory. Then use bored "
+                    + "fleet invite.")
+        }
+        let known = own ?? related.last
+        // A region from the config file or the environment describes this machine, not the member.
+        let typed = settings.typedNames.contains("region") ? settings.string("region") : nil
+        let region = typed?.trimmingSpaces.lowercased() ?? known?.region ?? ""
+        guard region.utf8.count <= Certificate.regionByteCount,
+            region.utf8.allSatisfy({ (32..<127).contains($0) })
+        else {
+            throw UsageError("--region takes at most eight printable ASCII characters.")
+        }
+        let day = settings.string("until") ?? Day.text(now + 365 * 86_400)
+        guard let until = Day.seconds(day.trimmingSpaces), until > now else {
+            throw UsageError(
+                "--until takes a date after \(Day.text(now)), in that format, not '\(day)'.")
+        }
+        var member = Roster.Member(
+            id: id, name: typedName ?? known?.name ?? "", region: region,
+            until: max(until, own?.until ?? 0))
+        member.nodes = own?.nodes ?? []
+        roster.members.removeAll { $0.id == id }
+        roster.members.append(member)
+        var invitation = Invitation(swarm: roster.fleet.swarmName, addresses: [])
+        invitation.certificate = Certificate(
+            member: id, region: region, until: until, fleet: roster.keys)
+        return invitation
+    }
+}
+
+extension Roster {
+    /// The fleet members with this name, ignoring case. No member matches the empty name.
+    func members(named name: String) -> [Member] {
+        name.isEmpty ? [] : members.filter { $0.name.lowercased() == name.lowercased() }
+    }
+}

@@ -1,0 +1,99 @@
+import Discovery
+import Identity
+import JSON
+import Platform
+import Primitives
+import Store
+
+/// `bored fleet join`: joins a fleet by saving its invite code, without starting a node.
+enum FleetJoinCommand: Command {
+    static let specification = CommandSpecification(
+        "fleet join", "join a fleet without starting a node", operands: "CODE",
+        operandCount: 1...1, options: [.wholeComputer, .data, .config, .json],
+        notes: [
+            "If CODE is -, it is read from standard input, which hides it from other users. With "
+                + "--service, a code from bored invite works too."
+        ])
+
+    static func run(_ settings: Settings) throws -> Int32 {
+        let service = settings.flag("service") ? try ServiceMembership(settings) : nil
+        var text = settings.operands[0]
+        while settings.operands[0] == "-", text.utf8.count < Limits.invitationCharacterCount,
+            let line = readLine()
+        {
+            text += line
+        }
+        let invitation = try Joining.read(text)
+        if let service {
+            try service.join(invitation)
+        } else {
+            try join(invitation, settings)
+        }
+        var line = JSONLine()
+        var sentence = "Joined swarm '\(TerminalText.shown(invitation.swarm))'."
+        if let fleet = Fleet(swarm: invitation.swarm), let until = invitation.certificate?.until {
+            line.add("fleet", fleet.key.description)
+            line.add("until", Day.text(until))
+            sentence = "Member of fleet \(fleet.key.short) until \(Day.text(until))."
+        }
+        line.add("swarm", invitation.swarm)
+        Console.line(settings.wantsJSON ? line.text : sentence)
+        return 0
+    }
+
+    private static func join(_ invitation: Invitation, _ settings: Settings) throws {
+        if ServiceMembership.isLeftOut(by: settings) {
+            ServiceMembership.noteLeftOut("fleet join CODE")
+        }
+        let directory = try settings.dataDirectory()
+        guard let membership = try FleetMembership(invitation, in: directory) else {
+            throw CommandError("This invite code is not for a fleet. Pass it to bored node --join.")
+        }
+        _ = try membership.door(for: try directory.keys().id)
+        try directory.keep(invitation)
+        if directory.runningNode() != nil {
+            Console.note("(Restart the local node to apply this.)")
+        }
+    }
+}
+
+/// `bored fleet leave`: forgets the fleet or swarm that this computer has joined.
+enum FleetLeaveCommand: Command {
+    static let specification = CommandSpecification(
+        "fleet leave", "leave the fleet or swarm that this computer joined",
+        options: [.wholeComputer, .data, .config, .json],
+        notes: [
+            "Without --service, this applies to your data directory if it has joined a swarm, and "
+                + "otherwise to the installed services. The certificate stays valid until it "
+                + "expires or is revoked, and a fleet key on this computer is kept."
+        ])
+
+    static func run(_ settings: Settings) throws -> Int32 {
+        let folder =
+            settings.string("data") ?? DataDirectory.defaultPath(environment: environmentValue)
+        let hasOwn = ModelFiles.isThere(DataDirectory.invitationPath(in: folder))
+        let isServiceIn = ServiceMembership.isLeftOut(by: settings) && ServiceMembership.hasJoined
+        let isOfService = settings.flag("service") || (!hasOwn && isServiceIn)
+        let hadJoined = isOfService ? ServiceMembership.hasJoined : hasOwn
+        if isOfService {
+            try ServiceMembership(settings).leave()
+        } else if hasOwn {
+            let directory = try settings.dataDirectory()
+            try directory.forgetInvitation()
+            if directory.runningNode() != nil {
+                Console.note("(Restart the local node to apply this.)")
+            }
+            if isServiceIn {
+                Console.note(
+                    "(Your commands now use the installed services' swarm. To leave that too, "
+                        + "run: sudo bored fleet leave --service)")
+            }
+        }
+        var line = JSONLine()
+        line.add("left", hadJoined)
+        let who = isOfService ? "This computer" : "This data directory"
+        let sentence = hadJoined ? "\(who) has left its swarm." : "\(who) had joined no swarm."
+        Console.line(settings.wantsJSON ? line.text : sentence)
+        return 0
+    }
+}

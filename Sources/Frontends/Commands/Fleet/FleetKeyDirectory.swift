@@ -1,0 +1,41 @@
+import Platform
+import Store
+
+/// The data directory that holds a fleet's key, and the user as whom commands open it.
+///
+/// Under `sudo` it is the invoking user's directory, unless root has a fleet of its own. The key is
+/// never kept in the service's directory, where a process that faces the network could read it.
+struct FleetKeyDirectory {
+    private var user = UserAccount.current
+    private var path: String
+
+    init(_ settings: Settings) throws {
+        path = settings.string("data") ?? DataDirectory.defaultPath(environment: environmentValue)
+        let caller = UserAccount.caller(environment: environmentValue)
+        let callers = caller.home + "/.bored"
+        // The paths are equal if `sudo` has kept `HOME`.
+        guard settings.string("data") == nil, caller.id != user.id, !caller.home.isEmpty,
+            path == callers || !ModelFiles.isThere(DataDirectory.rosterPath(in: path))
+        else { return }
+        let hasKey = try caller.act { ModelFiles.isThere(DataDirectory.rosterPath(in: callers)) }
+        if hasKey || settings.flag("service") { (user, path) = (caller, callers) }
+    }
+
+    /// Runs `body` on the data directory with a fleet's key, as the user who owns that directory.
+    func use<Value>(_ body: (DataDirectory) throws -> Value) throws -> Value {
+        try user.act { try body(try DataDirectory(path)) }
+    }
+}
+
+extension DataDirectory {
+    /// The fleet's key and member list, with all revocations that this data directory knows of.
+    /// Throws if no fleet was created here.
+    func currentRoster() throws -> Roster {
+        guard var roster = try roster() else {
+            throw CommandError(
+                "This computer has no fleet key. Create one with bored fleet new NAME.")
+        }
+        roster.catchUp(with: Self.revocations(in: path))
+        return roster
+    }
+}

@@ -1,0 +1,70 @@
+import Identity
+import JSON
+import Platform
+import Primitives
+import Store
+
+/// `bored fleet list`: shows the fleet's key and members.
+enum FleetListCommand: Command {
+    static let specification = CommandSpecification(
+        "fleet list", "show the fleet's key and members", options: Admission.ways,
+        notes: ["If a node is reachable, the list also shows which nodes use each invite code."])
+
+    static func run(_ settings: Settings) throws -> Int32 {
+        let roster = try FleetKeyDirectory(settings).use { directory in
+            var roster = try directory.currentRoster()
+            try? FleetVisit(to: roster, from: directory, settings, looksAround: false)
+                .update(&roster)
+            return roster
+        }
+        show(roster, settings)
+        return 0
+    }
+
+    static func show(_ roster: Roster, _ settings: Settings) {
+        guard !settings.wantsJSON else { return Console.line(json(roster).text) }
+        Console.line("fleet     \(roster.name)")
+        Console.line("key       \(roster.fleet.key)")
+        let now = WallTime.now().seconds
+        let ends = Dictionary(roster.members.map { ($0.id, $0.until) }, uniquingKeysWith: max)
+        var expiringCount = 0
+        for member in roster.members {
+            let status = MembershipStatus(until: member.until, isRevoked: member.isRevoked, at: now)
+            var end = status.listed
+            if case .expiring = status {
+                let isRenewed =
+                    !member.nodes.isEmpty
+                    && member.nodes.allSatisfy { ends[$0] ?? 0 > member.until }
+                if isRenewed { end += ", renewed" } else { expiringCount += 1 }
+            }
+            let nodes = member.nodes.map(\.short).joined(separator: ", ")
+            let cells = [member.id.short, end, member.region, member.name]
+            Console.line(
+                (cells + [nodes.isEmpty ? "" : "used by \(nodes)"]).filter { !$0.isEmpty }
+                    .joined(separator: "  "))
+        }
+        guard expiringCount > 0 else { return }
+        Console.note(
+            "(\(counted(expiringCount, "membership")) will expire within "
+                + "\(MembershipStatus.warningDayCount) days. Renew with bored fleet admit NODE.)")
+    }
+
+    private static func json(_ roster: Roster) -> JSONLine {
+        var line = JSONLine()
+        line.add("name", roster.name)
+        line.add("key", roster.fleet.key.description)
+        line.add(
+            "members",
+            roster.members.map { member -> JSONLine in
+                var object = JSONLine()
+                object.add("id", member.id.description)
+                object.add("name", member.name)
+                object.add("region", member.region)
+                object.add("until", member.until == .max ? "" : Day.text(member.until))
+                object.add("revoked", member.isRevoked)
+                object.add("nodes", member.nodes.map(\.description))
+                return object
+            })
+        return line
+    }
+}

@@ -1,0 +1,50 @@
+import Discovery
+import Identity
+import Platform
+import Primitives
+import Store
+
+/// `bored fleet new`: creates a fleet, a swarm that only members can join.
+enum FleetNewCommand: Command {
+    static let specification = CommandSpecification(
+        "fleet new", "create a private mesh that only members can join", operands: "NAME",
+        operandCount: 1...1,
+        options: Admission.terms + [.wholeComputer, .data, .config, .json],
+        notes: [
+            "This computer holds the fleet key and becomes the first member. With --service, the "
+                + "key is kept in the data directory of the user who runs sudo, and repeating the "
+                + "command renews the services' membership."
+        ])
+
+    static func run(_ settings: Settings) throws -> Int32 {
+        let name = try Admission.name(settings.operands[0])
+        let service = settings.flag("service") ? try ServiceMembership(settings) : nil
+        let serviceID = try service?.keys().id
+        let (roster, own, path) = try FleetKeyDirectory(settings).use { directory in
+            let lock = try directory.lockRoster()
+            var roster = Roster(name: name, seed: Bytes32(SystemEntropy.bytes(32)))
+            if let old = try directory.roster() {
+                guard service != nil, old.name == name else {
+                    throw CommandError(
+                        "This data directory already holds the key of fleet \(old.name). Use "
+                            + "--data DIR to create another fleet.")
+                }
+                roster = try directory.currentRoster()
+            }
+            let own = try Admission.admit(
+                try serviceID ?? directory.keys().id, to: &roster, settings)
+            try directory.keep(roster, holding: lock)
+            if service == nil { try directory.keep(own) }
+            return (roster, own, directory.rosterPath)
+        }
+        try service?.join(own)
+        FleetListCommand.show(roster, settings)
+        let isPackaged = service == nil && ServiceMembership.isLeftOut(by: settings)
+        let next = service == nil && !isPackaged ? "run bored node, then" : "add computers with"
+        Console.note("(Back up \(path) and keep it secret. Next, \(next) bored fleet invite.)")
+        if isPackaged {
+            ServiceMembership.noteLeftOut("fleet new \(TargetDirectory.quoted(name))")
+        }
+        return 0
+    }
+}

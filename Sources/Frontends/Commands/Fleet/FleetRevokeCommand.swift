@@ -1,0 +1,87 @@
+import Identity
+import Platform
+import Primitives
+import Store
+
+/// `bored fleet revoke`: revokes a member under all its IDs and notifies the fleet.
+enum FleetRevokeCommand: Command {
+    static let specification = CommandSpecification(
+        "fleet revoke", "revoke a member of the fleet", operands: "MEMBER", operandCount: 1...1,
+        options: Admission.ways,
+        notes: [
+            "MEMBER is a name or an ID from bored fleet list, or a node's ID from bored health. "
+                + "Revoking a node also revokes its invite code, and all other nodes that use it.",
+            "exit codes: 0 the fleet was notified, 1 it was not (retry when a node is reachable).",
+        ])
+
+    static func run(_ settings: Settings) throws -> Int32 {
+        let word = settings.operands[0].trimmingSpaces.lowercased()
+        try FleetKeyDirectory(settings).use { directory in
+            let lock = try directory.lockRoster()
+            var roster = try directory.currentRoster()
+            let visit = try FleetVisit(to: roster, from: directory, settings, looksAround: true)
+            var isSigned = false
+            func sign(_ roster: inout Roster, _ seen: Set<NodeID>) throws -> Revocations {
+                isSigned = true
+                let list = try revoke(word, in: &roster, seen: seen)
+                try directory.keep(roster, holding: lock)
+                try directory.keep(list)
+                return list
+            }
+            do {
+                try visit.update(&roster, seeking: word, publishing: sign)
+            } catch  where !isSigned {
+                // The local node spreads the saved list when it next starts.
+                _ = try sign(&roster, [])
+                throw error
+            }
+            FleetListCommand.show(roster, settings)
+        }
+        return 0
+    }
+
+    /// Marks the fleet member that `word` names as revoked, and signs the new revocation list.
+    ///
+    /// - Parameter seen: The IDs of the nodes that have just responded, and of their certificates.
+    private static func revoke(_ word: String, in roster: inout Roster, seen: Set<NodeID>) throws
+        -> Revocations
+    {
+        let now = WallTime.now().seconds
+        let ids = try meant(by: word, in: roster, at: now)
+        if roster.members(named: word).isEmpty, ids.count == 1, seen.isDisjoint(with: ids) {
+            Console.note(
+                "(No node with this ID responded. If that computer also has a code from bored "
+                    + "fleet invite, revoke that member too.)")
+        }
+        roster.revoke(ids)
+        guard let list = roster.signRevocations(at: now) else {
+            throw CommandError(
+                "The limit of \(Limits.revokedMemberCount) revoked members has been reached. "
+                    + "Create a new fleet.")
+        }
+        return list
+    }
+
+    /// All IDs of the one fleet member that a name or an ID prefix stands for. A full ID needs no
+    /// entry in the roster, which may be a backup from before the member joined.
+    private static func meant(by word: String, in roster: Roster, at now: UInt64) throws
+        -> Set<NodeID>
+    {
+        let named = roster.members(named: word)
+        // A name can be used again once its member has expired or been revoked.
+        let current = named.filter { !$0.isRevoked && $0.until > now }
+        var ids = Set((current.isEmpty ? named.suffix(1) : current).map(\.id))
+        if let bytes = Bytes32(hexadecimal: word) {
+            ids.insert(NodeID(bytes))
+        } else if word.count >= 8 {
+            ids.formUnion(roster.members.flatMap(\.ids).filter { $0.description.hasPrefix(word) })
+        }
+        let matches = Set(ids.map { roster.aliases(of: [$0]) })
+        guard let match = matches.first, matches.count == 1 else {
+            throw CommandError(
+                "'\(word)' matches \(matches.count) members. Use an ID from bored fleet list, or "
+                    + "the full ID that bored key prints on that computer.")
+        }
+        return match
+    }
+}

@@ -1,0 +1,26 @@
+import Glibc
+import Platform
+
+/// Controls and queries the installed services through `systemctl`.
+enum Systemd {
+    /// Whether this machine was booted with systemd. See sd_booted(3).
+    static var isRunning: Bool {
+        // The C string outlives the call.
+        unsafe access("/run/systemd/system", F_OK) == 0
+    }
+
+    /// Runs `systemctl` with these arguments, and returns whether it succeeded.
+    static func control(_ arguments: [String]) -> Bool { run(["systemctl"] + arguments) }
+
+    /// Whether a systemd unit's last run ended in an error, also while it waits to be restarted.
+    static func hasFailed(_ unit: String) -> Bool {
+        let script = #"systemctl show --property=Result "$1" | grep -qvx Result=success"#
+        return run(["sh", "-c", script, "sh", unit])
+    }
+
+    private static func run(_ words: [String]) -> Bool {
+        isRunning
+            && (try? ChildProcess(path: "/usr/bin/env", arguments: words, log: "/dev/null"))?.wait()
+                == 0
+    }
+}

@@ -1,0 +1,107 @@
+public import Discovery
+import Glibc
+public import Identity
+public import Platform
+import Primitives
+
+/// The files that tell this computer's users which swarm the installed service has joined, and let
+/// their commands join it too. Only root can change them.
+///
+///     /etc/bored/swarm    the swarm's name; anyone can read it
+///     /etc/bored/member   in a fleet, the invite code with the member's signing key, and on a
+///                         second line that key's proof-of-work nonce
+public enum ServiceSwarm {
+    public static let namePath = ServedModels.folder + "/swarm"
+    public static let memberPath = ServedModels.folder + "/member"
+    public static let nodeSettingsPath = ServedModels.folder + "/node.env"
+    /// The environment variables that override the swarm that the installed service has joined.
+    public static let variables = ["BORED_JOIN", "BORED_FLEET", "BORED_SWARM"]
+
+    /// Records for this computer's users the swarm that the installed service has joined.
+    ///
+    /// - Parameters:
+    ///   - keys: The service's own keys, whose signing key is shared if the invite code is for it.
+    ///   - reader: A user who may read the fleet membership besides the service's group.
+    ///   - folder: The service's data directory, which belongs to that group.
+    public static func publish(
+        _ invitation: Invitation, keys: NodeKeys, reader: UserAccount, folder: String
+    ) throws(DataError) {
+        do throws(SystemError) {
+            try Files.makeDirectory(ServedModels.folder)
+            // The name comes first: commands that find it without a membership refuse to run.
+            try write(invitation.swarm + "\n", to: namePath, mode: 0o644, owner: (0, 0))
+            guard invitation.certificate != nil else { return try Files.remove(memberPath) }
+            var shared = invitation
+            shared.secret = invitation.secret ?? keys.signingSeed
+            let nonce = invitation.secret == nil ? keys.puzzleNonce : 0
+            let group = Files.owner(of: folder)?.group ?? 0
+            try write(
+                "\(shared.text)\n\(nonce)\n", to: memberPath, mode: 0o440, owner: (reader.id, group)
+            )
+        } catch { throw DataError(error) }
+    }
+
+    /// Removes the record of the swarm that the installed service has joined, and the fleet
+    /// membership that it shared with this computer's users.
+    public static func withdraw() throws(DataError) {
+        do throws(SystemError) {
+            try Files.remove(memberPath)
+            try Files.remove(namePath)
+        } catch { throw DataError(error) }
+    }
+
+    /// Comments out the lines of `node.env` and `serve.env` that choose a swarm, because they would
+    /// override the one that the service joins. Returns the paths of the files that changed.
+    public static func disableOverrides() throws(DataError) -> [String] {
+        var changed: [String] = []
+        for path in [nodeSettingsPath, ServedModels.folder + "/serve.env"] {
+            guard let mode = Files.permissions(path)?.mode, let owner = Files.owner(of: path) else {
+                continue
+            }
+            let old = try FileBytes.read(path).split(
+                separator: 0x0A, omittingEmptySubsequences: false)
+            let new = old.map { setting(in: $0) == nil ? $0 : [UInt8(ascii: "#")] + $0 }
+            guard new != old else { continue }
+            do throws(SystemError) {
+                try write(Array(new.joined(separator: [0x0A])), to: path, mode: mode, owner: owner)
+            } catch { throw DataError(error) }
+            changed.append(path)
+        }
+        return changed
+    }
+
+    /// The variables that choose a swarm in the contents of a systemd environment file.
+    public static func overrides(in bytes: [UInt8]) -> [String: String] {
+        Dictionary(bytes.split(separator: 0x0A).compactMap(setting)) { _, last in last }
+            .filter { !$0.value.isEmpty }
+    }
+
+    private static func setting(in line: ArraySlice<UInt8>) -> (String, String)? {
+        let parts = String(decoding: line, as: UTF8.self)
+            .split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
+            .map { String($0).trimmingSpaces }
+        guard parts.count == 2, variables.contains(String(parts[0])) else { return nil }
+        let isQuoted = ["\"", "'"].contains { parts[1].hasPrefix($0) && parts[1].hasSuffix($0) }
+        return (String(parts[0]), String(isQuoted ? parts[1].dropFirst().dropLast() : parts[1]))
+    }
+
+    private static func write(
+        _ text: String, to path: String, mode: mode_t, owner: (user: uid_t, group: gid_t)
+    ) throws(SystemError) {
+        try write(Array(text.utf8), to: path, mode: mode, owner: owner)
+    }
+
+    /// Replaces a file atomically, giving it its owner and mode before it gets its name.
+    private static func write(
+        _ bytes: [UInt8], to path: String, mode: mode_t, owner: (user: uid_t, group: gid_t)
+    ) throws(SystemError) {
+        let temporary = path + ".new"
+        var file = try NewFile(at: temporary, mode: 0o600, isDurable: true)
+        try file.append(bytes)
+        // The C string outlives the calls.
+        guard unsafe chown(temporary, owner.user, owner.group) == 0,
+            unsafe chmod(temporary, mode) == 0
+        else { throw .last("set the owner of \(path)") }
+        try file.name(path)
+    }
+}
