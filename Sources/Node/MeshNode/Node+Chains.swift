@@ -57,7 +57,11 @@ extension Node {
         directory.suspectSilentPeers(at: now)
         for loss in losses where loss.cause.revealsStaleState {
             // The node's known state is stale and would mislead the next choice too.
-            directory.forgetAds(of: loss.node)
+            if loss.cause == .refused(.layersNotHeld), let model = router[id]?.model {
+                directory.refuteAd(for: model, of: loss.node)
+            } else {
+                directory.forgetAds(of: loss.node)
+            }
             gossip.askOwnState(of: loss.node, into: &outgoing)
         }
         let sequences = losses.map { knownRecord(of: $0.node)?.sequence ?? 0 }

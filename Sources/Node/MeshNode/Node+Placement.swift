@@ -43,6 +43,9 @@ extension Node {
         }
         for (model, missing) in questions {
             guard let count = catalog[model]?.manifest.manifest.layerCount else { continue }
+            for known in gossip.known.values where known.signed.state.holding(of: model) == nil {
+                directory.refuteAd(for: model, of: known.signed.state.id)
+            }
             let isFar = directory.adHolders.heldLayers(
                 of: model, layerCount: count, except: id, at: now)
             placement.setFar(model, layers: isFar)

@@ -10,6 +10,9 @@ package struct AdHolders: Sendable {
         /// next one.
         var seenAt: Instant
         var goodUntil: Instant
+        /// Whether a node has denied holding what its provider record lists. The record is kept so
+        /// that the next DHT lookup doesn't bring it back.
+        var isRefuted = false
     }
 
     private(set) var holders = OrderedTable<NodeID, [Holder]>()
@@ -34,11 +37,21 @@ package struct AdHolders: Sendable {
 
     mutating func remove(_ id: NodeID) { holders[id] = nil }
 
+    /// Ignores a node's provider record for a model until the node publishes a newer one.
+    package mutating func refute(_ model: Digest, at id: NodeID) {
+        holders.update(id) { known in
+            for index in known.indices where known[index].ad.holding.model == model {
+                known[index].isRefuted = true
+            }
+        }
+    }
+
     /// The unexpired provider records for a model, ordered by node ID.
     func ads(for model: Digest, at now: Instant, youngerThan age: Interval = .hours(1)) -> [Ad] {
         holders.values.flatMap { known in
             known.filter {
                 $0.ad.holding.model == model && $0.goodUntil > now && now.since($0.seenAt) < age
+                    && !$0.isRefuted
             }.map(\.ad)
         }
     }

@@ -10,6 +10,7 @@ package struct ModelHolders: Sendable {
     let ownRecord: NodeRecord
     private let ownState: NodeState
     private let peers: [SignedState]
+    /// The provider records of a model's distant holders, whose gossiped states are unknown.
     private let ads: [Ad]
 
     /// Takes a snapshot of a model's holders from a node's gossip table and provider records.
@@ -26,7 +27,10 @@ package struct ModelHolders: Sendable {
         self.ownState = ownState
         self.ownRecord = ownRecord
         self.peers = peers
-        self.ads = ads
+        // A node's state is newer than its provider records, which can outlive a restart.
+        self.ads = ads.filter { ad in
+            ad.record.id != ownRecord.id && !peers.contains { $0.state.id == ad.record.id }
+        }
     }
 
     /// The idle nodes that have layers of the model loaded: those known from gossip, then this
@@ -41,11 +45,6 @@ package struct ModelHolders: Sendable {
                 activeRequestCount: state.activeRequestCount)
         }
         for ad in ads where !ad.holding.layers.isEmpty {
-            // A node's gossiped state is newer than its provider records.
-            guard !candidates.contains(where: { $0.id == ad.record.id }),
-                !peers.contains(where: { $0.state.id == ad.record.id && $0.state.presence != .idle }
-                )
-            else { continue }
             candidates.append(
                 ChainCandidate(
                     id: ad.record.id, holding: ad.holding, layerMicroseconds: 0,
@@ -60,7 +59,7 @@ package struct ModelHolders: Sendable {
         return states.filter { $0.presence == .idle && $0.holding(of: model) != nil }
     }
 
-    /// The IDs of all nodes that may have the model, including this node. An ID can occur twice.
+    /// The IDs of all nodes that may have the model, including this node.
     var nodeIDs: [NodeID] {
         peers.filter { $0.state.holding(of: model) != nil }.map(\.state.id) + [ownRecord.id]
             + ads.map(\.record.id)
@@ -87,10 +86,7 @@ package struct ModelHolders: Sendable {
     /// How much memory the nodes that serve a model lack to hold all of it, or nil if it fits or
     /// there may be unknown nodes. Nodes that are not idle count, because they will return.
     package func shortage(for manifest: ModelManifest, neighborhoodLimit: Int) -> ModelShortage? {
-        guard peers.count < neighborhoodLimit else { return nil }
-        for ad in ads where ad.record.id != ownRecord.id {
-            guard peers.contains(where: { $0.state.id == ad.record.id }) else { return nil }
-        }
+        guard peers.count < neighborhoodLimit, ads.isEmpty else { return nil }
         var nodes = peers.map { Neighbor($0.state, $0.record) }
         if !ownRecord.isTransient { nodes.append(Neighbor(ownState, ownRecord)) }
         nodes.removeAll { node in

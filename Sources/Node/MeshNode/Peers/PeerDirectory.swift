@@ -50,6 +50,9 @@ package struct PeerDirectory: Sendable {
     /// Drops a peer's provider records, which have proved stale.
     mutating func forgetAds(of peer: NodeID) { adHolders.remove(peer) }
 
+    /// Stops trusting a peer's provider record for a model, because the peer lacks those layers.
+    mutating func refuteAd(for model: Digest, of peer: NodeID) { adHolders.refute(model, at: peer) }
+
     // MARK: bootstrapping
 
     /// Whether there are bootstrap peers on the internet, and all of them have timed out.

@@ -99,11 +99,16 @@ package struct RequestRouter: Sendable {
         at now: Instant
     ) {
         requests.update(id) { [outagePatience] request in
+            // Refusals from nodes without the layers must not postpone loading them here forever.
+            let isStillLacking =
+                request.isDisturbed && losses.allSatisfy { $0.cause == .refused(.layersNotHeld) }
+            let turn = min(
+                isStillLacking ? request.ownLayersAt : .never, now + NodeSettings.ownLayersWait)
             request.lost(losses, sequences: sequences, hasOpened: hasOpened, at: now)
             if hasOpened, losses.contains(where: { $0.cause == .silent }) {
                 request.outage.begin(patience: outagePatience, at: now)
             }
-            request.ownLayersAt = request.loadsHere ? now + NodeSettings.ownLayersWait : .never
+            request.ownLayersAt = request.loadsHere ? turn : .never
         }
     }
 
