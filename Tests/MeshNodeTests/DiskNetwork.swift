@@ -55,6 +55,8 @@ final class DiskNode: NetworkNode<PeerAddress> {
     var loaded: [Digest: LayerRange] = [:]
     /// Whether the disk has room for pieces.
     var hasDiskRoom = true
+    /// Whether the disk reports back after storing a manifest, or is still busy with it.
+    var confirmsManifests = true
     /// Whether what is on the disk is what it should be.
     var canLoad = true
     /// Whether there is memory for another request's cache.
@@ -148,6 +150,7 @@ final class DiskNetwork: VirtualNetwork<PeerAddress, DiskNode> {
         case .unload(let model): host.loaded[model] = nil
         case .storeManifest(let signed):
             host.manifests.append(signed)
+            guard host.confirmsManifests else { return }
             let pieces = signed.manifest.pieces.map { piece in
                 status(of: piece, at: host)
             }

@@ -217,7 +217,7 @@ extension Node {
         switch event {
         case .manifestArrived(let manifest):
             // An unrequested manifest stays in memory for its name, but is not stored.
-            guard catalog.searches.wants(manifest.manifest) else {
+            guard catalog.searches.accept(manifest.manifest) else {
                 return pieceCore.keepHeard(manifest)
             }
             pieceCore.offer(manifest)
@@ -259,7 +259,7 @@ extension Node {
     mutating func searchManifests(at now: Instant) {
         for attempt in catalog.searches.takeDue(at: now) {
             if let known = pieceCore.manifest(matching: attempt.query) {
-                emit(.storeManifest(known))
+                if catalog.searches.accept(known.manifest) { emit(.storeManifest(known)) }
                 continue
             }
             let asked = pieceSources(at: now).manifestHolders

@@ -22,19 +22,28 @@ struct ManifestSearches: Sendable {
         var isDenied = false
         /// The DHT lookup for a model's name that a manifest search is waiting for.
         var lookup: LookupID?
+        /// The model that a manifest search has settled on, while its manifest is being stored.
+        var found: Digest?
+
+        var target: ManifestQuery { found.map(ManifestQuery.digest) ?? query }
     }
 
     private var searches: [Search] = []
 
     var nextDeadline: Instant { searches.reduce(.never) { min($0, $1.nextTry) } }
 
-    func wants(_ manifest: ModelManifest) -> Bool {
-        searches.contains { $0.query.matches(manifest) }
+    /// Settles every search that matches a manifest on that model, and returns whether there was
+    /// one. Those searches then ignore other models of the same name, so only one is stored.
+    mutating func accept(_ manifest: ModelManifest) -> Bool {
+        let matching = searches.indices.filter { searches[$0].target.matches(manifest) }
+        for index in matching { searches[index].found = manifest.digest }
+        return !matching.isEmpty
     }
 
     mutating func begin(_ query: ManifestQuery, isServed: Bool, at now: Instant) {
         guard searches.count < Limits.modelsPerNode else { return }
-        searches.append(Search(query: query, isServed: isServed, nextTry: now))
+        let found = searches.first { $0.query == query }?.found
+        searches.append(Search(query: query, isServed: isServed, nextTry: now, found: found))
     }
 
     mutating func cancel(_ query: ManifestQuery) { searches.removeAll { $0.query == query } }
@@ -42,8 +51,8 @@ struct ManifestSearches: Sendable {
     /// Ends the searches for a model manifest that has been found, and returns whether the node is
     /// to serve that model.
     mutating func finish(with manifest: ModelManifest) -> Bool {
-        let first = searches.first { $0.query.matches(manifest) }
-        searches.removeAll { $0.query.matches(manifest) }
+        let first = searches.first { $0.target.matches(manifest) }
+        searches.removeAll { $0.target.matches(manifest) }
         return first?.isServed ?? false
     }
 
@@ -58,7 +67,7 @@ struct ManifestSearches: Sendable {
         var attempts: [Attempt] = []
         for index in searches.indices where searches[index].nextTry <= now {
             searches[index].nextTry = now + NodeSettings.manifestSearchInterval
-            attempts.append(Attempt(query: searches[index].query, index: index))
+            attempts.append(Attempt(query: searches[index].target, index: index))
         }
         return attempts
     }
