@@ -61,7 +61,7 @@ import Wire
 
     @Test
     func `the copy of a layer that only one other has stays, and the disk is said to be full`() {
-        let (network, taker) = network(providerCount: 1, diskPieceCount: 6)
+        let (network, taker) = network(providerCount: 1, diskPieceCount: 4)
         wantNew(network, taker)
         #expect(count(old, network, taker) == 4)
         #expect(network.nodes[taker].loaded[new.digest] == nil)

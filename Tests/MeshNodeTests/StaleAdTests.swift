@@ -1,4 +1,6 @@
+import Identity
 import MeshNode
+import Pipelines
 import Primitives
 import TestNetwork
 import Testing

@@ -17,6 +17,7 @@ extension Node {
             return pipelines.server.setHoldings(
                 catalog.entries.map(\.holding), acceptsStages: !isLeaving, servesOthers: false)
         }
+        tellDiskRooms(at: now)
         var state = gossip.ownState
         let plans = placement.holdings.filter { !$0.isReady }
         catalog.describe(in: &state) { model in plans.first { $0.model == model }?.layers }

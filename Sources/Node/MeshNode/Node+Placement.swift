@@ -29,7 +29,17 @@ extension Node {
             neighbors.append(
                 Neighbor(known[index].signed.state, known[index].signed.record))
         }
+        // Which pieces may be evicted depends on the neighbors that hold them.
+        tellDiskRooms(at: now)
         placement.neighborsChanged(neighbors, at: now)
+    }
+
+    /// Tells layer placement how much of the disk quota is available for each model.
+    mutating func tellDiskRooms(at now: Instant) {
+        guard settings.diskByteLimit != nil else { return }
+        for (model, room) in catalog.diskRooms(holderCount: pieceSources(at: now).count) {
+            placement.setDiskRoom(model, room)
+        }
     }
 
     /// When the neighborhood can't hold a whole model, asks the DHT for distant holders of the

@@ -162,12 +162,19 @@ extension PlacementCore {
 
     // MARK: windows
 
-    /// The longest contiguous ranges of a model's layers that fit this node's memory budget, none
-    /// contained in another. Memory that its other models hold or may claim is excluded.
+    /// The longest contiguous ranges of a model's layers that fit this node's memory budget and
+    /// disk quota, none contained in another. Memory that its other models hold or may claim is
+    /// excluded.
     func fittingWindows(for placement: ModelPlacement, without released: Digest? = nil)
         -> [LayerRange]
     {
-        windows(of: placement.model, in: room(for: placement, without: released))
+        let room = room(for: placement, without: released)
+        let fitting = windows(of: placement, in: room)
+        guard fitting.isEmpty, placement.disk != nil, released == nil else { return fitting }
+        // Not even one layer fits the quota. Trying anyway makes the driver report the full disk.
+        var unlimited = placement
+        unlimited.disk = nil
+        return windows(of: unlimited, in: room)
     }
 
     func room(for placement: ModelPlacement, without released: Digest? = nil) -> LayerRoom {
@@ -206,13 +213,15 @@ extension PlacementCore {
         coverage(of: placement).need(with: placement.chosen)
     }
 
-    private func windows(of model: WantedModel, in room: LayerRoom) -> [LayerRange] {
+    func windows(of placement: ModelPlacement, in room: LayerRoom) -> [LayerRange] {
+        let model = placement.model
         var windows: [LayerRange] = []
         var (upper, used) = (0, UInt64(0))
         for lower in 0..<model.layerCount {
             if upper < lower { (upper, used) = (lower, 0) }
             while upper < model.layerCount, upper - lower < room.layerLimit,
-                used + model.layerByteCounts[upper] <= room.byteCount
+                used + model.layerByteCounts[upper] <= room.byteCount,
+                placement.fitsDisk(lower..<upper + 1)
             {
                 used += model.layerByteCounts[upper]
                 upper += 1

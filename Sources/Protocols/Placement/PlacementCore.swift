@@ -111,6 +111,13 @@ public struct PlacementCore: ~Copyable {
         }
     }
 
+    /// Limits the layers of a model that this node chooses to those that fit its disk quota.
+    public mutating func setDiskRoom(_ model: Digest, _ room: DiskRoom) {
+        placements.update(model) { placement in
+            if room.layerByteCounts.count == placement.model.layerCount { placement.disk = room }
+        }
+    }
+
     /// Sets the load on this node's layers of a model: the number of active requests, and its
     /// recent mean in tenths.
     public mutating func setDemand(_ model: Digest, activeRequestCount: Int, tenths: Int) {
@@ -291,6 +298,8 @@ struct ModelPlacement: Sendable {
     /// possible.
     var failed: LayerRange?
     var isOnDisk: [Bool]
+    /// The disk space available for downloading a model's layers, or nil if there is no quota.
+    var disk: DiskRoom?
     var farLayers: [Bool] = []
     var activeRequestCount = 0
     var demand = 0
@@ -300,6 +309,12 @@ struct ModelPlacement: Sendable {
         self.model = model
         self.dueAt = dueAt
         isOnDisk = Array(repeating: false, count: model.layerCount)
+    }
+
+    /// Whether a range of a model's layers is on disk already, or fits this node's disk quota.
+    func fitsDisk(_ layers: Range<Int>) -> Bool {
+        guard let disk, isOnDisk[layers].contains(false) else { return true }
+        return disk.layerByteCounts[layers].reduce(0, +) <= disk.byteCount
     }
 
     /// The loaded layers that this node would unload if it moved to the layer range `next`.

@@ -22,6 +22,20 @@ public struct WantedModel: Hashable, Sendable {
     }
 }
 
+/// How much of a node's disk quota is available for downloading one model's layers.
+public struct DiskRoom: Hashable, Sendable {
+    /// The bytes of a disk quota that are free, or can be freed by evicting model pieces.
+    public var byteCount: UInt64
+    /// For each layer of a model, the bytes of available disk quota that holding it would take; 0
+    /// if its space is already set aside.
+    public var layerByteCounts: [UInt64]
+
+    public init(byteCount: UInt64, layerByteCounts: [UInt64]) {
+        self.byteCount = byteCount
+        self.layerByteCounts = layerByteCounts
+    }
+}
+
 /// What a neighboring node has announced for layer placement: the layers that it holds and plans to
 /// hold, its memory and its speed.
 public struct Neighbor: Hashable, Sendable {

@@ -1,3 +1,4 @@
+package import Placement
 package import Primitives
 package import Wire
 
@@ -339,6 +340,26 @@ extension ModelCatalog {
         var holderCount: Int
     }
 
+    /// The disk space that layer placement may plan with for each model that the node serves. Empty
+    /// if there is no disk quota.
+    package func diskRooms(holderCount: HolderCount) -> [(model: Digest, room: DiskRoom)] {
+        guard let limit = diskByteLimit, let first = models.keys.first else { return [] }
+        let evictable = evictablePieces(
+            except: LayerRange(0, 0), of: first, holderCount: holderCount)
+        let fixed =
+            models.values.reduce(0) { $0 + $1.downloadedByteCount }
+            - evictable.reduce(0) { $0 + $1.piece.byteCount }
+        return zip(models.keys, models.values).filter(\.1.isServed).map { model, entry in
+            let counts = (1...entry.manifest.manifest.layerCount).map { index in
+                let isFixed =
+                    entry.takesSpace(piece: index)
+                    && !evictable.contains { $0.model == model && $0.index == index }
+                return isFixed ? 0 : entry.piece(index).byteCount
+            }
+            return (model, DiskRoom(byteCount: limit - min(limit, fixed), layerByteCounts: counts))
+        }
+    }
+
     /// The pieces to evict so that the missing pieces of `layers` fit in the disk quota, or nil if
     /// eviction can't free enough.
     private func victims(toFit layers: LayerRange, of model: Digest, holderCount: HolderCount)
@@ -346,7 +367,7 @@ extension ModelCatalog {
     {
         guard let limit = diskByteLimit, let entry = models[model] else { return [] }
         var byteCount = models.values.reduce(0) { $0 + $1.downloadedByteCount }
-        for index in layers.pieceIndices where entry.pieces[index] != .complete {
+        for index in layers.pieceIndices where !entry.takesSpace(piece: index) {
             byteCount += entry.piece(index).byteCount
         }
         guard byteCount > limit else { return [] }

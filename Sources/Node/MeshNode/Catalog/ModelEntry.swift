@@ -65,11 +65,16 @@ struct ModelEntry: Sendable {
         loaded?.pieceIndices.reduce(0) { $0 + piece($1).byteCount } ?? 0
     }
 
-    /// The bytes of a model's pieces that count toward the disk quota for downloads. A partial
-    /// piece counts in full.
+    /// The bytes of a model's pieces that count toward the disk quota for downloads. A piece counts
+    /// in full as soon as its download begins.
     var downloadedByteCount: UInt64 {
         guard !isKept else { return 0 }
-        return pieces.indices.reduce(0) { $0 + (pieces[$1] == .absent ? 0 : piece($1).byteCount) }
+        return pieces.indices.reduce(0) { $0 + (takesSpace(piece: $1) ? piece($1).byteCount : 0) }
+    }
+
+    /// Whether a model piece is at least partly on disk, or is being downloaded.
+    func takesSpace(piece index: Int) -> Bool {
+        pieces[index] != .absent || isFetching(piece: index)
     }
 
     func piece(_ index: Int) -> PieceEntry { manifest.manifest.pieces[index] }
