@@ -77,6 +77,10 @@ final class DiskNode: NetworkNode<PeerAddress> {
 final class DiskNetwork: VirtualNetwork<PeerAddress, DiskNode> {
     private let models: [PieceModel]
     private var outbox = Outbox()
+    /// Varies the IDs and random choices of the nodes that are added from now on.
+    var seed: UInt64 = 0
+    /// How long a node takes to load layers.
+    var loadTime = Interval.zero
 
     init(_ models: [PieceModel]) {
         self.models = models
@@ -94,11 +98,11 @@ final class DiskNetwork: VirtualNetwork<PeerAddress, DiskNode> {
         settings.sessions.puzzleBitCount = 0
         settings.memoryByteCount = 1 << 30
         change(&settings)
-        let keys = NodeKeys.seeded(UInt64(index) + 1, suite: .simulated)
+        let keys = NodeKeys.seeded(seed + UInt64(index) + 1, suite: .simulated)
         let node = Node(
             keys: keys, addresses: [address], settings: settings,
             entropy: Bytes32(first: UInt64(index), second: 0, third: 0, fourth: 0),
-            seed: UInt64(index), at: now)
+            seed: seed + UInt64(index), at: now)
         nodes.append(DiskNode(node: node, address: address))
         if index > 0 {
             act(index) { node, now, outbox in
@@ -142,6 +146,15 @@ final class DiskNetwork: VirtualNetwork<PeerAddress, DiskNode> {
     private func perform(_ effect: NodeEffect, at host: DiskNode) {
         switch effect {
         case .event(.note(let note)): host.notes.append(note)
+        case .load(let model, let layers) where loadTime > .zero:
+            schedule(after: loadTime) { [unowned self] in
+                host.loaded[model] = layers
+                act(host) { node, now, outbox in
+                    node.layersLoaded(
+                        model: model, layers: layers, layerMicroseconds: 100, at: now, into: &outbox
+                    )
+                }
+            }
         case .load(let model, let layers):
             if host.canLoad { host.loaded[model] = layers }
             host.node.layersLoaded(

@@ -26,6 +26,10 @@ public enum FailureText {
                 "No reachable node holds layers \(layers) of \(model). Start one with bored node "
                 + "--model \(model), or \(waiting)."
         case .modelTooLarge(let shortage): return sentence(for: shortage, model: model)
+        case .memoryInUse:
+            return "\(model) doesn't fit beside the other models on its nodes, which give way only "
+                + "when no request is using them. Offer more with bored node --memory SIZE, or "
+                + "\(waiting)."
         case .layersLoading(_, let count):
             return "\(count == 1 ? "One node is" : "\(count) nodes are") still loading layers of "
                 + "\(model): \(waiting)."
@@ -157,6 +161,7 @@ public enum WaitText {
             return "waiting for a node that holds layers \(layers)"
         case .modelTooLarge(let shortage):
             return "\(FailureText.tooLarge(shortage, model: model)): waiting for more memory"
+        case .memoryInUse: return "waiting for other models to make room for \(model)"
         case .loadingHere: return "waiting for this computer to load \(model)"
         case .layersLoading(_, let count):
             return "\(count == 1 ? "a node is" : "\(count) nodes are") still loading layers of "

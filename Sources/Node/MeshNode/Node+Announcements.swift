@@ -55,6 +55,7 @@ extension Node {
 
     /// Samples the number of running requests for each model, and reports it to layer placement.
     mutating func measureDemand(at now: Instant) {
+        tellStageCounts(at: now)
         for model in catalog.digests {
             let active = pipelines.server.stageCount(of: model)
             apply(catalog.measureDemand(of: model, activeRequestCount: active), at: now)

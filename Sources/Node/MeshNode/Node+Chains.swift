@@ -138,7 +138,9 @@ extension Node {
             case .giveUp: giveUp(id, missing, at: now)
             case .releaseSeats: pipelines.client.giveBack(id, into: &outgoing)
             case .reportWaiting: report(.waiting(missing: missing), of: id)
-            case .recruitHolders: askForLayers(missing, id, at: now)
+            case .recruitHolders:
+                askForLayers(missing, id, at: now)
+                if !stall.isLoadingHere { askForMemory(missing, id, at: now) }
             case .searchHolders:
                 searchHolders(of: request.model, missing: missing, at: now)
                 meetRegion(for: request, at: now)
@@ -162,9 +164,12 @@ extension Node {
         }
         // A shortage takes precedence, because waiting for loads can't resolve it.
         if let shortage = shortage(of: model, at: now) { return .modelTooLarge(shortage) }
-        return holders(of: model, at: now).absence(of: missing) {
-            pieceCore.manifest($0)?.manifest.name
-        }
+        let holders = holders(of: model, at: now)
+        let absence = holders.absence(of: missing) { pieceCore.manifest($0)?.manifest.name }
+        guard case .layersMissing = absence, let manifest = pieceCore.manifest(model)?.manifest,
+            holders.isCrowdedOut(manifest)
+        else { return absence }
+        return .memoryInUse
     }
 
     private mutating func searchHolders(of model: Digest, missing: [LayerRange], at now: Instant) {
@@ -209,6 +214,16 @@ extension Node {
         for node in request.wantedFrom { gossip.askOwnState(of: node, into: &outgoing) }
         let candidates = planner(for: request, at: now).recruits()
         for (node, layers) in router.recruit(candidates, for: missing, in: id) {
+            pipelines.client.askToHold(layers, of: request.model, by: node, into: &outgoing)
+        }
+    }
+
+    /// Tells the nodes that serve a request's model alongside others that it is waiting for layers,
+    /// so that they free memory for it.
+    private mutating func askForMemory(_ missing: [LayerRange], _ id: RequestID, at now: Instant) {
+        guard let layers = missing.first, let request = router.takeMemoryTurn(of: id, at: now)
+        else { return }
+        for node in planner(for: request, at: now).sharingNodes() {
             pipelines.client.askToHold(layers, of: request.model, by: node, into: &outgoing)
         }
     }

@@ -68,12 +68,21 @@ extension Node {
     /// Handles a client's report that layers are missing. The node probes their supposed holders,
     /// and reconsiders its own layers once those have had time to reply.
     mutating func layersWanted(_ model: Digest, _ layers: LayerRange, at now: Instant) {
-        guard presence == .idle, !isLeaving, let entry = catalog[model], entry.isServed,
-            entry.loaded?.contains(layers) != true
-        else { return }
+        guard presence == .idle, !isLeaving, let entry = catalog[model], entry.isServed else {
+            return
+        }
+        placement.noteRequest(for: model, at: now)
+        guard entry.loaded?.contains(layers) != true else { return }
         let holders = holders(of: model, at: now).idlePeers(holding: layers)
         for peer in directory.probeHolders(holders, of: model, at: now) {
             gossip.askOwnState(of: peer, into: &outgoing)
+        }
+    }
+
+    /// Tells layer placement how many requests are running on this node's layers of each model.
+    mutating func tellStageCounts(at now: Instant) {
+        for model in catalog.digests {
+            placement.setStageCount(pipelines.server.stageCount(of: model), of: model, at: now)
         }
     }
 

@@ -200,8 +200,12 @@ extension Node {
 
     private mutating func noteStage(_ work: StageWork, at now: Instant) {
         switch work {
-        case .openCache(let offer): note(ofPeer: .stageOpened(offer.layers), at: now)
+        case .openCache(let offer):
+            note(ofPeer: .stageOpened(offer.layers), at: now)
+            catalog.noteUse(of: offer.model)
+            tellStageCounts(at: now)
         case .closeCache:
+            tellStageCounts(at: now)
             note(ofPeer: .stageClosed, at: now)
             // With the last stage gone, a pending release of layers can happen now.
             if stageCount == 0, deadlines.release != .never { deadlines.release = now }

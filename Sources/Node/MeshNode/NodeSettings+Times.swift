@@ -46,6 +46,8 @@ extension NodeSettings {
     /// and polls the earlier ones, and how many nodes it asks at most.
     static let wantedLayersInterval = Interval.milliseconds(200)
     static let wantedLayersAskCount = 8
+    /// The most nodes that a waiting request asks to free memory for its model.
+    static let memoryAskCount = 32
     /// For a node that is asked to load layers: how often it considers such a request, how many
     /// known holders it probes first, and how long it waits for their replies.
     static let wantedLayersRest = Interval.seconds(1)

@@ -17,23 +17,37 @@ extension PlacementCore {
             return
         }
         noteGaps(index, coverage, at: now)
-        if placement.noticeUntil == nil, placement.chosen?.isEmpty != true {
-            let windows = fittingWindows(for: placement)
-            if let next = decide(placements.values[index], coverage, windows, at: now) {
+        if placement.noticeUntil == nil, placement.chosen?.isEmpty != true,
+            !standsBack(placement, at: now)
+        {
+            let current = placements.values[index]
+            let isCompeting = isCompeting(current)
+            var next = decide(current, coverage, fittingWindows(for: current), at: now)
+            if next == nil, isCompeting, makeRoom(for: current, coverage, at: now) {
+                next = decide(current, coverage, fittingWindows(for: current), at: now)
+            }
+            if let next {
                 choose(next, of: placement.model.model, coverage, at: now)
                 noteGaps(index, coverage, at: now)
             } else if placement.isUrged {
                 placements.update(at: index) { $0.isUrged = false }
-            } else if placement.ready == placement.chosen {
+            } else if placement.ready == placement.chosen, !isCompeting {
                 trade(for: placements.values[index], coverage, at: now)
             }
         }
-        let hasGap = placements.values[index].gapSince != nil && !isNarrow(placements.values[index])
         let wait =
-            hasGap
+            hasUrgentGap(placements.values[index], at: now)
             ? random.interval(settings.checkLowest, settings.checkHighest)
             : random.jittered(settings.calmCheckInterval)
         placements.update(at: index) { $0.dueAt = now + wait }
+    }
+
+    /// Whether a model has uncovered layers that nearby nodes may soon cover. That is not so for a
+    /// model that other models have crowded out for a while, unless a request is waiting for it.
+    private func hasUrgentGap(_ placement: ModelPlacement, at now: Instant) -> Bool {
+        guard let gapSince = placement.gapSince, !isNarrow(placement) else { return false }
+        return placements.count == 1 || placement.waiting != nil
+            || now.since(gapSince) < settings.brokenTime || !lacksRoom(placement)
     }
 
     /// The range of a model's layers that this node should hold next, or nil to keep its current
@@ -52,6 +66,11 @@ extension PlacementCore {
         // Distant holders may cover what does not fit in the neighborhood, so wait to hear of them.
         let isNarrow = isNarrow(placement)
         if isNarrow, now.since(placement.chosenAt) < settings.farRestTime { return nil }
+        // Memory that other models have freed is put to use first, so that neighbors count on it.
+        if placements.count > 1, before[0] > 0 {
+            return growth(of: placement, coverage, windows)
+                ?? (isNarrow ? nil : packed(placement, coverage, windows, at: now))
+        }
         if after[0] < before[0] { return isSafe(best, placement, coverage) ? best : nil }
         if before[0] > 0 { return isNarrow ? nil : packed(placement, coverage, windows, at: now) }
         let pays =
@@ -178,24 +197,25 @@ extension PlacementCore {
     }
 
     func room(for placement: ModelPlacement, without released: Digest? = nil) -> LayerRoom {
-        var bytes = memoryByteCount
+        var (free, reserved) = (memoryByteCount, UInt64(0))
         for other in placements.values where other.model.model != placement.model.model {
             if other.model.model == released { continue }
-            bytes -= min(bytes, claim(of: other, beside: placement))
+            free -= min(free, other.takenByteCount)
+            reserved += reservation(for: other, beside: placement)
         }
+        // A reservation never takes away layers that were already chosen.
+        let bytes = max(
+            free - min(free, reserved), min(free, placement.byteCount(of: placement.chosen)))
         return LayerRoom(byteCount: bytes, layerLimit: layerLimit ?? Int.max)
     }
 
-    /// The bytes of this node's memory budget that are reserved for another model, which is what
-    /// that model holds or is loading. A model with no layers chosen yet gets an equal share while
-    /// it lacks holders; if a share is less than a layer, it gets one layer provided that it needs
-    /// holders more.
-    private func claim(of other: ModelPlacement, beside placement: ModelPlacement) -> UInt64 {
+    /// The bytes of this node's memory budget that are reserved for another model with no layers
+    /// chosen yet. It gets an equal share while it lacks holders; if a share is less than a layer,
+    /// it gets one layer provided that it needs holders more. A requested model ignores all this.
+    private func reservation(for other: ModelPlacement, beside placement: ModelPlacement) -> UInt64
+    {
+        guard other.chosen == nil, !other.hasCeded, placement.waiting == nil else { return 0 }
         let counts = other.model.layerByteCounts
-        if let chosen = other.chosen {
-            let held = [chosen, other.ready ?? chosen].map { counts[$0.range].reduce(0, +) }
-            return max(held[0], held[1])
-        }
         let lack = need(of: other)
         if lack == 0 || layerLimit == 0 { return 0 }
         let most = counts.sorted(by: >).prefix(layerLimit ?? counts.count).reduce(0, +)
@@ -299,8 +319,9 @@ extension PlacementCore {
     func packed(
         _ placement: ModelPlacement, _ coverage: Coverage, _ windows: [LayerRange], at now: Instant
     ) -> LayerRange? {
+        let isRequested = placement.waiting != nil
         guard let chosen = placement.chosen, let gapSince = placement.gapSince,
-            now.since(gapSince) >= settings.stuckTime
+            now.since(gapSince) >= (isRequested ? settings.urgentNotice : settings.stuckTime)
         else { return nil }
         let model = placement.model
         var members = [(layers: chosen, id: id, room: room(for: placement))]
@@ -317,10 +338,11 @@ extension PlacementCore {
         guard place < model.layerCount else { return nil }
         let target = windows.last { $0.lower <= place } ?? windows.first
         guard let target, target != chosen else { return nil }
-        // The model is unusable as it is. If that persists, even a layer's only copy may be
-        // dropped.
+        // The model is unusable as it is. If that persists, or a request is waiting for it to
+        // replace another model, even a layer's only copy may be dropped.
         let isLasting =
-            now.since(gapSince) >= settings.brokenTime && placement.activeRequestCount == 0
+            (now.since(gapSince) >= settings.brokenTime || isRequested && placement.stageCount == 0)
+            && placement.activeRequestCount == 0
         return isLasting || isSafe(target, placement, coverage) ? target : nil
     }
 
@@ -334,11 +356,13 @@ extension PlacementCore {
         for index in placements.keys.indices where placements.keys[index] != placement.model.model {
             let other = placements.values[index]
             guard let given = other.chosen, !given.isEmpty, other.ready == given,
-                other.noticeUntil == nil, now.since(other.chosenAt) >= settings.tradeRestTime
+                other.noticeUntil == nil, now.since(other.chosenAt) >= settings.tradeRestTime,
+                !isCompeting(other)
             else { continue }
             let there = self.coverage(of: other)
             let nothing = LayerRange(0, 0)
-            guard isSafe(nothing, other, there), isMyTurn(toGive: other, for: coverage) else {
+            guard isSafe(nothing, other, there), isMyTurn(toGive: other, there, for: coverage)
+            else {
                 continue
             }
             let windows = fittingWindows(for: placement, without: other.model.model)
@@ -355,16 +379,22 @@ extension PlacementCore {
 
     /// Whether it is this node's turn to unload the model `other` for one that lacks holders. Among
     /// nodes with the same layers the highest IDs go first, and no more of them than there are
-    /// holders lacking.
-    private func isMyTurn(toGive other: ModelPlacement, for coverage: Coverage) -> Bool {
+    /// holders lacking. Nodes that can spare their layers less than this one are not in line.
+    private func isMyTurn(toGive other: ModelPlacement, _ there: Coverage, for coverage: Coverage)
+        -> Bool
+    {
         let lacking = coverage.intended.indices.map {
             coverage.target[$0] - coverage.intended[$0].count
         }
-        guard let most = lacking.max(), most > 0 else { return false }
+        guard let most = lacking.max(), most > 0, let given = other.ready else { return false }
+        func fewestHolders(_ layers: LayerRange) -> Int {
+            layers.range.map { there.intended[$0].count + (given.contains($0) ? 1 : 0) }.min() ?? 0
+        }
+        let enough = min(fewestHolders(given), settings.holderMinimum + 1)
         let before = neighbors.count { neighbor in
             neighbor.id > id && neighbor.presence == .idle
                 && neighbor.plan(for: other.model).ready.map {
-                    $0.overlaps(other.ready ?? LayerRange(0, 0))
+                    $0.overlaps(given) && fewestHolders($0) >= enough
                 } ?? false
         }
         return before < most

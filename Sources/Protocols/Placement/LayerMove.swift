@@ -39,13 +39,28 @@ extension PlacementCore {
         }
     }
 
+    /// Announces that this node will shrink its range of a model's layers to `kept`, to free memory
+    /// for another model. After the notice period, one other holder of each dropped layer suffices.
+    mutating func cede(allBut kept: LayerRange, of model: Digest, at now: Instant) {
+        let until = now + settings.urgentNotice
+        placements.update(model) {
+            ($0.chosen, $0.chosenAt, $0.noticeUntil) = (kept, now, until)
+            ($0.isForced, $0.isOptional, $0.isUrged) = (false, false, false)
+            ($0.stayingMinimum, $0.isCeding) = (1, true)
+        }
+        moveCount += 1
+        emit(.announce(model: model))
+    }
+
     /// Tells the driver to load the layers that this node has chosen, unless their download should
     /// wait so that other nodes get the bandwidth first.
     private mutating func carryOut(_ model: Digest, at now: Instant) {
         guard let placement = placements[model], let layers = placement.chosen else { return }
         // Nodes that start together should learn each other's choices before a long download.
         let isLong = loadMilliseconds(layers, placement) >= 10 * Int(settings.notice.milliseconds)
-        if !placement.isUrged, hasToFetch(placement), isLong || isSpare(placement) {
+        if !placement.isUrged, placement.waiting == nil, hasToFetch(placement),
+            isLong || isSpare(placement)
+        {
             let until = now + yieldTime(for: placement.model)
             placements.update(model) {
                 $0.yieldsUntil = until
@@ -70,8 +85,9 @@ extension PlacementCore {
     mutating func endYielding(_ index: Int, at now: Instant) {
         let placement = placements.values[index]
         guard let until = placement.yieldsUntil, let layers = placement.chosen else { return }
-        guard placement.isUrged || placement.fetchesFrom <= now,
-            until <= now || placement.isUrged || !isSpare(placement)
+        let isNeeded = placement.isUrged || placement.waiting != nil
+        guard isNeeded || placement.fetchesFrom <= now,
+            until <= now || isNeeded || !isSpare(placement)
         else { return }
         placements.update(at: index) { $0.yieldsUntil = nil }
         emit(.hold(model: placement.model.model, layers: layers))
@@ -125,6 +141,7 @@ extension PlacementCore {
             $0.noticeUntil = nil
             $0.yieldsUntil = nil
             $0.isUrged = false
+            $0.isCeding = false
         }
         moveCount += 1
         if placement.noticeUntil == nil {
@@ -140,9 +157,11 @@ extension PlacementCore {
         let placement = placements.values[index]
         guard let chosen = placement.chosen else { return }
         let coverage = coverage(of: placement)
-        guard !isLeavingTooMuch(placement, coverage), !isNeedless(placement, coverage),
-            !isPointless(placement)
-        else {
+        let isCanceled =
+            isLeavingTooMuch(placement, coverage) || isNeedless(placement, coverage)
+            || isPointless(placement) || placement.isCeding && placement.stageCount > 0
+        // An earlier load of the same layers may have finished during the notice period.
+        if isCanceled, chosen != placement.ready {
             stay(placement.model.model, at: now)
             return
         }
@@ -154,17 +173,32 @@ extension PlacementCore {
             }
             return
         }
-        // The model is released in favor of another one, which gets to choose first.
-        placements.update(at: index) {
-            $0.noticeUntil = nil
-            $0.chosen = nil
-            $0.ready = nil
-            $0.dueAt = now + settings.restTime
+        release(placement.model.model, at: now)
+    }
+
+    /// Unloads all of a model's layers on this node, in favor of another model.
+    mutating func release(_ model: Digest, at now: Instant) {
+        placements.update(model) {
+            ($0.chosen, $0.ready, $0.noticeUntil, $0.yieldsUntil) = (nil, nil, nil, nil)
         }
-        for other in placements.keys.indices where other != index {
-            placements.update(at: other) { $0.dueAt = min($0.dueAt, now) }
+        handOverMemory(of: model, at: now)
+        emit(.release(model: model))
+    }
+
+    /// Lets this node's other models choose their layers first, after one model has freed memory.
+    mutating func handOverMemory(of model: Digest, at now: Instant) {
+        let restEnd = now + settings.restTime
+        for index in placements.keys.indices {
+            placements.update(at: index) { placement in
+                guard placement.model.model == model else {
+                    placement.dueAt = min(placement.dueAt, now)
+                    return
+                }
+                placement.dueAt = restEnd
+                placement.hasCeded = placement.hasCeded || placement.isCeding
+                placement.isCeding = false
+            }
         }
-        emit(.release(model: placement.model.model))
     }
 
     /// Whether a move that this node planned for a waiting request is no longer needed, because the
@@ -173,6 +207,8 @@ extension PlacementCore {
         guard placement.isUrged, let chosen = placement.chosen, let ready = placement.ready else {
             return false
         }
+        // Repacking shifts a node onto layers that have holders, so that those can move on.
+        if placement.waiting != nil, coverage.lacksHolder(beside: ready) { return false }
         return chosen.range.allSatisfy { ready.contains($0) || coverage.staying[$0] > 0 }
     }
 

@@ -1,4 +1,4 @@
-internal import Primitives
+public import Primitives
 internal import Wire
 
 /// One node's capacity for a contiguous range of a model's layers.
@@ -52,15 +52,18 @@ extension WantedModel {
 
     /// The memory that these nodes lend to the model, and the size of the layers that do not fit on
     /// them, which is 0 if the whole model fits.
+    ///
+    /// - Parameter besideOthers: Whether to exclude the memory that other models use now.
     public func room(
-        at neighbors: [Neighbor]
+        at neighbors: [Neighbor], besideOthers: Bool = false
     ) -> (lentByteCount: UInt64, missingByteCount: UInt64) {
         // Sort by intended layers, so that a model that is already fully placed is found to fit.
         let members = neighbors.map { neighbor in
             let layers = neighbor.plan(for: self).intended ?? LayerRange(layerCount, layerCount)
             let taken = layerByteCounts[layers.range].reduce(0, +)
             // States report whole mebibytes, so a node may lend slightly more than it says.
-            let lent = max(taken, neighbor.byteCountLent(to: self))
+            let lent = max(
+                taken, besideOthers ? neighbor.byteCountLent(to: self) : neighbor.memoryByteCount)
             return (layers: layers, id: neighbor.id, room: LayerRoom(byteCount: lent))
         }.sorted { ($0.layers, $0.id) < ($1.layers, $1.id) }
         let reach = order(of: members.map(\.room)).reach
@@ -71,6 +74,24 @@ extension WantedModel {
 }
 
 extension Neighbor {
+    /// Whether a neighbor helps to host a model, rather than only having it on disk. It then holds
+    /// layers of the model or announces a plan for it, which may be empty.
+    public func serves(_ model: Digest) -> Bool {
+        holdings.contains { $0.model == model && !$0.layers.isEmpty }
+            || pending.contains { $0.model == model }
+    }
+
+    /// A neighbor's capacity for a model's layers if it unloaded all other models.
+    func roomAlone(for model: WantedModel) -> LayerRoom {
+        // While a neighbor is loading, its unused memory does not indicate a layer limit.
+        guard plan(for: model).intended != nil, pending.allSatisfy(\.layers.isEmpty) else {
+            return LayerRoom(byteCount: memoryByteCount)
+        }
+        var room = room(for: model)
+        room.byteCount = max(room.byteCount, memoryByteCount)
+        return room
+    }
+
     /// The memory that a neighbor has available for one model, according to its gossiped state: the
     /// total that it offers, minus what other models use.
     public func byteCountLent(to model: WantedModel) -> UInt64 {

@@ -5,7 +5,8 @@ internal import Wire
 /// announces its choice immediately, and moves only when that is worthwhile and uncovers nothing
 /// (after Petals, Borzunov 2023, section 3.2; see Protocol.md).
 ///
-/// `LayerChoice.swift` makes the choices, and `LayerMove.swift` carries them out.
+/// `LayerChoice.swift` makes the choices, `LayerMove.swift` carries them out, and
+/// `MemorySharing.swift` divides the memory among models.
 public struct PlacementCore: ~Copyable {
     private let place = InMemory()
     public let id: NodeID
@@ -31,7 +32,7 @@ public struct PlacementCore: ~Copyable {
     // MARK: queries
 
     /// For each model, the layers that this node holds, and any that it is loading or about to
-    /// release.
+    /// release. A node with several models lists an empty plan for each that it holds nothing of.
     public var holdings: [PlacedLayers] {
         var placed: [PlacedLayers] = []
         for placement in placements.values {
@@ -41,6 +42,8 @@ public struct PlacementCore: ~Copyable {
             }
             if let chosen = placement.chosen, chosen != placement.ready {
                 placed.append(PlacedLayers(model: model, layers: chosen, isReady: false))
+            } else if placement.chosen == nil, placements.count > 1 {
+                placed.append(PlacedLayers(model: model, layers: LayerRange(0, 0), isReady: false))
             }
         }
         return placed
@@ -60,6 +63,11 @@ public struct PlacementCore: ~Copyable {
             hasNewBudget = false
             for index in placements.keys.indices where placements.values[index].chosen != nil {
                 placements.update(at: index) { $0.dueAt = now }
+            }
+        }
+        for index in placements.keys.indices {
+            if let waiting = placements.values[index].waiting, waiting.until <= now {
+                placements.update(at: index) { $0.waiting = nil }
             }
         }
         for index in placements.keys.indices {
@@ -158,6 +166,7 @@ public struct PlacementCore: ~Copyable {
     /// `neighbors` is the full list, not a delta.
     public mutating func neighborsChanged(_ neighbors: [Neighbor], at now: Instant) {
         self.neighbors = neighbors.filter { $0.id != id }
+        noteNeighborsUse(at: now)
         for index in placements.keys.indices {
             let placement = placements.values[index]
             guard placement.chosen != nil else { continue }
@@ -188,6 +197,8 @@ public struct PlacementCore: ~Copyable {
         guard let placement = placements[model], placement.noticeUntil == nil,
             placement.failures == 0
         else { return }
+        // All nodes are asked at once to free memory for a model, so they must take turns.
+        if placements.count > 1, placement.chosen == nil || lacksRoom(placement) { return }
         let price = Interval.milliseconds(price(ofDropping: placement)) / 8
         let dueAt = now + min(price, settings.priceDelayLimit)
         placements.update(model) {
@@ -207,6 +218,9 @@ public struct PlacementCore: ~Copyable {
             placement.failed = nil
             if placement.chosen == nil { placement.chosen = layers }
         }
+        if let placement = placements[model], placement.isCeding, placement.chosen == layers {
+            handOverMemory(of: model, at: now)
+        }
     }
 
     /// Records that the driver could not load the layers that this node chose, and schedules a
@@ -221,6 +235,7 @@ public struct PlacementCore: ~Copyable {
             $0.chosen = $0.ready
             $0.noticeUntil = nil
             $0.yieldsUntil = nil
+            $0.isCeding = false
             $0.failures += 1
             $0.dueAt = dueAt
         }
@@ -242,6 +257,12 @@ public struct PlacementCore: ~Copyable {
     /// Whether a model is too large for this node and its gossip neighbors together. A layer that
     /// none of them holds may then well have distant holders.
     func isNarrow(_ placement: ModelPlacement) -> Bool {
+        lacksRoom(placement) && !(placements.count > 1 && fitsAlone(placement))
+    }
+
+    /// Whether a model is too large for the memory that other models leave on this node and its
+    /// gossip neighbors.
+    func lacksRoom(_ placement: ModelPlacement) -> Bool {
         guard !neighbors.isEmpty else { return false }
         let model = placement.model
         var rooms: [LayerRoom] = []
@@ -304,11 +325,33 @@ struct ModelPlacement: Sendable {
     var activeRequestCount = 0
     var demand = 0
     var layerMicroseconds = 0
+    /// The exact number of requests that are running on this node's layers of a model.
+    var stageCount = 0
+    /// When a request last ran on this node's layers of a model, or nil if none has.
+    var usedHereAt: Instant?
+    /// When a request last ran on a model, on this node or a neighbor.
+    var usedAt = Instant.origin
+    /// The sum of the request loads that neighbors last announced for a model, in tenths.
+    var neighborsDemand = 0
+    /// Since when requests have been waiting for a model's layers, and until when that is assumed
+    /// without another report.
+    var waiting: (since: Instant, until: Instant)?
+    /// Whether this node is dropping layers of a model to free memory for another model.
+    var isCeding = false
+    /// Whether a model has given up memory for another, and so no longer has a share reserved.
+    var hasCeded = false
 
     init(model: WantedModel, dueAt: Instant) {
         self.model = model
         self.dueAt = dueAt
         isOnDisk = Array(repeating: false, count: model.layerCount)
+    }
+
+    /// The memory that a model takes on this node: the larger of its loaded and its chosen layers.
+    var takenByteCount: UInt64 { max(byteCount(of: chosen), byteCount(of: ready)) }
+
+    func byteCount(of layers: LayerRange?) -> UInt64 {
+        model.layerByteCounts[layers?.range ?? 0..<0].reduce(0, +)
     }
 
     /// Whether a range of a model's layers is on disk already, or fits this node's disk quota.

@@ -47,6 +47,27 @@ public struct PlacementSettings: Sendable {
     public var retryTime = Interval.seconds(2)
     public var retryLimit = Interval.seconds(60)
 
+    // MARK: several models
+
+    /// How long a model counts as requested after a client last reported that it lacks layers.
+    public var requestTime = Interval.milliseconds(2_500)
+    /// How long after its last request a model's layers are safe from being given up for another.
+    public var useRestTime = Interval.seconds(2)
+    /// Requests for different models that arrive within this time count as simultaneous.
+    public var tieTime = Interval.seconds(1)
+    /// How long two requested models compete for memory in order of arrival, before their digests
+    /// decide.
+    public var contestTime = Interval.seconds(8)
+    /// How long a requested model that may fit beside the others waits for their second copies to be
+    /// dropped, before it replaces one of them.
+    public var trimPatience = Interval.seconds(6)
+    /// How long a layer of a requested model must lack a holder before other models give way, so
+    /// that a holder's late reply to a probe costs nothing.
+    public var doubtTime = Interval.milliseconds(400)
+    /// How long a node delays replacing a model if that covers no layer by itself. It waits three
+    /// times as long for each less recently used model that its neighbors could replace instead.
+    public var evictionTurn = Interval.seconds(1)
+
     // MARK: benefits and costs
 
     /// The target number of nodes that hold each layer of a model when it has no requests.

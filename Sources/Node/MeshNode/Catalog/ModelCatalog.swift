@@ -135,11 +135,14 @@ package struct ModelCatalog: Sendable {
             + advance(model, holderCount: holderCount)
     }
 
-    /// Unloads a model's layers, and forgets any layers that were chosen to be loaded next.
+    /// Unloads a model's layers, and abandons any that were to be downloaded or loaded next.
     mutating func release(_ model: Digest) -> [CatalogEvent] {
         guard let entry = models[model] else { return [] }
-        models.update(model) { ($0.loaded, $0.chosen) = (nil, nil) }
-        return [.log(.released(model: entry.name)), .unload(model: model), .changed]
+        models.update(model) { ($0.loaded, $0.chosen, $0.work) = (nil, nil, .none) }
+        return [
+            abandonFetches(of: entry, except: LayerRange(0, 0)),
+            .log(.released(model: entry.name)), .unload(model: model), .changed,
+        ]
     }
 
     /// Loads as many layers around `layer` as are on disk and fit in memory, for a client's own
@@ -468,6 +471,13 @@ extension ModelCatalog {
         let used = entries.reduce(UInt64(0)) { $0 + $1.loadedByteCount }
         state.memoryUsedMebibytes = Int((used + 0xF_FFFF) >> 20)
         state.layerMicroseconds = entries.map(\.layerMicroseconds).max() ?? 0
+    }
+
+    /// Records that a request has started on a model. A node that serves several models announces
+    /// even the briefest use, so that its neighbors know which was used least recently.
+    mutating func noteUse(of model: Digest) {
+        guard models.values.count(where: \.isServed) > 1 else { return }
+        models.update(model) { $0.demand.hasUntoldUse = true }
     }
 
     /// Samples the number of requests that are running on a model.

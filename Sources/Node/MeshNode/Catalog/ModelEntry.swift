@@ -137,12 +137,18 @@ struct Demand: Sendable {
     /// The average number of concurrent requests for a model as last announced to peers, in tenths.
     /// Small changes leave it alone.
     private(set) var told = 0
+    /// Whether a model's next announced request load should rise, to show that it has been used.
+    var hasUntoldUse = false
 
     /// Adds a sample of a model's concurrent requests to their moving average, which happens every
     /// two seconds. Returns whether the value announced to peers changed.
     mutating func measure(_ activeRequestCount: Int) -> Bool {
         thousandths += (activeRequestCount * 1_000 - thousandths) / 30
         let tenths = min((thousandths + 50) / 100, Limits.demandTenths)
+        if hasUntoldUse, told < min(tenths + 2, Limits.demandTenths) {
+            (told, hasUntoldUse) = (max(tenths, told + 1), false)
+            return true
+        }
         let hasEnded = tenths == 0 && told > 0
         guard hasEnded || abs(tenths - told) >= max(2, told / 4) else { return false }
         told = tenths

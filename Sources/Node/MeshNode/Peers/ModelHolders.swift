@@ -87,8 +87,7 @@ package struct ModelHolders: Sendable {
     /// there may be unknown nodes. Nodes that are not idle count, because they will return.
     package func shortage(for manifest: ModelManifest, neighborhoodLimit: Int) -> ModelShortage? {
         guard peers.count < neighborhoodLimit, ads.isEmpty else { return nil }
-        var nodes = peers.map { Neighbor($0.state, $0.record) }
-        if !ownRecord.isTransient { nodes.append(Neighbor(ownState, ownRecord)) }
+        var nodes = self.nodes
         nodes.removeAll { node in
             // An idle node without layers has the model on its disk, and does not serve it.
             let isHolder = node.holdings.contains {
@@ -102,6 +101,21 @@ package struct ModelHolders: Sendable {
         return ModelShortage(
             neededByteCount: wanted.layerByteCounts.reduce(0, +), lentByteCount: lent,
             nodeCount: nodes.count, missingByteCount: missing)
+    }
+
+    /// Whether a model would fit the idle nodes that serve it, but not beside the other models that
+    /// they have loaded.
+    package func isCrowdedOut(_ manifest: ModelManifest) -> Bool {
+        let servers = nodes.filter { $0.presence == .idle && $0.serves(model) }
+        let wanted = WantedModel(manifest)
+        return wanted.room(at: servers).missingByteCount == 0
+            && wanted.room(at: servers, besideOthers: true).missingByteCount > 0
+    }
+
+    /// All nodes with a known state, including this one unless it is a client.
+    private var nodes: [Neighbor] {
+        peers.map { Neighbor($0.state, $0.record) }
+            + (ownRecord.isTransient ? [] : [Neighbor(ownState, ownRecord)])
     }
 
     /// Explains why no idle node holds some layers: nodes are still loading them, the nodes with

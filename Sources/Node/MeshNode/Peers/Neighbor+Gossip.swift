@@ -13,6 +13,11 @@ extension Neighbor {
             memoryByteCount: UInt64(state.memoryMebibytes) << 20,
             memoryUsedByteCount: UInt64(state.memoryUsedMebibytes) << 20, demands: state.demands)
     }
+
+    /// Whether a node helps to host the given model and at least one other.
+    func servesOthers(beside model: Digest) -> Bool {
+        serves(model) && holdings.contains { $0.model != model && serves($0.model) }
+    }
 }
 
 extension FailureDomain {

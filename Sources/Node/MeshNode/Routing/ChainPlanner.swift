@@ -206,6 +206,20 @@ package struct ChainPlanner: Sendable {
         }.map(\.id)
     }
 
+    /// The idle nodes that serve a request's model alongside others, and so could free memory for
+    /// it. Those that offer the most memory come first.
+    package func sharingNodes() -> [NodeID] {
+        let nodes = holders.idleStates.compactMap { state -> Neighbor? in
+            guard state.holdings.count > 1, let peer = links[state.id], let record = peer.record,
+                record.computes(request.load.activations), peer.isInRegion
+            else { return nil }
+            return Neighbor(state, record)
+        }
+        return nodes.filter { $0.servesOthers(beside: request.model) }
+            .sorted { ($1.memoryByteCount, $0.id) < ($0.memoryByteCount, $1.id) }
+            .prefix(NodeSettings.memoryAskCount).map(\.id)
+    }
+
     private func isStage(_ node: NodeID) -> Bool { chain.contains { $0.node == node } }
 }
 

@@ -2,7 +2,8 @@
 public struct ModelShortage: Hashable, Sendable {
     /// The size of the weights of all layers of a model that is too large for the mesh.
     public var neededByteCount: UInt64
-    /// The memory that nodes offer for a model's weights. `nodeCount` is the number of those nodes.
+    /// All the memory for weights that the nodes serving a model offer, including what other models
+    /// use now. `nodeCount` is the number of those nodes.
     public var lentByteCount: UInt64
     public var nodeCount: Int
     /// The additional memory that the mesh needs for a model: the size of the layers that fit on no

@@ -8,6 +8,8 @@ public enum RequestEnd: Hashable, Sendable {
     case layersMissing([LayerRange])
     /// The nodes that serve the model lack the memory to hold all of it.
     case modelTooLarge(ModelShortage)
+    /// The nodes that serve a request's model have enough memory, but other models occupy it.
+    case memoryInUse
     /// Nodes are still downloading or loading the layers that a request lacks.
     case layersLoading([LayerRange], nodeCount: Int)
     /// This node is itself loading the layers that one of its requests lacks.

@@ -215,6 +215,18 @@ package struct RequestRouter: Sendable {
         return request
     }
 
+    /// Returns a request if it should now ask nodes to free memory for its model. One request asks
+    /// for all of the same model, and only after this node has tried to load the layers itself.
+    mutating func takeMemoryTurn(of id: RequestID, at now: Instant) -> RoutedRequest? {
+        guard let request = requests[id], request.nextMemoryAsk <= now, !request.isAuxiliary,
+            request.ownLayersAt == .never
+        else { return nil }
+        for other in requests.values where other.model == request.model {
+            requests.update(other.id) { $0.nextMemoryAsk = now + NodeSettings.wantedLayersRest }
+        }
+        return request
+    }
+
     /// Assigns each range of layers that a request lacks to the best node that has not yet been
     /// asked to load any.
     ///

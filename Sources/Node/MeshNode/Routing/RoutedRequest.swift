@@ -53,6 +53,9 @@ package struct RoutedRequest: Sendable {
     /// next polled and one more is asked.
     var wantedFrom: [NodeID] = []
     var nextWanted = Instant.origin
+    /// The earliest time at which nodes are next asked to free memory for a request's model. The
+    /// first time follows one search for holders, because a client's node states may have expired.
+    var nextMemoryAsk: Instant
     /// When this node stops waiting for peers and tries to load a request's missing layers itself.
     var ownLayersAt = Instant.never
     var loadsHere = false
@@ -77,6 +80,7 @@ package struct RoutedRequest: Sendable {
         beganAt = now
         patienceEnd = now + patience
         nextSearch = now
+        nextMemoryAsk = now + NodeSettings.holderSearchInterval
     }
 
     /// Creates a replica of another request, which runs the same layers on a different chain to
