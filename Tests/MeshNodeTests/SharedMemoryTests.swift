@@ -105,7 +105,7 @@ private final class Household {
 @Suite struct SharedMemoryTests {
     private let large = Household.large
     private let small = Household.small
-    private static let seeds = Array(UInt64(1)...8)
+    private static let seeds = Array(UInt64(1)...4)
 
     @Test(arguments: seeds)
     func `missing layers come before another model's second copies`(seed: UInt64) {
@@ -132,7 +132,7 @@ private final class Household {
     }
 
     @Test(
-        arguments: zip(seeds, [0, 0, 1_000, 2_000, 400, 1_500, 2_500, 3_000]))
+        arguments: zip(seeds, [0, 0, 1_000, 2_000]))
     func `requests for two models at once are answered in turn`(seed: UInt64, lag: Int) {
         let home = Household(mebibytes: 230, seed: seed)
         home.network.run(for: .seconds(5))

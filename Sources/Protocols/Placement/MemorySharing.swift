@@ -82,7 +82,7 @@ extension PlacementCore {
         neighbors.filter { $0.presence == .idle && $0.serves(model.model) }
     }
 
-    /// Whether a model would fit this node and its idle neighbors if they unloaded all other models.
+    /// Whether a model would fit this node and its idle neighbors without any other model.
     func fitsAlone(_ placement: ModelPlacement) -> Bool {
         let model = placement.model
         var members = servers(of: model).map { (id: $0.id, room: $0.roomAlone(for: model)) }
@@ -91,8 +91,8 @@ extension PlacementCore {
         return model.order(of: members.map(\.room)).reach == model.layerCount
     }
 
-    /// Whether the nodes that serve a model offer enough bytes for it and for one copy of the layers
-    /// that they hold of other models. Whole layers may still not fit.
+    /// Whether the nodes that serve a model offer enough bytes for it and for one copy of
+    /// the layers that they hold of other models. Whole layers may still not fit.
     private func mayFitBesideOthers(_ placement: ModelPlacement) -> Bool {
         let servers = servers(of: placement.model)
         var needed = placement.model.layerByteCounts.reduce(0, +)
@@ -226,8 +226,8 @@ extension PlacementCore {
         }
     }
 
-    /// The best layer range that drops no layer's only copy, provided that it covers more of a model
-    /// than this node's current range, or as much and is longer.
+    /// The best layer range that drops no layer's only copy, provided that it covers more of a
+    /// model than this node's current range, or as much and is longer.
     func growth(of placement: ModelPlacement, _ coverage: Coverage, _ windows: [LayerRange])
         -> LayerRange?
     {

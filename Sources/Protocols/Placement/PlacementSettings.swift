@@ -58,8 +58,8 @@ public struct PlacementSettings: Sendable {
     /// How long two requested models compete for memory in order of arrival, before their digests
     /// decide.
     public var contestTime = Interval.seconds(8)
-    /// How long a requested model that may fit beside the others waits for their second copies to be
-    /// dropped, before it replaces one of them.
+    /// How long a requested model that may fit beside the others waits for their second copies to
+    /// be dropped, before it replaces one of them.
     public var trimPatience = Interval.seconds(6)
     /// How long a layer of a requested model must lack a holder before other models give way, so
     /// that a holder's late reply to a probe costs nothing.
