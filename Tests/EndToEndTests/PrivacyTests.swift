@@ -5,7 +5,8 @@ import Primitives
 import Store
 import Testing
 
-/// Tests which computers see a prompt, with a paused local node and a stranger in the default swarm.
+/// Tests which computers see a prompt, with a paused local node and a stranger in the default
+/// swarm.
 @Suite(.serialized, .built("bored")) final class PrivacyTests {
     private let mesh: ProcessMesh
     private let own: ProcessMesh.Running

@@ -93,6 +93,8 @@ extension GatewayError {
         case .generation(.promptTooLong(let tokenCount, let limit)),
             .promptTooLongForNodes(let tokenCount, let limit):
             self = .contextLengthExceeded(tokenCount: tokenCount, limit: limit)
+        case .generation(.notFinite(let nodes)):
+            self.init(.failed, "\(GenerationError.notFinite(nodes: nodes))")
         case .generation(let error): self.init(.invalidRequest, "\(error)")
         case .privateCacheFull: self.init(.failed, RequestError.privateCacheAdvice)
         case .cancelled: self.init(.failed, "The request was canceled.")

@@ -190,9 +190,9 @@ extension BatchScheduler {
     }
 
     /// Whether a request's next decoding step is about to arrive, so that a batch should wait for
-    /// it. Requests tend to travel around the chain together, so it is if the next step of a request
-    /// that was batched with it is already queued. The first stage also expects a step at the time
-    /// that the request's earlier round trips predict.
+    /// it. Requests tend to travel around the chain together, so it is if the next step of a
+    /// request that was batched with it is already queued. The first stage also expects a step at
+    /// the time that the request's earlier round trips predict.
     private func isAtHand(
         _ member: Member, _ waiting: [Member], _ place: Place, at soon: Instant
     ) -> Bool {

@@ -29,8 +29,10 @@ enum AvailableModels {
         // A lookup must not create a directory. A path containing `#` stands for several.
         let isThere = !path.contains("#") && ModelFiles.isThere(path)
         let node = isThere ? try DataDirectory(path).runningNode() : nil
-        let settings = try Settings.visiting(
-            node?.swarm ?? environmentValue("BORED_SWARM") ?? "public", from: path)
+        let swarm =
+            try node?.swarm ?? environmentValue("BORED_SWARM")
+            ?? ServiceFollowing.swarm(ServiceFollowing.localFile)
+        let settings = try Settings.visiting(swarm ?? "public", from: path)
         let address = node?.reachableAddress ?? PeerAddress(127, 0, 0, 1, port: 7777)
         var loop = try ClientNode.start(settings, store: nil, contacts: [address])
         while SystemClock.now() < end, !loop.isSignalled, !loop.node.knowsItsModels {

@@ -41,6 +41,7 @@ enum GenerateCommand: Command {
             show(decoder.append(id))
             return true
         }
+        if let failure = generation.failure { throw CommandError("\(failure)") }
         show(decoder.finish())
         if settings.wantsJSON {
             var line = JSONLine()

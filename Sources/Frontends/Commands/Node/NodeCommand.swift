@@ -183,7 +183,10 @@ enum NodeCommand: Command {
         presence.watts = try settings.watts()
         presence.threadCount = loop.threadCount
         presence.group = try settings.group()
-        if let device = loop.kernels.device as? Device, presence.policy.mode == .auto {
+        let watchesGPU =
+            presence.policy.mode == .auto
+            || !presence.policy.explicitLimits.isDisjoint(with: [.foreignLoad, .tooWarm])
+        if let device = loop.kernels.device as? Device, watchesGPU {
             presence.card = GPUMonitor(device, presence: presence)
         }
         loop.presence = presence
