@@ -162,10 +162,10 @@ let package = Package(
         module(
             "Frontends/Service",
             [
-                "Primitives", "Identity", "Wire", "JSON", "Pieces", "Pipelines", "MeshNode",
-                "Tensors", "Templates", "Tokenizers", "Grammars", "Transformers", "Mailboxes",
-                "Platform", "Store", "Sensors", "Engine", "Runtime", "TextGeneration", "Gateway",
-                "HTTP",
+                "Primitives", "Identity", "Wire", "JSON", "Pieces", "Pipelines", "Trust",
+                "MeshNode", "Tensors", "Templates", "Tokenizers", "Grammars", "Transformers",
+                "Mailboxes", "Platform", "Store", "Sensors", "Engine", "Runtime", "TextGeneration",
+                "Gateway", "HTTP",
             ]),
         module(
             "Frontends/Commands",

@@ -1,4 +1,5 @@
 import Foundation
+import Identity
 import JSON
 import Platform
 import Primitives

@@ -1,6 +1,7 @@
 import MeshNode
 import Platform
 import Primitives
+import Runtime
 import Store
 import Wire
 

@@ -1,4 +1,4 @@
-import Platform
+public import Platform
 public import Primitives
 
 /// What a data directory remembers about who may see its user's prompts.
