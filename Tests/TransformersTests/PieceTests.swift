@@ -63,7 +63,7 @@ import Transformers
         }
     }
 
-    @Test(arguments: [UInt64(1), 2, 3]) func `full of noise computes nonsense and goes on`(
+    @Test(arguments: [UInt64(1), 2, 3]) func `full of noise ends with an error, not a crash`(
         seed: UInt64
     ) throws {
         // Every bit pattern is a valid weight, including infinities and NaNs.
@@ -84,7 +84,7 @@ import Transformers
             var run = LocalRun(
                 model, kernels: fastestKernels, positionCount: 8, rowCountMaximum: 3)
             run.run(&generation)
-            #expect(generation.answerIDs.count == 5)
+            #expect(generation.answerIDs.isEmpty && generation.failure == .notFinite(nodes: []))
         }
     }
 }
