@@ -68,11 +68,8 @@ else
 FISH_COMPLETIONS ?= $(PREFIX)/share/fish/vendor_completions.d
 endif
 PACKAGES ?= .build/packages
-# The shared versions of these libraries differ between Debian 12 and 13. The linker finds their
-# archives first, so that one program runs on both.
-ARCHIVES = libminiupnpc.a libutf8proc.a
 STATIC = -c release --static-swift-stdlib --scratch-path .build/static-runtime \
-	-Xlinker -L$(CURDIR)/.build/archives
+	--pkg-config-path "$(CURDIR)/.build/archives"
 ROOT = $(DESTDIR)$(PREFIX)
 MANUAL = $(ROOT)/share/man/man1
 COMPLETIONS = $(ROOT)/share/bash-completion/completions/bored \
@@ -83,11 +80,7 @@ SERVICES = $(DESTDIR)$(UNITS)/bored-node.service $(DESTDIR)$(UNITS)/bored-serve.
 ifndef BORED
 BORED = .build/static-runtime/release/bored
 program: deps
-	@mkdir -p .build/archives
-	@for name in $(ARCHIVES); do \
-		path=$$(clang -print-file-name=$$name); \
-		[ ! -e "$$path" ] || ln -sf "$$path" .build/archives; \
-	done
+	@Packaging/archives.sh "$(CURDIR)/.build/archives"
 	$(SWIFT) build $(STATIC) --product bored
 else
 program:
