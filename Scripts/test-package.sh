@@ -29,7 +29,8 @@ reply=$(get http://127.0.0.1:7777/v1/chat/completions \
     --json '{"seed": 7, "messages": [{"role": "user", "content": "What is a mesh?"}]}')
 [[ $reply == *"A mesh is a group of computers"* ]]
 [[ $(get http://127.0.0.1:7777/page/markdown-it.js) == *linkify* ]]
-bored health > /dev/null
+# The node may still be loading its layers. The caller's timeout ends the wait.
+until bored health > /dev/null; do sleep 1; done
 END
 
 for release in "$@"; do
