@@ -84,13 +84,14 @@ let package = Package(
         module("Protocols/Pieces", ["Primitives", "Identity", "Wire"]),
         module("Protocols/Pipelines", ["Primitives", "Identity", "Wire"]),
         module("Protocols/Trust", ["Primitives", "Wire"]),
+        module("Protocols/Circle", ["Primitives", "Identity", "Wire"]),
 
         // MARK: Node: the protocols wired together, and the simulator that runs them
         module(
             "Node/MeshNode",
             [
                 "Primitives", "Identity", "Wire", "Sessions", "Reachability", "Kademlia", "Gossip",
-                "Placement", "Pieces", "Pipelines", "Trust",
+                "Placement", "Pieces", "Pipelines", "Trust", "Circle",
             ]),
         module(
             "Node/Simulation",
@@ -125,9 +126,9 @@ let package = Package(
         module(
             "Host/Store",
             [
-                "CModel", "Checkpoints", "Discovery", "Identity", "JSON", "Pipelines", "Presence",
-                "Primitives", "Tensors", "Tokenizers", "Transformers", "Trust", "Wire", "Platform",
-                "Networking",
+                "Primitives", "Identity", "Wire", "JSON", "Discovery", "Presence", "Pipelines",
+                "Trust", "Circle", "Tensors", "Checkpoints", "Tokenizers", "Transformers",
+                "Platform", "Networking", "CModel",
             ]),
         module("Host/Sensors", ["JSON", "Presence", "Primitives", "Platform", "Store"]),
         module(
@@ -139,9 +140,9 @@ let package = Package(
         module(
             "Host/Runtime",
             [
-                "CLinux", "Identity", "JSON", "Mailboxes", "MeshNode", "Pieces", "Pipelines",
-                "Presence", "Primitives", "Tensors", "Transformers", "Trust", "Wire", "Platform",
-                "Networking", "Store", "Sensors", "Engine",
+                "Primitives", "Identity", "Wire", "JSON", "Presence", "Pieces", "Pipelines",
+                "Trust", "Circle", "MeshNode", "Tensors", "Transformers", "Mailboxes", "Platform",
+                "Networking", "Store", "Sensors", "Engine", "CLinux",
             ]),
         module(
             "Host/Devices",
@@ -162,19 +163,19 @@ let package = Package(
         module(
             "Frontends/Service",
             [
-                "Primitives", "Identity", "Wire", "JSON", "Pieces", "Pipelines", "Trust",
-                "MeshNode", "Tensors", "Templates", "Tokenizers", "Grammars", "Transformers",
-                "Mailboxes", "Platform", "Store", "Sensors", "Engine", "Runtime", "TextGeneration",
-                "Gateway", "HTTP",
+                "Primitives", "Identity", "Wire", "JSON", "Presence", "Pieces", "Pipelines",
+                "Trust", "MeshNode", "Tensors", "Templates", "Tokenizers", "Grammars",
+                "Transformers", "Mailboxes", "Platform", "Store", "Sensors", "Engine", "Runtime",
+                "TextGeneration", "Gateway", "HTTP",
             ]),
         module(
             "Frontends/Commands",
             [
                 "Primitives", "Identity", "Wire", "JSON", "Discovery", "Sessions", "Presence",
-                "Pieces", "Pipelines", "Trust", "MeshNode", "Simulation", "Tensors", "Checkpoints",
-                "Templates", "Tokenizers", "Transformers", "Mailboxes", "Platform", "Networking",
-                "Store", "Sensors", "Engine", "Runtime", "Devices", "Downloads", "TextGeneration",
-                "Gateway", "HTTP", "Service", "CUTF8Proc", "CEdit", "CQRCode",
+                "Pieces", "Pipelines", "Trust", "Circle", "MeshNode", "Simulation", "Tensors",
+                "Checkpoints", "Templates", "Tokenizers", "Transformers", "Mailboxes", "Platform",
+                "Networking", "Store", "Sensors", "Engine", "Runtime", "Devices", "Downloads",
+                "TextGeneration", "Gateway", "HTTP", "Service", "CUTF8Proc", "CEdit", "CQRCode",
             ]),
 
         // MARK: Libraries: the API for other Swift packages
@@ -256,12 +257,13 @@ let package = Package(
         tests(
             "Pieces", ["Primitives", "Identity", "Wire", "Pieces", "TestNetwork", "TestVectors"]),
         tests("Trust", ["Primitives", "Trust"]),
+        tests("Circle", ["Primitives", "Identity", "Wire", "Circle", "TestVectors"]),
         tests("Pipelines", ["Primitives", "Identity", "Wire", "Pipelines", "TestNetwork"]),
         tests(
             "MeshNode",
             [
                 "Primitives", "Identity", "Wire", "Sessions", "Gossip", "Pieces", "Pipelines",
-                "Trust", "MeshNode", "Simulation", "TestNetwork",
+                "Trust", "Circle", "MeshNode", "Simulation", "TestNetwork",
             ]),
         tests("Simulation", ["Primitives", "Identity", "Wire", "Trust", "MeshNode", "Simulation"]),
         tests("Tensors", ["Primitives", "Tensors", "TestModels"]),

@@ -1,3 +1,4 @@
+import Circle
 import Identity
 import MeshNode
 import Pieces
@@ -16,6 +17,15 @@ struct PieceModel {
     var digest: Digest { signed.manifest.digest }
     var pieces: [PieceEntry] { signed.manifest.pieces }
     static let pieceByteCount = 10_000
+
+    /// The same weights as another model, under a new name.
+    init(_ other: PieceModel, renamed name: String) {
+        let manifest = ModelManifest(
+            name: name, license: "", layerCount: other.signed.manifest.layerCount, hiddenSize: 4,
+            shape: [], pieces: other.pieces)
+        signed = SignedManifest(manifest, keys: .seeded(98, suite: .simulated))
+        chunks = other.chunks
+    }
 
     /// Whole chunks precede the last one of `pieceByteCount` bytes.
     init(name: String, layerCount: Int, wholeChunkCount: Int = 0) {
@@ -62,6 +72,11 @@ final class DiskNode: NetworkNode<PeerAddress> {
     /// Whether there is memory for another request's cache.
     var hasCacheRoom = true
     var openedCacheCount = 0
+    /// The model that the engine was last asked to run.
+    var openedModel: Digest?
+    var sharedModels = SharedModels()
+    /// The answer to each piece that this node has handed off.
+    var handedOff: [Digest: Bool] = [:]
     var opened: [RequestID: [StageAssignment]] = [:]
     var ended: [RequestID: RequestEnd] = [:]
 
@@ -184,13 +199,25 @@ final class DiskNetwork: VirtualNetwork<PeerAddress, DiskNode> {
                 into: &outbox)
         case .stage(.openCache(let offer)):
             host.openedCacheCount += host.hasCacheRoom ? 1 : 0
+            host.openedModel = offer.model
             let refusal: RefusalReason? = host.hasCacheRoom ? nil : .memory
             host.node.finish(
                 .cacheOpened(offer.request, refusal: refusal, hasCachedRows: false), at: now,
                 into: &outbox)
         case .event(.requestOpened(let request, let seats)): host.opened[request] = seats
         case .event(.requestFailed(let request, let end)): host.ended[request] = end
-        case .removePiece(let piece): host.disk.remove(piece.root)
+        case .removePiece(let piece), .discardDeposit(let piece): host.disk.remove(piece.root)
+        case .keepSharedModels(let models): host.sharedModels = models
+        case .findStoredModel(let query):
+            let found = host.manifests.first { $0.manifest.name == query.name }.map { signed in
+                (signed, signed.manifest.pieces.map { status(of: $0, at: host) }, true)
+            }
+            host.node.answer(query, with: found, at: now, into: &outbox)
+        case .checkDeposit(let piece):
+            if host.chunks[piece.root]?.count == piece.chunkCount { host.disk.insert(piece.root) }
+            host.node.depositChecked(
+                piece, isComplete: host.disk.contains(piece.root), at: now, into: &outbox)
+        case .event(.pieceHandedOff(let root, _, let isKept)): host.handedOff[root] = isKept
         default: break
         }
     }

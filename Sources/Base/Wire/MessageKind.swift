@@ -69,8 +69,16 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
     case askKnock = 0x64
     case uplinkProbe = 0x6F
 
+    // Circle
+    case circleHello = 0x70
+    case circleMembers = 0x71
+    case serveModel = 0x72
+    case modelPins = 0x73
+    case keepPiece = 0x74
+    case pieceKept = 0x75
+
     /// The protocol modules to which a node dispatches incoming messages.
-    public enum Module: Sendable { case kademlia, gossip, pieces, pipelines, reachability }
+    public enum Module: Sendable { case kademlia, gossip, pieces, pipelines, reachability, circle }
 
     /// The protocol that handles this kind of message.
     public var module: Module {
@@ -90,6 +98,8 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
             .pipelines
         case .openChannel, .channelOpened, .keepAlive, .revocations, .askKnock, .uplinkProbe:
             .reachability
+        case .circleHello, .circleMembers, .serveModel, .modelPins, .keepPiece, .pieceKept:
+            .circle
         }
     }
 }

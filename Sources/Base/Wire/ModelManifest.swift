@@ -118,6 +118,14 @@ public struct ModelManifest: Hashable, Sendable {
         digest = Digest.of(bytes, for: .manifest)
     }
 
+    /// Whether two models differ at most in name and license, and so compute the same results.
+    public func hasSameWeights(as other: ModelManifest) -> Bool {
+        pieces == other.pieces && shape == other.shape && version == other.version
+            && (layerCount, hiddenSize, scheme) == (
+                other.layerCount, other.hiddenSize, other.scheme
+            )
+    }
+
     /// The manifest's entry for the piece that holds the given layer's weights.
     public func piece(ofLayer layer: Int) -> PieceEntry { pieces[layer + 1] }
 

@@ -132,7 +132,7 @@ public struct NodeState: Hashable, Sendable {
 /// forwards the state for two hops.
 public struct SignedState: Hashable, Sendable {
     public let record: NodeRecord
-    public let state: NodeState
+    public private(set) var state: NodeState
     /// A node's gossiped state and its signature in wire format, without the accompanying node
     /// record.
     public let encoded: [UInt8]
@@ -165,6 +165,14 @@ public struct SignedState: Hashable, Sendable {
     public func write(into writer: inout ByteWriter) {
         writer.write(record)
         writer.writeBlob(encoded)
+    }
+
+    /// A copy in which the node counts as idle, for a reader that it serves anyway. The signed
+    /// bytes are unchanged.
+    public var asIdle: SignedState {
+        var copy = self
+        copy.state.presence = .idle
+        return copy
     }
 
     /// Whether a gossiped state was signed with the key in the accompanying node record. The record

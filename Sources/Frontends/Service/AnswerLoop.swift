@@ -464,7 +464,8 @@ struct AnswerLoop: ~Copyable {
             request.tellRepair(of: place.answer, chain)
         case .requestWaiting(let id, let missing):
             guard let obstacle = loop.node.obstacle(to: id, at: SystemClock.now()) else { return }
-            let reason = WaitText.words(for: obstacle, model: model.traits.name)
+            let reason = WaitText.words(
+                for: obstacle, model: model.traits.name, names: loop.node.names)
             request.tellWaiting(for: missing, because: reason)
         default: break
         }
@@ -476,10 +477,14 @@ struct AnswerLoop: ~Copyable {
     ) {
         let (own, answer) = (loop.node.id, request.answers[place.answer])
         let others = chain.map(\.node).filter { $0 != own && $0 != request.localNode }
-        let names = chain.map { others.contains($0.node) ? $0.node.short : "this computer" }
-        for name in names where !answer.computers.contains(name) { answer.computers.append(name) }
+        let names = loop.node.names
+        for node in chain.map(\.node) {
+            let name = others.contains(node) ? names.label(of: node) : "this computer"
+            if !answer.computers.contains(name) { answer.computers.append(name) }
+        }
+        request.tellNames(names)
         let trusted = settings.loop.node.trust.trusted
-        readers.announce(others.filter { !trusted.contains($0) }, savingOn: models.reader)
+        readers.announce(others.filter { !trusted.contains($0) }, names, savingOn: models.reader)
     }
 
     private mutating func end(_ place: Place) {
@@ -517,7 +522,8 @@ struct AnswerLoop: ~Copyable {
 
     private mutating func fail(_ id: ClientRequestID, _ error: AnswerError) {
         let model = requests[id]?.model?.traits.name ?? ""
-        fail(id, .generation(error, model: model, hasPeers: loop.node.peerCount > 0))
+        let (hasPeers, names) = (loop.node.peerCount > 0, loop.node.names)
+        fail(id, .generation(error, model: model, hasPeers: hasPeers, names: names))
     }
 
     private mutating func fail(_ id: ClientRequestID, _ error: RequestError) {

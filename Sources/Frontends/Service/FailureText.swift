@@ -1,6 +1,7 @@
 import Identity
 public import MeshNode
-public import Pipelines
+import Pipelines
+import Presence
 import Primitives
 import Wire
 
@@ -16,7 +17,29 @@ public enum FailureText {
     }
 
     public static func sentence(
-        for end: RequestEnd, model: String, patience: Patience = .option
+        for end: RequestEnd, model: String, patience: Patience = .option,
+        names: NodeNames = NodeNames()
+    ) -> String {
+        let cause = cause(of: end, model: model, patience: patience, names: names)
+        return absences(behind: end, names).map { "\(cause) (\($0).)" } ?? cause
+    }
+
+    /// Names the computers of the user's circle whose absence may explain why layers have no
+    /// holder, as in `laptop has left, desk is paused`.
+    fileprivate static func absences(behind end: RequestEnd, _ names: NodeNames) -> String? {
+        switch end {
+        case .layersMissing, .modelTooLarge, .holdersNotIdle, .memoryInUse:
+            let clauses = names.absences.prefix(3).map { absence in
+                absence.presence == .leaving
+                    ? "\(absence.name) has left" : "\(absence.name) is \(absence.presence.clause)"
+            }
+            return clauses.isEmpty ? nil : clauses.joined(separator: ", ")
+        default: return nil
+        }
+    }
+
+    private static func cause(
+        of end: RequestEnd, model: String, patience: Patience, names: NodeNames
     ) -> String {
         let waiting = patience.rawValue
         switch end {
@@ -28,8 +51,8 @@ public enum FailureText {
         case .modelTooLarge(let shortage): return sentence(for: shortage, model: model)
         case .memoryInUse:
             return "\(model) doesn't fit beside the other models on its nodes, which give way only "
-                + "when no request is using them. Offer more with bored node --memory SIZE, or "
-                + "\(waiting)."
+                + "when no request is using them. A pinned model stays until bored model unload. Offer "
+                + "more with bored node --memory SIZE, or \(waiting)."
         case .layersLoading(_, let count):
             return "\(count == 1 ? "One node is" : "\(count) nodes are") still loading layers of "
                 + "\(model): \(waiting)."
@@ -69,16 +92,9 @@ public enum FailureText {
                 "\(model) is pinned to \(pinned) on this computer, but the reachable nodes serve "
                 + "a different model with that name, \(served). To use theirs, request it by "
                 + "digest or run bored model remove \(pinned.short)."
-        case .failed(let failure): return sentence(for: failure, patience: patience)
-        }
-    }
-
-    public static func sentence(
-        for failure: RequestFailure, patience: Patience = .option
-    ) -> String {
-        switch failure {
-        case .stageLost(let loss): sentence(for: loss, patience)
-        case .abandoned: "The request was abandoned: its stages had no work for too long."
+        case .failed(.stageLost(let loss)): return sentence(for: loss, patience, names)
+        case .failed(.abandoned):
+            return "The request was abandoned: its stages had no work for too long."
         }
     }
 
@@ -116,9 +132,11 @@ public enum FailureText {
     }
 
     /// The error message for a request whose chain lost a stage that could not be replaced.
-    private static func sentence(for loss: StageLoss, _ patience: Patience) -> String {
+    private static func sentence(for loss: StageLoss, _ patience: Patience, _ names: NodeNames)
+        -> String
+    {
         let layers = loss.layers.inclusiveText
-        let part = "node \(loss.node.short) (layers \(layers))"
+        let part = "node \(names.label(of: loss.node)) (layers \(layers))"
         return switch loss.cause {
         case .refused(.busy):
             "Every node with layers \(layers) is busy with other prompts: "
@@ -154,7 +172,14 @@ public enum FailureText {
 
 /// Short status messages that say what a request is waiting for.
 public enum WaitText {
-    public static func words(for obstacle: RequestEnd, model: String) -> String {
+    public static func words(
+        for obstacle: RequestEnd, model: String, names: NodeNames = NodeNames()
+    ) -> String {
+        let status = status(obstacle, model: model, names: names)
+        return FailureText.absences(behind: obstacle, names).map { "\($0); \(status)" } ?? status
+    }
+
+    private static func status(_ obstacle: RequestEnd, model: String, names: NodeNames) -> String {
         switch obstacle {
         case .layersMissing(let missing):
             let layers = layerList(missing)
@@ -178,8 +203,8 @@ public enum WaitText {
             return "no node with layers \(layers) has free memory: waiting in the queue"
         case .failed(.stageLost(let loss)):
             let layers = loss.layers.inclusiveText
-            return "node \(loss.node.short) with layers \(layers) is not responding: waiting "
-                + "for it or a replacement"
+            return "node \(names.label(of: loss.node)) with layers \(layers) is not responding: "
+                + "waiting for it or a replacement"
         case .holdersIncompatible(_, let format) where format != .f32:
             return "waiting for nodes that support \(format.name) activations"
         default: return "waiting for nodes"

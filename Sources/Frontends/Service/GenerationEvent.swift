@@ -1,4 +1,4 @@
-import MeshNode
+public import MeshNode
 public import Pipelines
 import Platform
 public import Primitives
@@ -14,6 +14,8 @@ public enum GenerationEvent: Sendable {
     /// A request is waiting for a node that can run the listed layers. `reason` is a status line
     /// for the user.
     case waiting(missing: [LayerRange], reason: String)
+    /// The names of the nodes in the user's circle, reported before each chain.
+    case nodesNamed(NodeNames)
     /// The listed stages have accepted a request and form its chain. Not reported if the whole
     /// model runs in this process.
     case chainOpened([StageAssignment])

@@ -9,6 +9,8 @@ public struct HealthReport: Sendable {
     /// One node's state and connectivity in a mesh health report.
     public struct NodeLine: Sendable {
         public var state: NodeState
+        /// The node's name, which only its circle knows.
+        public var name: String?
         public var region: String
         /// Whether the node is publicly reachable. Nil if it does not know, or if its version does
         /// not report it.
@@ -42,7 +44,7 @@ public struct HealthReport: Sendable {
     ///
     /// - Parameter states: the nodes to count; by default all that `node` knows.
     public init(_ node: borrowing Node, states: [SignedState]? = nil) {
-        let states = states ?? node.knownStates
+        let (states, names) = (states ?? node.knownStates, node.names)
         // The estimate includes the observer's own node, so subtract it.
         nodeCountEstimate = max(node.nodeCountEstimate - 1, states.count)
         var counts = OrderedTable<Digest, [Int]>()
@@ -56,7 +58,7 @@ public struct HealthReport: Sendable {
             let state = signed.state
             nodes.append(
                 NodeLine(
-                    state: state, region: signed.record.region,
+                    state: state, name: names[state.id], region: signed.record.region,
                     isOpen: signed.record.reach.flatMap { reach in
                         reach.isOpen ? true : reach.isHidden ? false : nil
                     },
@@ -118,6 +120,7 @@ public struct HealthReport: Sendable {
         var line = JSONLine()
         let state = node.state
         line.add("id", state.id.description)
+        if let name = node.name { line.add("name", name) }
         line.add("presence", state.presence.word)
         line.add("region", node.region)
         if let software = node.software { line.add("version", software.description) }

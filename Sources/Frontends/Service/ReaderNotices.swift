@@ -1,3 +1,4 @@
+import MeshNode
 import Platform
 import Primitives
 import Runtime
@@ -20,11 +21,11 @@ struct ReaderNotices {
     /// Names those of a chain's other computers that have not computed for this user before.
     ///
     /// - Parameter disk: the thread that saves them for later runs.
-    mutating func announce(_ nodes: [NodeID], savingOn disk: WorkerThread) {
+    mutating func announce(_ nodes: [NodeID], _ labels: NodeNames, savingOn disk: WorkerThread) {
         let new = nodes.filter { !known.contains($0) }
         guard let directory, !new.isEmpty else { return }
         known = (known + new).suffix(Limits.announcedNodeCount)
-        let names = new.map(\.short).joined(separator: ", ")
+        let names = new.map(labels.label).joined(separator: ", ")
         warn(
             "this prompt goes to \(new.count == 1 ? "a new node" : "new nodes"), which can read "
                 + "it: \(names); use --alone or a fleet for anything confidential")

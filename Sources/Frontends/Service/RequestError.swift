@@ -1,5 +1,5 @@
 public import Gateway
-import MeshNode
+public import MeshNode
 import Primitives
 public import TextGeneration
 import Transformers
@@ -21,7 +21,7 @@ public enum RequestError: Error, Hashable, Sendable, CustomStringConvertible {
     case unusable(String)
     /// The model opened, but generating the response failed. `hasPeers` is false if no peer was
     /// connected at that time.
-    case generation(AnswerError, model: String, hasPeers: Bool)
+    case generation(AnswerError, model: String, hasPeers: Bool, names: NodeNames = NodeNames())
     /// A generation request was rejected because it is invalid, or because the process is
     /// overloaded or shutting down.
     case rejected(GatewayError)
@@ -45,15 +45,15 @@ public enum RequestError: Error, Hashable, Sendable, CustomStringConvertible {
         case .encoder(let model):
             return "\(model) is an embedding model and cannot generate text. Use bored embed "
                 + "\(model)."
-        case .generation(.generation(let error), _, _): return "\(error)"
-        case .generation(.promptTooLongForNodes(let tokenCount, let limit), _, _):
+        case .generation(.generation(let error), _, _, _): return "\(error)"
+        case .generation(.promptTooLongForNodes(let tokenCount, let limit), _, _, _):
             return "The prompt has \(tokenCount) tokens, but nodes accept only \(limit), including "
                 + "the response. Shorten it"
                 + (limit < Limits.positionCount ? ", or run it locally with --alone." : ".")
-        case .generation(.privateCacheFull, _, _): return Self.privateCacheAdvice
-        case .generation(.cancelled, _, _): return "Interrupted before the first token."
-        case .generation(.request(let end), let model, _):
-            return FailureText.sentence(for: end, model: model)
+        case .generation(.privateCacheFull, _, _, _): return Self.privateCacheAdvice
+        case .generation(.cancelled, _, _, _): return "Interrupted before the first token."
+        case .generation(.request(let end), let model, _, let names):
+            return FailureText.sentence(for: end, model: model, names: names)
         case .rejected(let error): return error.message
         }
     }
@@ -61,7 +61,7 @@ public enum RequestError: Error, Hashable, Sendable, CustomStringConvertible {
     /// Whether a generation request failed because no peer responded.
     public var isForLackOfPeers: Bool {
         switch self {
-        case .noPeers, .generation(.request(.layersMissing), _, hasPeers: false): true
+        case .noPeers, .generation(.request(.layersMissing), _, hasPeers: false, _): true
         default: false
         }
     }
@@ -83,12 +83,13 @@ extension GatewayError {
         case .download(let sentence): self.init(.unavailable, sentence)
         case .encoder(let model): self = .makesNoText(model: model)
         case .unusable(let sentence): self.init(.failed, sentence)
-        case .generation(let error, let model, _): self.init(error, model: model)
+        case .generation(let error, let model, _, let names):
+            self.init(error, model: model, names: names)
         case .rejected(let error): self = error
         }
     }
 
-    private init(_ error: AnswerError, model: String) {
+    private init(_ error: AnswerError, model: String, names: NodeNames) {
         switch error {
         case .generation(.promptTooLong(let tokenCount, let limit)),
             .promptTooLongForNodes(let tokenCount, let limit):
@@ -101,7 +102,9 @@ extension GatewayError {
         case .request(.tooMany):
             self.init(.busy(retryAfter: 5), "Too many requests are running. Try again shortly.")
         case .request(let end):
-            self.init(.unavailable, FailureText.sentence(for: end, model: model, patience: .later))
+            self.init(
+                .unavailable,
+                FailureText.sentence(for: end, model: model, patience: .later, names: names))
             isDisputed = end == .disputed
         }
     }

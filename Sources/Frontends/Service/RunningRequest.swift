@@ -88,6 +88,8 @@ final class RunningRequest: @unchecked Sendable {
         report(.waiting(missing: missing, reason: reason))
     }
 
+    func tellNames(_ names: NodeNames) { report(.nodesNamed(names)) }
+
     func tellRepair(of index: Int, _ chain: [StageAssignment]) {
         tell(.repaired(answer: index))
         if !answers[index].generation.isLocal { report(.chainRepaired(chain)) }

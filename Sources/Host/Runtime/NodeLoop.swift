@@ -1,3 +1,4 @@
+import Circle
 public import Engine
 import Glibc
 public import Identity
@@ -132,7 +133,7 @@ public struct NodeLoop: ~Copyable {
         let routerPort =
             settings.asksRouter
             ? try PortMapper(of: socket.address, keys: keys) { answers.post(.routerPort($0)) } : nil
-        let board = CounterBoard()
+        let (board, servesDuring) = (CounterBoard(), settings.node.circle.servesDuring)
         watch = try settings.presence.map { presence throws(SystemError) in
             try PresenceWatch(
                 settings: presence, directory: settings.directory, board: board
@@ -140,7 +141,8 @@ public struct NodeLoop: ~Copyable {
                 // Notify the engine first and directly: it must not wait for the loop.
                 if case .verdict(let verdict) = news {
                     let end = SystemClock.now() + RuntimeSettings.reclaimAbandonTime
-                    engine.abandon(at: verdict == .idle ? nil : end)
+                    engine.abandon(
+                        at: verdict == .idle || servesDuring.contains(verdict) ? nil : end)
                     // Delayed batches are abandoned, too.
                     compute.wake()
                 }
@@ -336,7 +338,9 @@ public struct NodeLoop: ~Copyable {
 enum DiskAnswer: Sendable {
     case chunk(ReadToken, [UInt8]?)
     case chunkList(ReadToken, [Digest]?)
-    case manifestStored(Digest, [PieceStatus])
+    case manifestStored(Digest, [PieceStatus], isKept: Bool)
+    case storedModel(StoredModelQuery, StoredModel?, [PieceStatus])
+    case depositChecked(PieceEntry, isComplete: Bool)
     case piecesFound(Digest, [PieceStatus])
     case pieceStored(Digest, Int, isWhole: Bool)
 }
@@ -360,6 +364,16 @@ extension NodeLoop {
                 answers.post(.disk(.chunkList(token, store?.chunkDigests(of: piece))))
             }
         case .storeManifest(let manifest): storeManifest(manifest)
+        case .findStoredModel(let query): findStoredModel(query)
+        case .checkDeposit(let piece):
+            let isMissing = DiskAnswer.depositChecked(piece, isComplete: false)
+            submit(disk, otherwise: .disk(isMissing)) { [store] answers in
+                let isComplete = store?.isComplete(piece) ?? false
+                answers.post(.disk(.depositChecked(piece, isComplete: isComplete)))
+            }
+        case .discardDeposit(let piece):
+            disk.submit { [store] in try? store?.removeUnused(among: [piece.root]) }
+        case .keepSharedModels(let models): try? directory?.keep(models)
         // A chunk that fails to be written shows up as missing later, and is fetched again.
         case .storeChunkList(let piece, let digests):
             disk.submit { [store] in _ = try? store?.begin(piece, chunkDigests: digests) }
@@ -387,7 +401,9 @@ extension NodeLoop {
     /// Tells the user that a model's name now refers to a manifest that came from the mesh.
     private mutating func warnOfOrigin(of signed: SignedManifest) {
         let model = signed.manifest
-        guard exchange(&lastFound, with: model.digest) != model.digest else { return }
+        guard exchange(&lastFound, with: model.digest) != model.digest,
+            !node.isShared(model.digest)
+        else { return }
         warn(
             "\(model.name) is from the mesh: digest \(model.digest), published by the key "
                 + "\(signed.publisher.short); the name now refers to this model")
@@ -395,7 +411,8 @@ extension NodeLoop {
 
     private func keep(_ evidence: Evidence) {
         var sentence =
-            "node \(evidence.record.id.short) signed a wrong result and is banned for a week"
+            "node \(node.names.label(of: evidence.record.id)) signed a wrong result and is "
+            + "banned for a week"
         do throws(DataError) {
             if let file = try directory?.keep(evidence) {
                 sentence += "; to verify, run bored audit \(file)"
@@ -448,10 +465,21 @@ extension NodeLoop {
     private mutating func storeManifest(_ signed: SignedManifest) {
         let manifest = signed.manifest
         let none = Array(repeating: PieceStatus.absent, count: manifest.pieces.count)
-        submit(disk, otherwise: .disk(.manifestStored(manifest.digest, none))) { [store] answers in
-            try? store?.add(signed)
+        let failure = DiskAnswer.manifestStored(manifest.digest, none, isKept: false)
+        submit(disk, otherwise: .disk(failure)) { [store] answers in
+            let known = store?.model(manifest.digest)
+            if known == nil { try? store?.add(signed) }
             let pieces = store?.statuses(of: manifest) ?? none
-            answers.post(.disk(.manifestStored(manifest.digest, pieces)))
+            answers.post(
+                .disk(.manifestStored(manifest.digest, pieces, isKept: known?.isKept ?? false)))
+        }
+    }
+
+    private mutating func findStoredModel(_ query: StoredModelQuery) {
+        submit(disk, otherwise: .disk(.storedModel(query, nil, []))) { [store] answers in
+            let model = store?.models(matching: query.name).first { $0.manifest.name == query.name }
+            let pieces = model.flatMap { store?.statuses(of: $0.manifest) } ?? []
+            answers.post(.disk(.storedModel(query, model, pieces)))
         }
     }
 
@@ -577,8 +605,13 @@ extension NodeLoop {
             node.chunkRead(token, bytes: bytes, at: now, into: &outbox)
         case .chunkList(let token, let digests):
             node.chunkListRead(token, digests: digests, at: now, into: &outbox)
-        case .manifestStored(let model, let pieces):
-            node.manifestStored(model, pieces: pieces, at: now, into: &outbox)
+        case .manifestStored(let model, let pieces, let isKept):
+            node.manifestStored(model, pieces: pieces, isKept: isKept, at: now, into: &outbox)
+        case .storedModel(let query, let model, let pieces):
+            let found = model.map { ($0.signed, pieces, $0.isKept) }
+            node.answer(query, with: found, at: now, into: &outbox)
+        case .depositChecked(let piece, let isComplete):
+            node.depositChecked(piece, isComplete: isComplete, at: now, into: &outbox)
         case .piecesFound(let model, let pieces):
             node.piecesFound(of: model, pieces, at: now, into: &outbox)
         case .pieceStored(let model, let index, let isWhole):

@@ -17,6 +17,11 @@ extension DataDirectory {
 
     /// Deletes the saved invite code, so that the node and commands no longer join its swarm.
     public func forgetInvitation() throws(DataError) {
-        do { try Files.remove(Self.invitationPath(in: path)) } catch { throw DataError(error) }
+        do {
+            try Files.remove(Self.invitationPath(in: path))
+            try leaveCircle()
+        } catch {
+            throw DataError(error)
+        }
     }
 }

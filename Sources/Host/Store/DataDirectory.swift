@@ -12,6 +12,8 @@ public import Primitives
 ///     sequence       an upper bound on the sequence numbers that earlier runs signed
 ///     peers          peer records, for rejoining the mesh
 ///     joined         the invite code that the node used to join its swarm
+///     circle         the secret of the node's circle, outside a fleet
+///     shared-models  the models that the circle has asked for, pinned or released
 ///     node.json      how to reach the running node; absent if none runs
 ///     lock           locked by the running node
 ///     presence.sock  the running node's socket: see ControlSocket

@@ -117,10 +117,26 @@ public final class ModelStore: Sendable {
         let all = models()
         let named = ModelName.find(text, among: all) { $0.manifest.name }
         let readable = named.filter(\.isReadable)
-        guard named.isEmpty else { return readable.isEmpty ? named : readable }
+        guard named.isEmpty else {
+            return Self.withoutNamesakes(readable.isEmpty ? named : readable)
+        }
         let digits = ModelName.folded(text)
         guard digits.utf8.count >= 8 else { return [] }
         return all.filter { $0.manifest.digest.description.hasPrefix(digits) }
+    }
+
+    /// Keeps one model of each name, so that a namesake from the mesh never makes a name ambiguous:
+    /// the imported one, or else the first that was stored. Two imported ones both remain.
+    private static func withoutNamesakes(_ models: [StoredModel]) -> [StoredModel] {
+        func rank(_ model: StoredModel) -> (Int, Int, Digest) {
+            (model.isKept ? 0 : 1, model.storedAt, model.manifest.digest)
+        }
+        return models.filter { model in
+            model.isKept
+                || !models.contains {
+                    $0.manifest.name == model.manifest.name && rank($0) < rank(model)
+                }
+        }
     }
 
     /// Stores a manifest, whose signature the caller has checked.
@@ -151,7 +167,7 @@ public final class ModelStore: Sendable {
 
     /// Removes the pieces that no stored model's manifest lists: all of them, or only those whose
     /// hashes are among `roots`.
-    func removeUnused(among roots: [Digest]? = nil) throws(DataError) {
+    public func removeUnused(among roots: [Digest]? = nil) throws(DataError) {
         var wanted = OrderedTable<Digest, Bool>()
         for model in models() {
             for piece in model.manifest.pieces { wanted[piece.root] = true }

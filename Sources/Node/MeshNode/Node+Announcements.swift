@@ -21,7 +21,9 @@ extension Node {
         var state = gossip.ownState
         let plans = placement.holdings.filter { !$0.isReady }
         catalog.describe(in: &state) { model in plans.first { $0.model == model }?.layers }
-        state.presence = isLeaving ? .leaving : presence
+        aliases.announce(in: &state)
+        state.presence =
+            isLeaving ? .leaving : presence == .idle ? reasonToRefuseStrangers ?? .idle : presence
         state.activeRequestCount = stageCount
         state.memoryMebibytes = Int(settings.memoryByteCount >> 20)
         let changed = state != gossip.ownState
@@ -57,7 +59,7 @@ extension Node {
     mutating func measureDemand(at now: Instant) {
         tellStageCounts(at: now)
         for model in catalog.digests {
-            let active = pipelines.server.stageCount(of: model)
+            let active = stageCount(of: model)
             apply(catalog.measureDemand(of: model, activeRequestCount: active), at: now)
             placement.setDemand(
                 model, activeRequestCount: active, tenths: catalog[model]?.demand.told ?? 0)

@@ -48,7 +48,12 @@ extension Node {
                 hiddenSize: manifest.hiddenSize, positionLimit: request.positionLimit,
                 activations: request.load.activations, isLocal: request.isLocal, at: now,
                 into: &outgoing)
-        case .missing(let missing): wait(for: missing, id, at: now)
+        case .missing(let missing):
+            guard let twin = servedTwin(of: manifest, for: request, at: now) else {
+                return wait(for: missing, id, at: now)
+            }
+            router.setModel(twin, of: id)
+            if let request = router[id] { chooseStages(of: id, request, at: now) }
         }
     }
 
@@ -129,6 +134,7 @@ extension Node {
         guard let request = router[id] else { return }
         var stall = RequestRouter.Stall()
         stall.isLoadingHere = loadOwnLayers(missing, for: id, at: now)
+        stall.isCircleLoading = isCircleLoading(missing, of: request.model)
         stall.hasOpened = pipelines.client.hasOpened(id)
         stall.hasSilentStages = !pipelines.client.silentStages(of: id).isEmpty
         stall.areHoldersBusy =
@@ -140,6 +146,7 @@ extension Node {
             case .reportWaiting: report(.waiting(missing: missing), of: id)
             case .recruitHolders:
                 askForLayers(missing, id, at: now)
+                askCircle(for: id, isLoading: stall.isCircleLoading, at: now)
                 if !stall.isLoadingHere { askForMemory(missing, id, at: now) }
             case .searchHolders:
                 searchHolders(of: request.model, missing: missing, at: now)
@@ -163,7 +170,7 @@ extension Node {
             return obstacle
         }
         // A shortage takes precedence, because waiting for loads can't resolve it.
-        if let shortage = shortage(of: model, at: now) { return .modelTooLarge(shortage) }
+        if let shortage = circleShortage(of: model, at: now) { return .modelTooLarge(shortage) }
         let holders = holders(of: model, at: now)
         let absence = holders.absence(of: missing) { pieceCore.manifest($0)?.manifest.name }
         guard case .layersMissing = absence, let manifest = pieceCore.manifest(model)?.manifest,

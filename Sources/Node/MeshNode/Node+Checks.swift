@@ -19,7 +19,9 @@ extension Node {
 
     /// Removes and returns the models for which a client has disputed this node's results. The
     /// driver should compare their loaded weights with the hashes.
-    public mutating func takeDisputedModels() -> [Digest] { pipelines.server.takeDisputedModels() }
+    public mutating func takeDisputedModels() -> [Digest] {
+        pipelines.server.takeDisputedModels().map(aliases.resolve)
+    }
 
     /// Reports a request's progress to whoever opened the request: the driver, or the verifier if
     /// it runs to check results.

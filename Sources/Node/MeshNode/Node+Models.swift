@@ -1,3 +1,4 @@
+internal import Circle
 internal import Gossip
 internal import Identity
 internal import Kademlia
@@ -50,10 +51,19 @@ extension Node {
     /// Tells the node that the driver has stored a model's manifest, and how much of each piece is
     /// on disk. This completes a `storeManifest` effect.
     public mutating func manifestStored(
-        _ model: Digest, pieces: [PieceStatus], at now: Instant, into outbox: inout Outbox
+        _ model: Digest, pieces: [PieceStatus], isKept: Bool = false, at now: Instant,
+        into outbox: inout Outbox
     ) {
         if let manifest = pieceCore.manifest(model) {
-            apply(catalog.manifestStored(manifest, pieces: pieces), at: now)
+            let shared = sharedModels.first { $0.model == model }
+            if shared?.isServed == true, catalog[model]?.isServed != true {
+                note(.shared(model: manifest.manifest.name))
+            }
+            deposits.claim(manifest.manifest)
+            let events = catalog.manifestStored(
+                manifest, pieces: pieces, isKept: isKept, shared: shared)
+            apply(events, at: now)
+            updateAliases()
             emit(event: .manifestFound(manifest))
         }
         settle(at: now, into: &outbox)
@@ -190,6 +200,7 @@ extension Node {
             if !active.isEmpty { emit(.storeManifest(manifest)) }
         case .serve(let manifest):
             if presence == .idle { placement.want(WantedModel(manifest), at: now) }
+            tellPins()
         case .layersOnDisk(let model, let layers): placement.setOnDisk(model, layers: layers)
         case .layersUnavailable(let model): placement.loadFailed(model: model, at: now)
         case .loadFinished(let model, let layers, let layerMicroseconds):
@@ -217,8 +228,13 @@ extension Node {
         switch event {
         case .manifestArrived(let manifest):
             // An unrequested manifest stays in memory for its name, but is not stored.
-            guard catalog.searches.accept(manifest.manifest) else {
-                return pieceCore.keepHeard(manifest)
+            guard catalog.searches.accept(manifest.manifest) || isAwaited(manifest.manifest) else {
+                pieceCore.keepHeard(manifest)
+                // It may turn out to be another name for a model that is needed here.
+                if ModelAliases.isTwin(manifest.manifest, of: catalog.entries) {
+                    neighborsChanged = true
+                }
+                return
             }
             pieceCore.offer(manifest)
             emit(.storeManifest(manifest))
@@ -226,30 +242,39 @@ extension Node {
             catalog.searches.denied(query)
             reportMissingManifests()
         case .readChunk(let token, let root, let index):
-            if let piece = catalog.piece(withRoot: root) {
+            if let piece = piece(withRoot: root) {
                 emit(.readChunk(token, piece, index: index))
             } else {
                 pieceCore.chunkRead(token, bytes: nil, at: now, into: &outgoing)
             }
         case .readChunkList(let token, let root):
-            if let piece = catalog.piece(withRoot: root) {
+            if let piece = piece(withRoot: root) {
                 emit(.readChunkList(token, piece))
             } else {
                 pieceCore.chunkListRead(token, digests: nil, at: now, into: &outgoing)
             }
         case .chunkListArrived(let root, let digests):
-            if let piece = catalog.piece(withRoot: root) { prepare(piece, chunkDigests: digests) }
+            if let piece = piece(withRoot: root) { prepare(piece, chunkDigests: digests) }
         case .storeChunk(let root, let index, let bytes):
-            guard let piece = catalog.piece(withRoot: root) else { return }
+            guard let piece = piece(withRoot: root) else { return }
             emit(.storeChunk(piece, index: index, bytes: bytes))
         case .pieceComplete(let root):
-            guard let piece = catalog.piece(withRoot: root) else { return }
+            guard let piece = piece(withRoot: root) else { return }
+            if deposits.finishDownload(of: root) { emit(.checkDeposit(piece)) }
             for (model, index) in catalog.places(of: root) {
                 emit(.completePiece(model: model, pieceIndex: index, piece))
             }
-        case .fetchFailed(let root, .notStored): apply(catalog.diskRefused(root: root), at: now)
-        case .fetchFailed(let root, _): apply(catalog.fetchFailed(root: root), at: now)
+        case .fetchFailed(let root, let failure):
+            refuseDeposit(root)
+            let isDiskFull = failure == .notStored
+            apply(
+                isDiskFull ? catalog.diskRefused(root: root) : catalog.fetchFailed(root: root),
+                at: now)
         }
+    }
+
+    private func piece(withRoot root: Digest) -> PieceEntry? {
+        catalog.piece(withRoot: root) ?? deposits[root]?.piece
     }
 
     // MARK: manifests
@@ -262,7 +287,8 @@ extension Node {
                 if catalog.searches.accept(known.manifest) { emit(.storeManifest(known)) }
                 continue
             }
-            let asked = pieceSources(at: now).manifestHolders
+            let holders = pieceSources(at: now).manifestHolders
+            let asked = holders + circlePeers(for: nil).filter { !holders.contains($0) }
             pieceCore.findManifest(attempt.query, from: asked, at: now, into: &outgoing)
             var lookup: LookupID?
             if case .name(let name) = attempt.query {
@@ -298,11 +324,13 @@ extension Node {
     }
 
     private func sources(of pieceIndex: Int, _ model: Digest, at now: Instant) -> [NodeID] {
-        pieceSources(at: now).nearest(of: model, pieceIndex: pieceIndex) {
+        let holders = pieceSources(at: now).nearest(of: model, pieceIndex: pieceIndex) {
             LinkTable.distance(
                 measured: sessions.roundTrip(to: $0), from: gossip.ownState.coordinate,
                 to: gossip.known[$0]?.signed.state.coordinate)
         }
+        // Pieces that are on a disk but not loaded are not announced.
+        return holders + circlePeers(for: model).filter { !holders.contains($0) }
     }
 
     private mutating func fetch(

@@ -1,3 +1,4 @@
+internal import Circle
 internal import Gossip
 public import Identity
 internal import Kademlia
@@ -82,8 +83,11 @@ extension Node {
 
     // MARK: queries
 
-    /// All known node states, ordered by node ID.
-    public var knownStates: [SignedState] { gossip.known.values.map(\.signed) }
+    /// All known node states, ordered by node ID. A node that is in use but still serves this
+    /// node's circle counts as idle.
+    public var knownStates: [SignedState] {
+        gossip.known.values.map { isServingCircle($0.signed.state) ? $0.signed.asIdle : $0.signed }
+    }
     public var ownState: NodeState { gossip.ownState }
     /// All known node states, plus this node's own unless it is a client.
     public var workingStates: [SignedState] {
@@ -205,6 +209,7 @@ extension Node {
                 return kademlia.peerUnreachable(peer, at: now, into: &outgoing)
             }
             dial(record, at: now, into: &outbox)
+            greetFirst(peer, at: now, into: &outbox)
         }
         let verdict = sessions.send(
             message.bytes, to: peer, priority: message.priority, isUrgent: message.isUrgent,
@@ -265,6 +270,7 @@ extension Node {
         _ record: NodeRecord, _ address: PeerAddress, at now: Instant
     ) {
         directory.sessionEstablished(with: record)
+        circle.peerEstablished(record.id, into: &outgoing)
         let roundTrip = sessions.roundTrip(to: record.id)
         kademlia.peerEstablished(
             record, address: address, roundTrip: roundTrip, at: now, into: &outgoing)
@@ -282,6 +288,7 @@ extension Node {
     private mutating func closed(_ peer: NodeID, _ reason: CloseReason, at now: Instant) {
         kademlia.peerClosed(peer, at: now, into: &outgoing)
         gossip.peerClosed(peer, at: now, into: &outgoing)
+        circle.peerClosed(peer)
         guard reason != .idle, reason != .evicted else { return }
         // Nodes learn of departures through gossip, but a client sees only the closed session.
         if isTransient, reason == .left, let record = knownRecord(of: peer) {
@@ -338,8 +345,12 @@ extension Node {
         switch kind.module {
         case .kademlia: kademlia.receive(bytes, from: peer, at: now, into: &outgoing)
         case .gossip: gossip.receive(bytes, from: peer, at: now, into: &outgoing)
+        case .pieces where kind == .askManifest && asksStore(for: bytes, from: peer): break
         case .pieces: pieceCore.receive(bytes, from: peer, at: now, into: &outgoing)
+        case .circle: receiveCircleMessage(bytes, from: peer, at: now)
         case .pipelines:
+            let isRefused = reasonToRefuseStrangers != nil && !circle.contains(peer)
+            pipelines.server.refusedEntry = isRefused ? peer : nil
             pipelines.receive(
                 bytes, from: party, paths: { sessions.path(to: $0) }, at: now, into: &outgoing)
         // The sender only needs the transport's acknowledgments.

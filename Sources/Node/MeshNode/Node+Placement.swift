@@ -1,3 +1,4 @@
+internal import Circle
 internal import Gossip
 internal import Identity
 internal import Kademlia
@@ -26,9 +27,11 @@ extension Node {
         neighbors.reserveCapacity(known.count)
         for index in known.indices
         where !directory.hasSuspects || !isSuspected(known[index].signed.record, at: now) {
-            neighbors.append(
-                Neighbor(known[index].signed.state, known[index].signed.record))
+            var neighbor = Neighbor(known[index].signed.state, known[index].signed.record)
+            if isServingCircle(known[index].signed.state) { neighbor.presence = .idle }
+            neighbors.append(neighbor)
         }
+        updateAliases()
         // Which pieces may be evicted depends on the neighbors that hold them.
         tellDiskRooms(at: now)
         placement.neighborsChanged(neighbors, at: now)
@@ -67,7 +70,8 @@ extension Node {
 
     /// Handles a client's report that layers are missing. The node probes their supposed holders,
     /// and reconsiders its own layers once those have had time to reply.
-    mutating func layersWanted(_ model: Digest, _ layers: LayerRange, at now: Instant) {
+    mutating func layersWanted(_ wanted: Digest, _ layers: LayerRange, at now: Instant) {
+        let model = aliases.resolve(wanted)
         guard presence == .idle, !isLeaving, let entry = catalog[model], entry.isServed else {
             return
         }
@@ -82,7 +86,7 @@ extension Node {
     /// Tells layer placement how many requests are running on this node's layers of each model.
     mutating func tellStageCounts(at now: Instant) {
         for model in catalog.digests {
-            placement.setStageCount(pipelines.server.stageCount(of: model), of: model, at: now)
+            placement.setStageCount(stageCount(of: model), of: model, at: now)
         }
     }
 
@@ -112,12 +116,15 @@ extension Node {
         _ presence: Presence, at now: Instant, into outbox: inout Outbox
     ) {
         precondition(presence != .leaving, "Node.beginLeaving and Node.leave say goodbye for good")
-        if presence != self.presence, self.presence != .leaving {
+        if presence != reasonToRefuseStrangers ?? self.presence, self.presence != .leaving {
             let wasIdle = self.presence == .idle
-            self.presence = presence
+            let servesCircle = settings.circle.servesDuring.contains(presence)
+            self.presence = servesCircle ? .idle : presence
+            reasonToRefuseStrangers = servesCircle ? presence : nil
             note(.presence(presence))
-            if wasIdle { reclaim(at: now) }
-            if presence == .idle { resume(at: now) }
+            if servesCircle { dismissStrangers(at: now) }
+            if wasIdle, self.presence != .idle { reclaim(at: now) }
+            if !wasIdle, self.presence == .idle { resume(at: now) }
             stateChanged = true
         }
         settle(at: now, into: &outbox)
@@ -138,6 +145,14 @@ extension Node {
     /// Whether the node is running a stage, or downloading or loading layers.
     public var isWorkingForOthers: Bool {
         stageCount > 0 || catalog.isBusy
+    }
+
+    /// Hands over the stages of clients outside the circle, and keeps the layers for the circle.
+    private mutating func dismissStrangers(at now: Instant) {
+        pipelines.server.migrate(
+            computeUntil: now + NodeSettings.reclaimServeTime,
+            until: now + NodeSettings.reclaimKeepTime, at: now, into: &outgoing
+        ) { [circle] in !circle.contains($0) }
     }
 
     private mutating func reclaim(at now: Instant) {
@@ -165,5 +180,6 @@ extension Node {
             placement.want(WantedModel(entry.manifest.manifest), at: now)
             apply(catalog.diskReport(of: entry.manifest.manifest.digest), at: now)
         }
+        tellPins()
     }
 }

@@ -32,8 +32,7 @@ extension Node {
         } else if let manifest = pieceCore.manifest(model)?.manifest {
             var request = RoutedRequest(
                 id, model: model, layerCount: manifest.layerCount, hiddenSize: manifest.hiddenSize,
-                positionLimit: positionLimit,
-                patience: patience, at: now)
+                positionLimit: positionLimit, patience: patience, at: now)
             request.layers = layers ?? request.layers
             (request.isLocal, request.allowedPeers, request.load) = (isLocal, allowed, load)
             open(request, at: now)
@@ -186,7 +185,8 @@ extension Node {
         case .hopReport(let report): emit(event: .hopMeasured(report))
         case .testimony(let attestation, let peer):
             apply(verifier.receive(attestation, from: peer, suite: settings.suite), at: now)
-        case .stage(let work):
+        case .stage(let asked):
+            let work = aliases.resolve(asked)
             noteStage(work, at: now)
             emit(.stage(work))
         case .meet(let record):

@@ -1,3 +1,4 @@
+internal import Circle
 internal import Gossip
 public import Identity
 internal import Kademlia
@@ -27,6 +28,13 @@ public struct Node: ~Copyable, Core {
     var placement: PlacementCore
     var pieceCore: PieceCore
     var pipelines: PipelineCore
+    var circle: CircleCore
+    /// For each shared model, the member of the circle that last asked for it and may have it.
+    var sponsors = OrderedTable<Digest, NodeID>()
+    var deposits = PieceDeposits() {
+        didSet { catalog.depositedByteCount = deposits.byteCount }
+    }
+    var aliases = ModelAliases()
     var outgoing = MessageQueue()
     var effects = Ring<NodeEffect>(capacity: Limits.nodeEffectCount)
     var directory: PeerDirectory
@@ -42,8 +50,10 @@ public struct Node: ~Copyable, Core {
     var stateChanged = true
     var isLeaving = false
     /// Whether the node's computer is idle, and if not, why. The node serves others only while it
-    /// is idle.
+    /// is idle. A node that keeps serving its circle counts as idle.
     public internal(set) var presence = Presence.idle
+    /// Why the node currently serves only its circle, or nil if it makes no difference.
+    var reasonToRefuseStrangers: Presence?
     var isLineSpared = false
     var random: SeededRandom
     var deadlines: NodeDeadlines
@@ -89,6 +99,8 @@ public struct Node: ~Copyable, Core {
             keys: keys, record: record, puzzleBitCount: settings.puzzleBitCount,
             firstNumber: settings.firstSequence, allowsPrefixCache: settings.allowsPrefixCache,
             bufferByteLimit: settings.bufferByteLimit)
+        circle = CircleCore(
+            own: keys.id, isClient: settings.flags.contains(.transient), settings: settings.circle)
         directory = PeerDirectory(
             random: random.split(), isClient: settings.flags.contains(.transient))
         self.random = random.split()
@@ -180,8 +192,8 @@ public struct Node: ~Copyable, Core {
         return hadWork
     }
 
-    /// Dispatches the events of the DHT, gossip, placement, piece transfer, pipelines and
-    /// verification. Returns whether there were any.
+    /// Dispatches the events of the DHT, gossip, placement, piece transfer, pipelines, the circle
+    /// and verification. Returns whether there were any.
     private mutating func drainCores(at now: Instant, into outbox: inout Outbox) -> Bool {
         var hadEvent = false
         while let event = kademlia.nextEvent() {
@@ -202,6 +214,10 @@ public struct Node: ~Copyable, Core {
         }
         while let event = pipelines.nextEvent() {
             handle(event, at: now, into: &outbox)
+            hadEvent = true
+        }
+        while let event = circle.nextEvent() {
+            handle(event, at: now)
             hadEvent = true
         }
         while advanceVerifier(at: now) { hadEvent = true }
@@ -294,6 +310,7 @@ extension Node {
                 gossip.measured(roundTrip: roundTrip, to: peer, at: now)
             }
             measureDemand(at: now)
+            expireDeposits(at: now)
             adoptAgreedAddress(at: now)
             tendAnchors(at: now, into: &outbox)
             tendUplink(at: now)

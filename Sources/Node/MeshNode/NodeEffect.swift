@@ -1,3 +1,4 @@
+public import Circle
 public import Identity
 public import Pieces
 public import Pipelines
@@ -27,6 +28,15 @@ public enum NodeEffect: Sendable {
     /// Persist proof that a node signed a wrong result.
     case keepEvidence(Evidence)
     case keepRevocations(Revocations)
+    /// Persist the list of models that the node has on behalf of its circle.
+    case keepSharedModels(SharedModels)
+    /// Look for a model of this name in the store, then call `Node.answer(_:with:)`.
+    case findStoredModel(StoredModelQuery)
+    /// Check whether a piece without a manifest is complete on disk, then call
+    /// `Node.depositChecked`.
+    case checkDeposit(PieceEntry)
+    /// Delete a piece that was stored for an import, unless a stored model uses it.
+    case discardDeposit(PieceEntry)
 
     // Layers.
 

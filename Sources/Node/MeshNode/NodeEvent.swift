@@ -15,6 +15,8 @@ public enum NodeEvent: Sendable {
     /// A model piece requested with `Node.fetch` has been downloaded and is on disk.
     case pieceReady(model: Digest, pieceIndex: Int)
     case pieceFailed(model: Digest, pieceIndex: Int)
+    /// A node of the circle has stored or refused a piece that was passed to `Node.handOff`.
+    case pieceHandedOff(root: Digest, to: NodeID, isKept: Bool)
 
     // This node's own requests.
 

@@ -6,6 +6,10 @@ public import Wire
 public enum NodeLogEntry: Hashable, Sendable {
     case met(NodeID, PeerAddress)
     case lost(NodeID)
+    /// A node of this node's circle has given its name.
+    case named(NodeID, String)
+    /// The node has begun to serve a model because its circle asked for it.
+    case shared(model: String)
     case bootstrapSilent(PeerAddress)
     case chosen(model: String, LayerRange)
     case fetching(model: String, pieceCount: Int)

@@ -42,13 +42,14 @@ public struct ModuleTraffic: NamedCounters, Hashable {
     public private(set) var pieces: UInt64 = 0
     public private(set) var pipelines: UInt64 = 0
     public private(set) var reachability: UInt64 = 0
+    public private(set) var circle: UInt64 = 0
 
     public init() {}
 
     public var named: KeyValuePairs<String, UInt64> {
         [
             "kademlia": kademlia, "gossip": gossip, "shards": pieces, "pipelines": pipelines,
-            "reachability": reachability,
+            "reachability": reachability, "circle": circle,
         ]
     }
 
@@ -61,6 +62,7 @@ public struct ModuleTraffic: NamedCounters, Hashable {
         case .pieces: pieces += count
         case .pipelines: pipelines += count
         case .reachability: reachability += count
+        case .circle: circle += count
         }
     }
 
@@ -70,5 +72,6 @@ public struct ModuleTraffic: NamedCounters, Hashable {
         pieces += other.pieces
         pipelines += other.pipelines
         reachability += other.reachability
+        circle += other.circle
     }
 }

@@ -51,6 +51,13 @@ extension NodeSettings {
     /// For a node that is asked to load layers: how often it considers such a request, how many
     /// known holders it probes first, and how long it waits for their replies.
     static let wantedLayersRest = Interval.seconds(1)
+    /// The most nodes of its circle that a client asks to serve a model at once, and the most that
+    /// a node tries for a piece that nobody announces.
+    static let circleAskCount = 16
+    /// How long a request waits for the circle nodes that should suffice, before it asks them all.
+    static let circleEscalationTime = Interval.seconds(8)
+    /// The longest that a request waits while its circle is downloading layers.
+    static let circleLoadingTime = Interval.hours(1)
     static let wantedLayersHolderCount = 16
     static let suspicionAnswerTime = Interval.milliseconds(60)
     /// Liveness probes of spare nodes when a step is overdue: how many per stage and in total, the

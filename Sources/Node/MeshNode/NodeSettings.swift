@@ -1,3 +1,4 @@
+public import Circle
 public import Gossip
 public import Identity
 public import Kademlia
@@ -46,6 +47,7 @@ public struct NodeSettings: Sendable {
     public var gossip: GossipSettings
     public var placement: PlacementSettings
     public var trust = TrustSettings()
+    public var circle = CircleSettings()
     /// A number above every state sequence and request number that this identity has used: the
     /// wall-clock time at startup, in milliseconds.
     public var firstSequence: UInt64

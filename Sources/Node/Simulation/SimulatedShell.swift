@@ -36,7 +36,8 @@ extension World {
                 into: &outbox)
         case .event(let event): handle(event, for: index)
         case .storeManifest, .storeChunkList, .storeChunk, .removePiece, .unload, .keepReputation,
-            .keepEvidence, .keepRevocations:
+            .keepEvidence, .keepRevocations, .keepSharedModels, .findStoredModel, .checkDeposit,
+            .discardDeposit:
             break
         }
     }
@@ -55,7 +56,7 @@ extension World {
         case .requestFailed(let ticket, let end): promptFailed(ticket, end, index: index)
         case .keepSeeds(let records): simulated.keptPeers = records
         case .requestWaiting, .requestRepaired, .manifestFound, .manifestMissing, .pieceReady,
-            .pieceFailed, .receiptArrived, .hopMeasured, .statesArrived, .note:
+            .pieceFailed, .pieceHandedOff, .receiptArrived, .hopMeasured, .statesArrived, .note:
             break
         }
     }

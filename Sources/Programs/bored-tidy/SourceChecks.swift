@@ -64,7 +64,8 @@ private func closingLine(from start: Int, in code: [String]) -> Int? {
 /// The sans-I/O modules, which use no socket, file, clock, thread, task or system randomness.
 let cores: Set<String> = [
     "Primitives", "Identity", "Wire", "Discovery", "Sessions", "Reachability", "Kademlia", "Gossip",
-    "Presence", "Placement", "Pieces", "Pipelines", "Trust", "MeshNode", "Simulation", "Tensors",
+    "Presence", "Placement", "Pieces", "Pipelines", "Trust", "Circle", "MeshNode", "Simulation",
+    "Tensors",
     "JSON",
     "Checkpoints", "Templates", "Tokenizers", "Transformers", "Grammars", "Gateway",
 ]

@@ -24,6 +24,8 @@ public enum InvitationError: Error, Hashable, Sendable {
 ///         3  a fleet's key, instead of a name
 ///         4  a certificate issued by that fleet
 ///         5  the seed of the member's signing key, if the member is not a node yet
+///         6  the 16-byte secret of the inviting node's circle, outside a fleet
+///         7  the fleet member's name in UTF-8
 ///         unknown kinds are skipped
 ///     4   the first bytes of the BLAKE2b-256 hash of everything before
 public struct Invitation: Hashable, Sendable {
@@ -39,6 +41,11 @@ public struct Invitation: Hashable, Sendable {
     /// The seed of the new fleet member's signing key, if the invite code carries one. Anyone who
     /// has it can act as that member.
     public var secret: Bytes32?
+    /// The secret that makes the recipient part of the inviter's circle, whose members share names
+    /// and models. A fleet needs none.
+    public var circleSecret: [UInt8]?
+    /// The name under which the recipient was admitted to a fleet, if it has one.
+    public var memberName: String?
 
     public init(swarm: String, addresses: [PeerAddress]) {
         self.swarm = swarm
@@ -56,6 +63,8 @@ public struct Invitation: Hashable, Sendable {
         case fleet = 3
         case certificate = 4
         case secret = 5
+        case circleSecret = 6
+        case memberName = 7
     }
 
     // MARK: writing
@@ -63,11 +72,12 @@ public struct Invitation: Hashable, Sendable {
     public var text: String {
         var fields = ByteWriter()
         let fleet = Fleet(swarm: swarm)
-        let ofFleet = [
+        let credentials = [
             (Field.fleet, fleet?.key.bytes), (.certificate, certificate?.encoded),
-            (.secret, secret?.bytes),
+            (.secret, secret?.bytes), (.circleSecret, circleSecret),
+            (.memberName, memberName.map { Array($0.utf8) }),
         ]
-        for case (let field, let bytes?) in ofFleet {
+        for case (let field, let bytes?) in credentials {
             fields.write(field.rawValue)
             fields.writeBlob(bytes)
         }
@@ -171,7 +181,12 @@ public struct Invitation: Hashable, Sendable {
             case .fleet where bytes.count == 32:
                 swarm = Fleet(key: PublicKey(Bytes32(bytes))).swarmName
             case .secret where bytes.count == 32: secret = Bytes32(bytes)
-            case .fleet, .secret: throw .invalid
+            case .circleSecret where bytes.count == 16: circleSecret = bytes
+            case .fleet, .secret, .circleSecret: throw .invalid
+            case .memberName:
+                memberName = String(validating: bytes, as: UTF8.self).flatMap {
+                    $0.isPlain ? $0 : nil
+                }
             case .certificate: certificate = try Certificate(decoding: bytes)
             case nil: continue
             }

@@ -123,3 +123,13 @@ extension ManifestQuery {
         }
     }
 }
+
+extension ManifestQuery {
+    /// The model that an `askManifest` message asks for, or nil for any other message.
+    public init?(askedIn message: [UInt8]) {
+        guard case .askManifest(_, let query) = try? PieceMessage(decoding: message) else {
+            return nil
+        }
+        self = query
+    }
+}

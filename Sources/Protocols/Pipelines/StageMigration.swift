@@ -15,7 +15,16 @@ extension StageServer {
         computeUntil: Instant, until: Instant, at now: Instant, into outgoing: inout MessageQueue
     ) {
         acceptsStages = false
-        for id in requests.keys {
+        migrate(computeUntil: computeUntil, until: until, at: now, into: &outgoing) { _ in true }
+    }
+
+    /// Starts handing over the stages of the entries that `isMeant` selects, with the deadlines of
+    /// `migrateAll`.
+    public mutating func migrate(
+        computeUntil: Instant, until: Instant, at now: Instant, into outgoing: inout MessageQueue,
+        isMeant: (NodeID) -> Bool
+    ) {
+        for id in requests.keys where isMeant(id.entry) {
             guard let request = requests[id], request.migrationOut == nil else { continue }
             // A stage without a complete KV cache has nothing to migrate.
             guard request.phase != .opening, request.migrationIn == nil, !request.isRebuilding

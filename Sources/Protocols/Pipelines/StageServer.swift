@@ -25,6 +25,9 @@ public struct StageServer: ~Copyable {
     /// leaving.
     var acceptsStages = true
     private var servesOthers = true
+    /// An entry whose offer to run a stage is refused, because the node currently serves only its
+    /// circle. The node sets this before it passes on each offer.
+    public var refusedEntry: NodeID?
     /// The memory budget for the output activations that this node's stages keep for failover
     /// replay. `PipelineCore` sets it before each input.
     var budget = RowBudget(perRequest: 0, left: 0)
@@ -214,7 +217,7 @@ public struct StageServer: ~Copyable {
     }
 
     private func refusalReason(for offer: StageOffer) -> RefusalReason? {
-        guard acceptsStages else { return .leaving }
+        guard acceptsStages, offer.request.entry != refusedEntry else { return .leaving }
         let known = requests[offer.request]
         // A node appears once per chain. It can be its own neighbor only as the entry.
         guard known.map({ $0.seat < offer.seat }) ?? true,

@@ -29,6 +29,13 @@ extension PlacementCore {
         }
     }
 
+    /// Sets which models are pinned. Only another pinned model can take a pinned model's memory.
+    public mutating func setPinned(_ models: [Digest]) {
+        for model in placements.keys {
+            placements.update(model) { $0.isPinned = models.contains(model) }
+        }
+    }
+
     /// Takes a rise in the request load that neighbors announce for a model as a use of that model.
     mutating func noteNeighborsUse(at now: Instant) {
         guard placements.count > 1 else { return }
@@ -162,6 +169,7 @@ extension PlacementCore {
         // A complete model that was requested is still loading, or its request is about to start.
         let victims = others.filter { other, hasGap in
             other.takenByteCount > 0 && isUnused(other, at: now) && (other.waiting == nil || hasGap)
+                && (!other.isPinned || placement.isPinned)
         }
         let freed = victims.reduce(0) { $0 + $1.placement.takenByteCount }
         guard let victim = victims.first?.placement.model.model,

@@ -282,6 +282,8 @@ public struct PlacementCore: ~Copyable {
 /// This node's layer placement state for one model that it helps to host.
 struct ModelPlacement: Sendable {
     let model: WantedModel
+    /// Whether the owner has pinned the model, so that only another pinned model can replace it.
+    var isPinned = false
     /// The layers that this node intends to hold. Equal to `ready` once they are loaded, and empty
     /// if the model is about to be released.
     var chosen: LayerRange?

@@ -56,8 +56,10 @@ public struct PresenceCore: Sendable {
         for (index, reason) in PresencePolicy.reasons.enumerated() {
             standings[index] = next(standings[index], of: reason, at: now)
         }
-        let index = standings.firstIndex { $0.holds }
-        let verdict = index.map { PresencePolicy.reasons[$0] } ?? .idle
+        let held = zip(PresencePolicy.reasons, standings).filter(\.1.holds).map(\.0)
+        // A reason that stops work for everyone outranks one that stops it only for strangers.
+        let partial = policy.reasonsForStrangersOnly
+        let verdict = held.first { !partial.contains($0) } ?? held.first ?? .idle
         guard verdict != presence else { return false }
         if presence == .idle { noteReclaim(verdict, at: now) }
         presence = verdict

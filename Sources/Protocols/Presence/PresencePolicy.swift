@@ -12,6 +12,9 @@ public struct PresencePolicy: Hashable, Sendable {
         /// pause and the limits that its owner set explicitly stop it.
         case always
         case auto
+        /// A run mode that is `always` for the node's circle and `auto` for everyone else. CPU load
+        /// and user activity never stop work for the circle.
+        case circle
         case never
     }
 
@@ -60,6 +63,16 @@ public struct PresencePolicy: Hashable, Sendable {
         .dataBudgetSpent, .userActive, .foreignLoad,
     ]
 
+    /// The reasons to suspend work that don't apply to the node's circle, the computers that it
+    /// trusts.
+    public var reasonsForStrangersOnly: [Presence] {
+        guard mode == .circle else { return [] }
+        return Self.reasons.filter { reason in
+            reason == .foreignLoad || reason == .userActive
+                || reason != .paused && !explicitLimits.contains(reason)
+        }
+    }
+
     func patience(before reason: Presence) -> Interval {
         reason == .foreignLoad ? loadPatience : .zero
     }
@@ -81,7 +94,9 @@ extension PresencePolicy {
     ///   applies, so that a value near the threshold does not flap.
     func condition(_ reason: Presence, _ signals: Signals, isHeld: Bool) -> Condition {
         if reason == .paused { return Condition(mode == .never || signals.pause != nil) }
-        guard mode == .auto || explicitLimits.contains(reason) else { return .off }
+        guard mode == .auto || mode == .circle || explicitLimits.contains(reason) else {
+            return .off
+        }
         switch reason {
         case .outsideHours:
             return judge(signals.minuteOfDay, unless: hours.isEmpty) { minute in

@@ -60,7 +60,8 @@ extension MessageKind {
     fileprivate func workMicroseconds(byteCount: Int) -> Int? {
         switch self {
         case .findNodes, .findAds, .askStates, .askManifest, .askChunkList, .askChunk,
-            .layersWanted, .openChannel:
+            .layersWanted, .openChannel, .circleHello, .circleMembers, .serveModel, .modelPins,
+            .keepPiece:
             30
         // These carry a signature about every 150 bytes, and each takes about 70 µs to verify.
         case .openStage, .relinkStage, .putAd, .join, .forwardJoin, .neighbor, .shuffle, .states,
@@ -72,7 +73,8 @@ extension MessageKind {
             .stageOpened, .stageRefused, .step, .stepDone, .stepFailed, .closeStage, .stageReceipt,
             .cancel, .stageRelinked, .askStage, .stageStatus, .replay, .replayTaken, .hashedStep,
             .stageLeaving, .beginMigration, .cachePart, .cacheTaken, .endMigration, .rowsWanted,
-            .askTestimony, .testimony, .packedStep, .hopReport, .keepAlive, .askKnock, .uplinkProbe:
+            .askTestimony, .testimony, .packedStep, .hopReport, .keepAlive, .askKnock, .uplinkProbe,
+            .pieceKept:
             nil
         }
     }

@@ -1,3 +1,4 @@
+import Circle
 import Discovery
 import Identity
 import MeshNode
@@ -177,9 +178,10 @@ extension Settings {
                 + remedy + " The web UI and --alone work without it.")
     }
 
-    /// Gives a node the credentials that prove its membership, if the swarm is a fleet. Throws if
-    /// this machine is not a member.
+    /// Gives a node the credentials that prove its membership in its circle, and in the swarm if
+    /// that is a fleet. Throws if this machine is not a member of the fleet.
     func addMembership(to loop: inout NodeLoopSettings, for bearer: NodeID) throws {
+        loop.node.circle.key = try circleKey()
         guard let membership = try membership() else { return }
         loop.node.sessions.door = try membership.door(for: bearer)
         loop.node.region = membership.certificate.region

@@ -103,7 +103,7 @@ final class PromptClient {
 
     private func commandError(_ error: RequestError) -> CommandError {
         if error.isForLackOfPeers, let peers { return ClientNode.nobodyAnswers(at: peers) }
-        guard case .generation(.cancelled, _, _) = error else { return CommandError("\(error)") }
+        guard case .generation(.cancelled, _, _, _) = error else { return CommandError("\(error)") }
         return CommandError("\(error)", exitCode: 130)
     }
 }

@@ -15,7 +15,7 @@ extension OptionSpecification {
                 + "nodes outside the local network", standard: "strangers"),
         .init(
             "trust", .list("NODE"), "full ID of a node to trust like this computer",
-            plural: "trust"),
+            variable: "trust"),
         .init(
             "region", .value("NAME"), "in a fleet, use only nodes certified for this region"),
         .init(

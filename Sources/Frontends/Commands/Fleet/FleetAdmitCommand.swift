@@ -149,6 +149,7 @@ enum Admission {
         roster.members.removeAll { $0.id == id }
         roster.members.append(member)
         var invitation = Invitation(swarm: roster.fleet.swarmName, addresses: [])
+        invitation.memberName = member.name.isEmpty ? nil : member.name
         invitation.certificate = Certificate(
             member: id, region: region, until: until, fleet: roster.keys)
         return invitation

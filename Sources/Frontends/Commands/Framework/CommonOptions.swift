@@ -83,7 +83,7 @@ enum SamplingOptions {
                 standard: "0"),
             .init(
                 "logit-bias", .list("ID=B"), "add B to the logit of token ID",
-                plural: "logit-biases"),
+                variable: "logit-biases"),
         ]
     }
 }

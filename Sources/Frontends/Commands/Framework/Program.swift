@@ -37,7 +37,7 @@ public enum Program {
         DoctorCommand.self, DevicesCommand.self, ImportCommand.self, GetCommand.self,
         PlanCommand.self,
         ListCommand.self,
-        RemoveCommand.self, InfoCommand.self,
+        LoadCommand.self, UnloadCommand.self, RemoveCommand.self, InfoCommand.self,
         LogitsCommand.self, GenerateCommand.self, PerplexityCommand.self, TokenizeCommand.self,
         RenderCommand.self, EmbedCommand.self, KeyCommand.self, AuditCommand.self,
         BenchCommand.self,

@@ -226,15 +226,15 @@ public struct OptionSpecification: Hashable, Sendable {
     public var help: String
     /// The command-line option's default value, which the help also shows.
     public var standard: String?
-    /// The plural of a repeatable option's name, used for its environment variable, if adding an s
-    /// would be wrong.
-    public var plural: String?
+    /// The word that replaces the option's name in its environment variable, such as an irregular
+    /// plural for a repeatable option.
+    public var variable: String?
 
     public init(
         _ name: String, _ kind: OptionKind, _ help: String, standard: String? = nil,
-        plural: String? = nil
+        variable: String? = nil
     ) {
-        self.plural = plural
+        self.variable = variable
         self.name = name
         self.kind = kind
         self.help = help
@@ -245,7 +245,7 @@ public struct OptionSpecification: Hashable, Sendable {
     /// Repeatable options use the plural: `BORED_PEERS`.
     public var environmentName: String {
         let isList = if case .list = kind { true } else { false }
-        let word = isList ? plural ?? name + "s" : name
+        let word = variable ?? (isList ? name + "s" : name)
         return "BORED_" + word.uppercased().map { $0 == "-" ? "_" : String($0) }.joined()
     }
 }

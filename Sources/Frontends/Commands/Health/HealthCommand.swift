@@ -202,7 +202,7 @@ extension HealthReport {
     private var versionLines: [String] {
         let groups = Dictionary(grouping: nodes) { $0.software?.description ?? "unknown" }
         return groups.sorted { $0.key < $1.key }.map { version, members in
-            let names = members.map(\.state.id.short).joined(separator: ", ")
+            let names = members.map { $0.name ?? $0.state.id.short }.joined(separator: ", ")
             return "version \(version): \(groups.count == 1 ? "all nodes" : names)"
         }
     }
@@ -213,7 +213,8 @@ extension HealthReport {
         let coming = state.pending.filter { !$0.layers.isEmpty }.map { name($0) + " loading" }
         let layers = (ready + coming).joined(separator: ", ")
         return [
-            state.id.short + (line.region.isEmpty ? "" : " " + line.region),
+            [line.name ?? "", state.id.short, line.region].filter { !$0.isEmpty }
+                .joined(separator: " "),
             state.presence.word, layers.isEmpty ? "-" : layers, "\(state.activeRequestCount)",
             memory(used: state.memoryUsedMebibytes, of: state.memoryMebibytes),
             state.layerMicroseconds == 0 ? "-" : "\(state.layerMicroseconds)",

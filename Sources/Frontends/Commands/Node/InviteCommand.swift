@@ -14,13 +14,15 @@ enum InviteCommand: Command {
         "invite", "print an invite code for joining this computer's mesh",
         options: [
             .swarm, .data,
+            .init("guest", .flag, "invite a computer into the mesh, but not into your circle"),
             .init(
                 "wait", .value("SECONDS"), "how long to wait for the node", standard: "5"),
             .config, .json,
         ],
         notes: [
-            "The code contains the local node's addresses and is not a password. Use it on another "
-                + "computer to join.",
+            "The code contains the local node's addresses. Use it on another computer to join. "
+                + "That computer becomes part of your circle: you see each other's names, and can "
+                + "make each other download models. For a code that anyone may see, use --guest.",
             "example: bored node --join CODE",
             "exit codes: 0 success, 1 no local node is running or others cannot reach it.",
         ])
@@ -42,7 +44,15 @@ enum InviteCommand: Command {
                 "Other computers cannot reach the local node: it has no network or listens only on "
                     + "loopback. Start it with --listen [::]:7777.")
         }
-        let invitation = Invitation(swarm: node.swarm, addresses: addresses)
+        var invitation = Invitation(swarm: node.swarm, addresses: addresses)
+        if !settings.flag("guest") {
+            invitation.circleSecret = try settings.circleSecret()
+            if invitation.circleSecret == nil {
+                Console.note(
+                    "(This code is for a guest, who shares no names or models, because you can't "
+                        + "read the secret of the node's circle. Try sudo bored invite.)")
+            }
+        }
         try noteInvitation(settings, directory)
         if settings.wantsJSON {
             var line = JSONLine()

@@ -1,3 +1,4 @@
+import Circle
 import Devices
 import Discovery
 import Glibc
@@ -30,10 +31,15 @@ enum NodeCommand: Command {
             .init(
                 "advertise", .list("ADDR:PORT"),
                 "public address, if the node cannot detect it: a published or forwarded port",
-                plural: "advertise"),
+                variable: "advertise"),
             .init("no-port-mapping", .flag, "don't ask the router for a port mapping"),
             .init("no-relay", .flag, "don't relay traffic between other peers"),
             .peers, .swarm, .data,
+            .init(
+                "name", .value("NAME"),
+                "name that this node's circle sees (default: the fleet member's, or the host name)",
+                variable: "node-name"),
+            .init("no-shared-models", .flag, "serve only --model, whatever the circle asks for"),
             .init(
                 "model", .list("NAME"),
                 "model to serve, by name or digest (default: the built-in model)"),
@@ -84,6 +90,7 @@ enum NodeCommand: Command {
         try directory.noteSequence(first)
         var given = try loopSettings(settings, directory, firstSequence: first)
         try settings.addMembership(to: &given, for: keys.id)
+        try settings.addCircle(to: &given, ofNodeIn: directory)
         remember(settings.invitation(), in: directory, log)
         given.warn = { log.write("model", $0) }
         var loop = try start(keys: keys, given, store: store)
@@ -105,6 +112,9 @@ enum NodeCommand: Command {
             settings, keys: keys, store: store, log: log, loop: &loop)
         try directory.announce(running, holding: lock)
         loop.with { node, now, outbox in
+            node.restore(
+                directory.sharedModels(), stored: { store.model($0)?.signed }, at: now,
+                into: &outbox)
             node.meet(directory.keptPeers(), at: now, into: &outbox)
         }
         let local = localNetwork(settings, swarm: swarm, log: log, loop)
@@ -116,8 +126,9 @@ enum NodeCommand: Command {
         }
         log.write("leaving", "node \(keys.id.short)")
         local?.finish()
+        let names = loop.node.names
         try loop.leave { event in
-            if case .note(let note) = event { log.write(note) }
+            if case .note(let note) = event { log.write(note, names: names) }
         }
         directory.withdraw(holding: lock)
         loop.finish()
@@ -184,7 +195,7 @@ enum NodeCommand: Command {
         presence.threadCount = loop.threadCount
         presence.group = try settings.group()
         let watchesGPU =
-            presence.policy.mode == .auto
+            [.auto, .circle].contains(presence.policy.mode)
             || !presence.policy.explicitLimits.isDisjoint(with: [.foreignLoad, .tooWarm])
         if let device = loop.kernels.device as? Device, watchesGPU {
             presence.card = GPUMonitor(device, presence: presence)
@@ -192,7 +203,7 @@ enum NodeCommand: Command {
         loop.presence = presence
         loop.directory = directory
         // A dedicated machine does not need to run at low priority.
-        loop.isBackground = presence.policy.mode != .always
+        loop.isBackground = ![.always, .circle].contains(presence.policy.mode)
         return loop
     }
 
@@ -282,7 +293,7 @@ enum NodeCommand: Command {
                 try contacts.advance(&loop, log), membership.write(loop.node, to: log))
             for event in try loop.turn(until: nextLook) {
                 switch event {
-                case .note(let note): log.write(note)
+                case .note(let note): log.write(note, names: loop.node.names)
                 case .keepSeeds(let records):
                     try? directory.keep(peers: records)
                     noteSequence()
@@ -434,10 +445,13 @@ struct NodeLog {
         return environmentValue("JOURNAL_STREAM") == "\(status.st_dev):\(status.st_ino)"
     }()
 
-    func write(_ note: NodeLogEntry) {
+    func write(_ note: NodeLogEntry, names: @autoclosure () -> NodeNames) {
         switch note {
         case .met(let id, let address): write("met", "\(id.short) at \(address)")
-        case .lost(let id): write("lost", id.short)
+        case .named(let id, let name): write("circle", "\(id.short) is \(name)")
+        case .lost(let id):
+            write("lost", names()[id].map { "\(id.short): \($0) has left" } ?? id.short)
+        case .shared(let model): write("circle", "serving \(model), which a member asked for")
         case .bootstrapSilent(let address):
             write("silent", "no node of swarm \(swarm) responds at \(address)")
         case .chosen(let model, let layers):
@@ -468,7 +482,8 @@ struct NodeLog {
                 "no space for more of \(model). Free up disk space, raise --disk, or remove models")
         case .chunkRefused(let root): write("fetch", "piece \(root.short) is currently unavailable")
         case .migrated(let id, let source, let successor):
-            write("handoff", "\(id) from \(source.short) to \(successor.short)")
+            let ends = [source, successor].map(names().label)
+            write("handoff", "\(id) from \(ends[0]) to \(ends[1])")
         case .presence(let presence): write("presence", presence.word)
         }
     }

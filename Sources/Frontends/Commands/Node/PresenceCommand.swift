@@ -191,7 +191,9 @@ extension OptionSpecification {
     /// Options that control when a node serves others.
     static let policy: [OptionSpecification] = [
         .init(
-            "run", .value("MODE"), "when to serve others: auto (while idle), always or never",
+            "run", .value("MODE"),
+            "when to serve others: auto (while idle), always, never, or circle (always for your "
+                + "own computers, and while idle for others)",
             standard: "auto"),
         .init(
             "foreign-load", .value("PERCENT"),
@@ -212,12 +214,12 @@ extension OptionSpecification {
         .init(
             "metered", .list("INTERFACE"),
             "treat this interface as metered, in addition to cellular modems",
-            plural: "metered"),
+            variable: "metered"),
         .init("on-metered", .flag, "also serve over a metered connection"),
         .init("daily-data", .value("SIZE"), "maximum traffic per day (default: unlimited)"),
         .init(
             "hours", .list("FROM-TO"), "serve only during these hours, such as 22:00-07:00",
-            plural: "hours"),
+            variable: "hours"),
         .init("while-moving", .flag, "also serve while the vehicle is moving"),
         .init(
             "signals", .value("FILE"), "file of vehicle signals, reloaded when it changes"
@@ -239,7 +241,7 @@ extension Settings {
         var policy = PresencePolicy()
         let mode = string("run") ?? "auto"
         guard let known = PresencePolicy.Mode(rawValue: mode) else {
-            throw UsageError("--run takes auto, always or never, not '\(mode)'.")
+            throw UsageError("--run takes auto, always, circle or never, not '\(mode)'.")
         }
         policy.mode = known
         policy.foreignLoadPercentMaximum = try orOff("foreign-load") {

@@ -1,5 +1,6 @@
 import Gateway
 import JSON
+import MeshNode
 import Pipelines
 import Primitives
 import Service
@@ -15,6 +16,7 @@ final class AnswerPrinter {
     private let isRaw: Bool
     private var thoughts: ReasoningParser?
     private var spoken = ResponseDisplay()
+    private var names = NodeNames()
 
     /// This process's node ID, which appears in the chain if the process runs layers itself.
     private let own: NodeID?
@@ -39,6 +41,7 @@ final class AnswerPrinter {
     func show(_ event: GenerationEvent) {
         switch event {
         case .text(let text): tell(text)
+        case .nodesNamed(let known): names = known
         case .chainOpened(let chain), .chainRepaired(let chain): show(chain: chain)
         case .waiting(_, let reason): Console.note("(\(reason))")
         case .notice, .modelOpened, .finished, .failed: break
@@ -69,6 +72,7 @@ final class AnswerPrinter {
         chain.map { seat in
             var object = JSONLine()
             object.add("node", seat.node.description)
+            if let name = names[seat.node] { object.add("name", name) }
             object.add("layers", [seat.layers.lower, seat.layers.upper])
             return object
         }
@@ -76,7 +80,7 @@ final class AnswerPrinter {
 
     private func text(of chain: [StageAssignment]) -> String {
         chain.map { stage in
-            "\(stage.node == own ? "this process" : stage.node.short) layers "
+            "\(stage.node == own ? "this process" : names.label(of: stage.node)) layers "
                 + "\(stage.layers.inclusiveText)"
         }.joined(separator: ", ")
     }
@@ -119,8 +123,8 @@ final class AnswerPrinter {
     }
 
     private func text(of hop: HopReport) -> String {
-        let names = [hop.from, hop.to].map { $0 == own ? "this process" : $0.short }
-        return "hop \(names[0]) to \(names[1]): "
+        let ends = [hop.from, hop.to].map { $0 == own ? "this process" : names.label(of: $0) }
+        return "hop \(ends[0]) to \(ends[1]): "
             + "\(hop.bytesPerSecond.map(LinkText.rate) ?? "too little data for a rate"), "
             + "\(LinkText.loss(perMillion: hop.lossPerMillion)) loss, "
             + "RTT \(decimal(hop.roundTrip.seconds * 1_000, 1)) ms"

@@ -10,7 +10,7 @@ enum PageCommand: Command {
         options: [
             .init(
                 "listen", .list("ADDR:PORT"),
-                "address of bored serve (default: 127.0.0.1:7777)", plural: "listen"),
+                "address of bored serve (default: 127.0.0.1:7777)", variable: "listen"),
             .config,
         ],
         notes: [

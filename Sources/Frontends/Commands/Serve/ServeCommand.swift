@@ -16,7 +16,7 @@ enum ServeCommand: Command {
                 .init(
                     "listen", .list("ADDR:PORT"),
                     "address to listen on (default: 127.0.0.1:7777 and [::1]:7777)",
-                    plural: "listen"),
+                    variable: "listen"),
                 .init("key", .value("TEXT"), "require this API key from clients"),
                 .init(
                     "key-file", .value("FILE"),

@@ -1,3 +1,4 @@
+internal import Circle
 package import Placement
 package import Primitives
 package import Wire
@@ -13,6 +14,8 @@ package struct ModelCatalog: Sendable {
 
     /// The searches for the manifests of models that this node wants but doesn't have yet.
     var searches = ManifestSearches()
+    /// The bytes of pieces that the node stores for an import, which belong to no model yet.
+    var depositedByteCount: UInt64 = 0
     private var models = OrderedTable<Digest, ModelEntry>()
     private var adSequence: UInt64
     private let diskByteLimit: UInt64?
@@ -81,11 +84,17 @@ package struct ModelCatalog: Sendable {
     // MARK: models
 
     /// Adds a model to a node's catalog, unless that is full. Adding a known model again can only
-    /// make the node start serving it.
+    /// make the node start serving it. The same weights are served only once, under any name.
     package mutating func add(
-        _ manifest: SignedManifest, pieces: [PieceStatus], isServed: Bool, isKept: Bool
+        _ manifest: SignedManifest, pieces: [PieceStatus], isServed: Bool, isKept: Bool,
+        isShared: Bool = false
     ) -> [CatalogEvent] {
         let digest = manifest.manifest.digest
+        let isServed =
+            isServed
+            && !servedEntries.contains {
+                $0.manifest.manifest.hasSameWeights(as: manifest.manifest)
+            }
         precondition(pieces.count == manifest.manifest.pieces.count)
         guard models.count < Limits.modelsPerNode || models.contains(digest) else { return [] }
         var events: [CatalogEvent] = [.offerManifest(manifest)]
@@ -95,7 +104,8 @@ package struct ModelCatalog: Sendable {
         let wasServed = models[digest]?.isServed ?? false
         if models[digest] == nil {
             models[digest] = ModelEntry(
-                manifest: manifest, pieces: pieces, isServed: isServed, isKept: isKept)
+                manifest: manifest, pieces: pieces, isServed: isServed, isKept: isKept,
+                isShared: isShared)
         }
         models.update(digest) { entry in
             entry.isServed = entry.isServed || isServed
@@ -110,11 +120,38 @@ package struct ModelCatalog: Sendable {
 
     /// Adds or refreshes a model whose manifest the driver has stored on disk, and ends the
     /// searches for that manifest.
-    mutating func manifestStored(_ manifest: SignedManifest, pieces: [PieceStatus])
-        -> [CatalogEvent]
-    {
-        let isServed = searches.finish(with: manifest.manifest)
-        return add(manifest, pieces: pieces, isServed: isServed, isKept: false)
+    ///
+    /// - Parameter shared: What the circle wants of the model, if anything.
+    mutating func manifestStored(
+        _ manifest: SignedManifest, pieces: [PieceStatus], isKept: Bool,
+        shared: SharedModels.Entry?
+    ) -> [CatalogEvent] {
+        let isConfigured = searches.finish(with: manifest.manifest)
+        return add(
+            manifest, pieces: pieces, isServed: isConfigured || shared?.isServed == true,
+            isKept: isKept, isShared: shared != nil && !isConfigured)
+    }
+
+    /// Marks a model as no longer served. Its pieces stay available to peers.
+    mutating func stopServing(_ model: Digest) -> [CatalogEvent] {
+        models.update(model) { $0.isServed = false }
+        return [.changed]
+    }
+
+    /// The bytes of downloaded pieces that count toward the disk quota.
+    var downloadedByteCount: UInt64 {
+        models.values.reduce(depositedByteCount) { $0 + $1.downloadedByteCount }
+    }
+
+    /// Forgets a model that is not served. Under a disk quota its downloaded pieces are deleted,
+    /// because they would no longer be counted.
+    mutating func discard(_ model: Digest) -> [CatalogEvent] {
+        guard let entry = models.remove(model) else { return [] }
+        let own = entry.pieces.indices.filter { entry.pieces[$0] != .absent }.map(entry.piece)
+            .filter { places(of: $0.root).isEmpty }
+        let isDeleted = diskByteLimit != nil && !entry.isKept
+        return own.map(CatalogEvent.withdrawPiece)
+            + (isDeleted ? own.map(CatalogEvent.removePiece) : []) + [.changed]
     }
 
     mutating func remove(_ model: Digest) -> [CatalogEvent] {
@@ -349,9 +386,7 @@ extension ModelCatalog {
         guard let limit = diskByteLimit, let first = models.keys.first else { return [] }
         let evictable = evictablePieces(
             except: LayerRange(0, 0), of: first, holderCount: holderCount)
-        let fixed =
-            models.values.reduce(0) { $0 + $1.downloadedByteCount }
-            - evictable.reduce(0) { $0 + $1.piece.byteCount }
+        let fixed = downloadedByteCount - evictable.reduce(0) { $0 + $1.piece.byteCount }
         return zip(models.keys, models.values).filter(\.1.isServed).map { model, entry in
             let counts = (1...entry.manifest.manifest.layerCount).map { index in
                 let isFixed =
@@ -369,7 +404,7 @@ extension ModelCatalog {
         -> [Victim]?
     {
         guard let limit = diskByteLimit, let entry = models[model] else { return [] }
-        var byteCount = models.values.reduce(0) { $0 + $1.downloadedByteCount }
+        var byteCount = downloadedByteCount
         for index in layers.pieceIndices where !entry.takesSpace(piece: index) {
             byteCount += entry.piece(index).byteCount
         }

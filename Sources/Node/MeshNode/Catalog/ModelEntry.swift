@@ -31,6 +31,8 @@ struct ModelEntry: Sendable {
     var isServed: Bool
     /// Whether the model was imported manually, which exempts its pieces from eviction.
     var isKept: Bool
+    /// Whether the node has the model only because its circle asked for it.
+    var isShared = false
     var work = Work.none
     /// The layers that placement chose for this node to hold next, which wait for a download or
     /// load in progress.

@@ -86,7 +86,7 @@ package struct ModelHolders: Sendable {
     /// How much memory the nodes that serve a model lack to hold all of it, or nil if it fits or
     /// there may be unknown nodes. Nodes that are not idle count, because they will return.
     package func shortage(for manifest: ModelManifest, neighborhoodLimit: Int) -> ModelShortage? {
-        guard peers.count < neighborhoodLimit, ads.isEmpty else { return nil }
+        guard isComplete(neighborhoodLimit) else { return nil }
         var nodes = self.nodes
         nodes.removeAll { node in
             // An idle node without layers has the model on its disk, and does not serve it.
@@ -101,6 +101,11 @@ package struct ModelHolders: Sendable {
         return ModelShortage(
             neededByteCount: wanted.layerByteCounts.reduce(0, +), lentByteCount: lent,
             nodeCount: nodes.count, missingByteCount: missing)
+    }
+
+    /// Whether every holder of the model is among the gossip neighbors, whose memory is known.
+    func isComplete(_ neighborhoodLimit: Int) -> Bool {
+        peers.count < neighborhoodLimit && ads.isEmpty
     }
 
     /// Whether a model would fit the idle nodes that serve it, but not beside the other models that

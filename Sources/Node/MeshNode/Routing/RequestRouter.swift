@@ -19,6 +19,9 @@ package struct RequestRouter: Sendable {
         /// Whether this node is itself loading layers of the model for which a request lacks
         /// stages.
         package var isLoadingHere = false
+        /// Whether nodes of this node's circle are downloading or loading the layers that a request
+        /// lacks.
+        package var isCircleLoading = false
 
         package init() {}
     }
@@ -68,6 +71,11 @@ package struct RequestRouter: Sendable {
     /// Records that every layer of a request has a stage.
     package mutating func stagesChosen(for id: RequestID) {
         requests.update(id) { $0.needsStages = false }
+    }
+
+    /// Makes a request that has no chain yet use another model with the same weights.
+    mutating func setModel(_ model: Digest, of id: RequestID) {
+        requests.update(id) { $0.model = model }
     }
 
     /// Records a completed step, which resets the request's failover state.
@@ -150,6 +158,11 @@ package struct RequestRouter: Sendable {
         if stall.hasSilentStages {
             request.patienceEnd = max(request.patienceEnd, request.outage.until)
         }
+        // An owner who has set a timeout gets no extension, as in an outage.
+        if stall.isCircleLoading, outagePatience > .zero {
+            let limit = (request.circleAskedAt ?? now) + NodeSettings.circleLoadingTime
+            request.patienceEnd = max(request.patienceEnd, min(now + request.patience, limit))
+        }
         guard request.patienceEnd > now || stall.isLoadingHere else { return [.giveUp] }
         request.missing = missing
         // However long the load takes, no other node would be ready sooner.
@@ -225,6 +238,19 @@ package struct RequestRouter: Sendable {
             requests.update(other.id) { $0.nextMemoryAsk = now + NodeSettings.wantedLayersRest }
         }
         return request
+    }
+
+    /// Returns a request if it should now ask its circle to serve its model. One request asks for
+    /// all of the same model.
+    mutating func takeCircleTurn(of id: RequestID, at now: Instant) -> RoutedRequest? {
+        guard let request = requests[id], request.nextCircleAsk <= now else { return nil }
+        for other in requests.values where other.model == request.model {
+            requests.update(other.id) {
+                $0.nextCircleAsk = now + NodeSettings.holderSearchInterval / 2
+                $0.circleAskedAt = $0.circleAskedAt ?? now
+            }
+        }
+        return requests[id]
     }
 
     /// Assigns each range of layers that a request lacks to the best node that has not yet been

@@ -56,6 +56,10 @@ package struct RoutedRequest: Sendable {
     /// The earliest time at which nodes are next asked to free memory for a request's model. The
     /// first time follows one search for holders, because a client's node states may have expired.
     var nextMemoryAsk: Instant
+    /// The earliest time at which the circle is next asked to serve a request's model, and when it
+    /// was first asked since the request's last completed step.
+    var nextCircleAsk = Instant.origin
+    var circleAskedAt: Instant?
     /// When this node stops waiting for peers and tries to load a request's missing layers itself.
     var ownLayersAt = Instant.never
     var loadsHere = false
@@ -170,6 +174,7 @@ package struct RoutedRequest: Sendable {
         lineSince = nil
         turnCount = 0
         hasToldMissing = false
+        circleAskedAt = nil
         wantedFrom = []
     }
 }

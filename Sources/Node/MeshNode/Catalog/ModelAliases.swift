@@ -1,0 +1,70 @@
+internal import Pipelines
+internal import Primitives
+internal import Wire
+
+/// The other digests under which a node serves its models. A model's name is part of its digest, so
+/// the same weights imported under two names are two models. A node that sees both announces its
+/// layers under each, and the two then complete each other's chains.
+struct ModelAliases: Hashable, Sendable {
+    /// An alias, and the served model that it stands for.
+    private struct Pair: Hashable {
+        var alias: Digest
+        var model: Digest
+    }
+
+    private var pairs: [Pair] = []
+
+    init() {}
+
+    /// Finds the aliases of the models that a node serves among other known models.
+    init(of served: [ModelManifest], among others: [ModelManifest]) {
+        for other in others where !served.contains(where: { $0.digest == other.digest }) {
+            guard let model = served.first(where: { $0.hasSameWeights(as: other) }),
+                pairs.count < Limits.modelsPerNode
+            else { continue }
+            pairs.append(Pair(alias: other.digest, model: model.digest))
+        }
+    }
+
+    static func isTwin(_ model: ModelManifest, of entries: [ModelEntry]) -> Bool {
+        entries.contains { $0.manifest.manifest.hasSameWeights(as: model) }
+    }
+
+    /// The served model that a digest stands for, which is the digest itself unless it is an alias.
+    func resolve(_ digest: Digest) -> Digest { pairs.first { $0.alias == digest }?.model ?? digest }
+
+    /// A stage's work as the engine sees it, which knows each model by one digest.
+    func resolve(_ work: StageWork) -> StageWork {
+        guard case .openCache(var offer) = work else { return work }
+        offer.model = resolve(offer.model)
+        return .openCache(offer)
+    }
+
+    /// A served model's digest, followed by its aliases.
+    func digests(of model: Digest) -> [Digest] {
+        [model] + pairs.filter { $0.model == model }.map(\.alias)
+    }
+
+    /// Repeats a node's holdings under their aliases, as far as its gossiped state has room.
+    func announce(in state: inout NodeState) {
+        for pair in pairs {
+            guard let index = state.holdings.firstIndex(where: { $0.model == pair.model }) else {
+                continue
+            }
+            var holding = state.holdings[index]
+            holding.model = pair.alias
+            if let own = state.holdings.firstIndex(where: { $0.model == pair.alias }) {
+                state.holdings[own] = holding
+            } else {
+                guard state.holdings.count < Limits.modelsPerNode else { continue }
+                state.holdings.append(holding)
+                state.demands.append(state.demands[index])
+            }
+            guard var pending = state.pending.first(where: { $0.model == pair.model }) else {
+                continue
+            }
+            pending.model = pair.alias
+            state.pending.append(pending)
+        }
+    }
+}

@@ -1,0 +1,67 @@
+internal import Placement
+internal import Primitives
+internal import Wire
+
+/// Decides which nodes of a circle a client asks to serve a model: as few as have room for it,
+/// nearest first.
+struct Recruitment {
+    private let model: WantedModel
+    /// The nodes that already serve the model, in the circle or not.
+    private let servers: [Neighbor]
+    /// The nodes of the circle that could be asked: the idle ones first, then by distance.
+    private let candidates: [Neighbor]
+
+    /// Nil if there is nobody to ask.
+    ///
+    /// - Parameters:
+    ///   - nodes: Every known node, nearest first.
+    ///   - takesModels: Returns whether a node serves the models that this client asks for.
+    init?(for model: WantedModel, among nodes: [Neighbor], takesModels: (NodeID) -> Bool) {
+        let present = nodes.filter { $0.presence != .leaving }
+        // A node that is not idle lists the models that it serves without any layers.
+        func isServer(_ node: Neighbor) -> Bool {
+            node.serves(model.model)
+                || node.presence != .idle && node.holdings.contains { $0.model == model.model }
+        }
+        let others = present.filter { !isServer($0) && takesModels($0.id) }
+        guard !others.isEmpty else { return nil }
+        self.model = model
+        servers = present.filter(isServer)
+        candidates = Array(
+            (others.filter { $0.presence == .idle } + others.filter { $0.presence != .idle })
+                .prefix(NodeSettings.circleAskCount))
+    }
+
+    /// How much memory is missing even if every node of the circle helps, or nil if the model fits.
+    var shortage: ModelShortage? {
+        let nodes = servers + candidates
+        let (lent, missing) = model.room(at: nodes)
+        guard missing > 0 else { return nil }
+        return ModelShortage(
+            neededByteCount: model.layerByteCounts.reduce(0, +), lentByteCount: lent,
+            nodeCount: nodes.count, missingByteCount: missing)
+    }
+
+    /// Whether the nearest node of the circle has room for the whole model.
+    var fitsNearestNode: Bool {
+        model.room(at: Array(candidates.prefix(1))).missingByteCount == 0
+    }
+
+    /// The nodes to ask. If free memory does not suffice, all are asked, and other models give way.
+    ///
+    /// - Parameter asksAll: Whether to disregard memory, because those asked so far have not loaded
+    ///   the layers. Their disks may be full.
+    func recruits(asksAll: Bool) -> [NodeID] {
+        guard shortage == nil else { return [] }
+        var nodes = servers.filter { $0.presence == .idle }
+        var recruits: [NodeID] = []
+        for candidate in candidates {
+            guard asksAll || model.room(at: nodes, besideOthers: true).missingByteCount > 0 else {
+                break
+            }
+            if candidate.presence == .idle { nodes.append(candidate) }
+            recruits.append(candidate.id)
+        }
+        return recruits
+    }
+}

@@ -1,0 +1,169 @@
+public import Circle
+internal import Gossip
+internal import Identity
+internal import Pieces
+import Pipelines
+internal import Placement
+public import Primitives
+internal import Sessions
+internal import Wire
+
+/// Connects a node to its circle, the computers that trust each other: membership, names, and
+/// asking them for the layers that a request lacks.
+extension Node {
+    // MARK: driver interface
+
+    /// The names of this node and of the others in its circle.
+    public var names: NodeNames {
+        var presences = OrderedTable<NodeID, Presence>()
+        for signed in workingStates where signed.state.presence != .leaving {
+            presences[signed.state.id] = signed.state.presence
+        }
+        let isComplete = gossip.known.count < settings.neighbourhoodLimit
+        return NodeNames(
+            circle.members + [circle.member(id)].compactMap { $0 },
+            presences: isComplete ? presences : nil)
+    }
+
+    /// Whether a node belongs to this node's circle, and serves the models that it asks for.
+    public func takesModels(_ node: NodeID) -> Bool { circle.member(node)?.takesModels == true }
+
+    /// Whether this node has a session with any node of its circle.
+    public var hasCircle: Bool { circle.connectedNodes.contains { circle.member($0) != nil } }
+
+    /// The circle's decisions to pin or release models, latest first.
+    public var pins: [ModelPin] { circle.models.pins }
+
+    /// Asks the circle to pin a model on all its nodes, or to release it. The returned decision
+    /// appears in `pins` once a node has accepted it.
+    public mutating func propose(
+        _ model: Digest, isPinned: Bool, at now: Instant, into outbox: inout Outbox
+    ) -> ModelPin {
+        let pin = circle.propose(model, isPinned: isPinned, into: &outgoing)
+        settle(at: now, into: &outbox)
+        return pin
+    }
+
+    /// How much memory a model lacks even if the whole circle serves it, or nil if it fits or
+    /// there may be unknown nodes.
+    public func circleShortage(of model: Digest, at now: Instant) -> ModelShortage? {
+        guard let recruitment = recruitment(for: model, at: now) else {
+            return shortage(of: model, at: now)
+        }
+        let isComplete = holders(of: model, at: now).isComplete(settings.neighbourhoodLimit)
+        return isComplete ? recruitment.shortage : nil
+    }
+
+    /// Asks a node of the circle to serve a model whose manifest this node has.
+    public mutating func ask(
+        _ node: NodeID, toServe model: Digest, at now: Instant, into outbox: inout Outbox
+    ) {
+        circle.send(.serveModel(model), to: node, into: &outgoing)
+        settle(at: now, into: &outbox)
+    }
+
+    // MARK: messages
+
+    mutating func receiveCircleMessage(_ bytes: [UInt8], from peer: NodeID, at now: Instant) {
+        let isClient = sessions.record(of: peer)?.isTransient ?? true
+        _ = circle.receive(bytes, from: peer, isClient: isClient, at: now, into: &outgoing)
+    }
+
+    /// Puts this node's proof of membership ahead of its first message to a node of its circle,
+    /// which might otherwise treat that message as a stranger's.
+    mutating func greetFirst(_ peer: NodeID, at now: Instant, into outbox: inout Outbox) {
+        guard circle.member(peer) != nil, let bytes = circle.encode(.hello, for: peer) else {
+            return
+        }
+        _ = sessions.send(
+            bytes, to: peer, priority: .control, isUrgent: false, at: now, into: &outbox)
+    }
+
+    mutating func handle(_ event: CircleEvent, at now: Instant) {
+        switch event {
+        case .memberChanged(let member):
+            if !member.name.isEmpty { note(ofPeer: .named(member.id, member.name), at: now) }
+            neighborsChanged = true
+        case .modelsChanged:
+            emit(.keepSharedModels(circle.models))
+            dropUnwantedModels(at: now)
+        case .modelWanted(let model, let member): adopt(model, from: member, at: now)
+        case .modelReleased(let model): stopServing(aliases.resolve(model), at: now)
+        case .pieceOffered(let piece, let importer): considerDeposit(piece, from: importer, at: now)
+        case .pieceAnswered(let root, let node, let isKept):
+            emit(event: .pieceHandedOff(root: root, to: node, isKept: isKept))
+        }
+    }
+
+    // MARK: members
+
+    /// Whether a node that is not idle still serves this node, because both are in one circle.
+    func isServingCircle(_ state: NodeState) -> Bool {
+        state.presence != .idle
+            && circle.member(state.id)?.servesDuring.contains(state.presence) == true
+    }
+
+    /// The members of the circle that may have a model on disk without announcing it: whoever asked
+    /// this node to serve it, then the nodes that list it, then the others.
+    func circlePeers(for model: Digest?) -> [NodeID] {
+        let nodes = circle.members.map(\.id).filter { gossip.known.contains($0) }
+        guard let model else { return Array(nodes.prefix(NodeSettings.circleAskCount)) }
+        func lists(_ id: NodeID) -> Bool {
+            gossip.known[id]?.signed.state.holding(of: model) != nil
+        }
+        let sponsor = sponsors[model].flatMap { sessions.isEstablished($0) ? [$0] : nil } ?? []
+        let all = sponsor + nodes.filter(lists) + nodes.filter { !lists($0) }
+        return Array(all.prefix(NodeSettings.circleAskCount))
+    }
+
+    // MARK: requests
+
+    /// Whether a node of the circle is downloading or loading any of the given layers.
+    func isCircleLoading(_ layers: [LayerRange], of model: Digest) -> Bool {
+        circle.members.contains { member in
+            gossip.known[member.id]?.signed.state.pending.contains { pending in
+                pending.model == model && layers.contains { $0.overlaps(pending.layers) }
+            } ?? false
+        }
+    }
+
+    /// The nodes of the circle that could be asked to serve a model, or nil if there are none.
+    private func recruitment(for model: Digest, at now: Instant) -> Recruitment? {
+        guard !circle.members.isEmpty, let manifest = pieceCore.manifest(model)?.manifest else {
+            return nil
+        }
+        let states = knownStates.filter { !isSuspected($0.record, at: now) }
+        let distances = states.map { signed in
+            LinkTable.distance(
+                measured: sessions.roundTrip(to: signed.state.id), from: gossip.ownState.coordinate,
+                to: signed.state.coordinate)
+        }
+        let nodes = states.indices.sorted { (distances[$0], $0) < (distances[$1], $1) }
+            .map { Neighbor(states[$0].state, states[$0].record) }
+        return Recruitment(for: WantedModel(manifest), among: nodes) { node in
+            takesModels(node) && (isInRegion(node) || !sessions.isKnown(node))
+        }
+    }
+
+    /// Asks nodes of the circle to serve the model of a request that lacks layers.
+    mutating func askCircle(for id: RequestID, isLoading: Bool, at now: Instant) {
+        guard !circle.members.isEmpty, let request = router.takeCircleTurn(of: id, at: now),
+            request.allowedPeers == nil, !request.isAuxiliary,
+            let recruitment = recruitment(for: request.model, at: now)
+        else { return }
+        // A model that one computer can run, and that this one has, is not worth copying.
+        let runsHere = request.loadsHere && canLoadAllLayers(of: request.model)
+        guard !runsHere || !recruitment.fitsNearestNode else { return }
+        let waited = now.since(request.circleAskedAt ?? now)
+        let asksAll = !isLoading && waited >= NodeSettings.circleEscalationTime
+        for node in recruitment.recruits(asksAll: asksAll) {
+            circle.send(.serveModel(request.model), to: node, into: &outgoing)
+        }
+    }
+
+    private func canLoadAllLayers(of model: Digest) -> Bool {
+        guard let entry = catalog[model] else { return false }
+        return entry.window(around: 0, byteLimit: settings.memoryByteCount)?.count
+            == entry.manifest.manifest.layerCount
+    }
+}

@@ -1,0 +1,117 @@
+public import Primitives
+public import Wire
+
+/// What a node tells its circle about itself.
+public struct CircleMember: Hashable, Sendable {
+    public var id: NodeID
+    public var name: String
+    /// The reasons for not being idle during which the node still serves its circle.
+    public var servesDuring: [Presence]
+    /// Whether the circle may make the node download and serve models.
+    public var takesModels: Bool
+
+    public init(id: NodeID, name: String, servesDuring: [Presence] = [], takesModels: Bool = true) {
+        (self.id, self.name, self.takesModels) = (id, name, takesModels)
+        self.servesDuring = servesDuring.sorted { $0.rawValue < $1.rawValue }
+    }
+
+    fileprivate init(from reader: inout ByteReader) throws(WireError) {
+        id = try reader.read32(NodeID.self)
+        name = try reader.readString(limit: Limits.nodeNameByteCount)
+        guard name.isPlain else { throw .invalid }
+        let mask = try reader.readUInt16()
+        servesDuring = (0..<16).filter { mask >> $0 & 1 == 1 }.compactMap(Presence.init(rawValue:))
+        takesModels = try reader.readUInt8() & 1 == 1
+    }
+
+    fileprivate func write(into writer: inout ByteWriter) {
+        writer.write(id)
+        writer.writeString(name)
+        writer.write(servesDuring.reduce(UInt16(0)) { $0 | 1 << $1.rawValue })
+        writer.write(UInt8(takesModels ? 1 : 0))
+    }
+}
+
+/// A message between two members of a circle. See "Circles" in Protocol.md.
+public enum CircleMessage: Hashable, Sendable {
+    /// Proves that the sender is in the circle, and reveals nothing else about it.
+    case hello
+    case members([CircleMember])
+    /// Asks a node to download and serve layers of a model.
+    case serveModel(Digest)
+    /// The models that were pinned or released for the circle. `isNews` is false if the sender is
+    /// only bringing a new peer up to date.
+    case pins([ModelPin], isNews: Bool)
+    /// Asks a node to download a piece of a model that the sender is still importing.
+    case keepPiece(PieceEntry)
+    case pieceKept(root: Digest, isKept: Bool)
+
+    public func encoded(proof: [UInt8]) -> [UInt8] {
+        var writer = ByteWriter()
+        writer.write(kind.rawValue)
+        writer.write(proof)
+        switch self {
+        case .hello: break
+        case .members(let members):
+            writer.writeVarint(members.count)
+            for member in members { member.write(into: &writer) }
+        case .serveModel(let model): writer.write(model)
+        case .pins(let pins, let isNews):
+            writer.write(UInt8(isNews ? 1 : 0))
+            ModelPin.write(pins, into: &writer)
+        case .keepPiece(let piece):
+            writer.write(piece.root)
+            writer.writeVarint(piece.byteCount)
+        case .pieceKept(let root, let isKept):
+            writer.write(root)
+            writer.write(UInt8(isKept ? 1 : 0))
+        }
+        return writer.bytes
+    }
+
+    public static func decode(_ bytes: [UInt8]) throws(WireError)
+        -> (message: CircleMessage, proof: [UInt8])
+    {
+        var reader = ByteReader(bytes)
+        let kind = MessageKind(rawValue: try reader.readUInt8())
+        let proof = try reader.readBytes(CircleKey.byteCount)
+        let message = try CircleMessage(kind, from: &reader)
+        try reader.finish()
+        return (message, proof)
+    }
+
+    private init(_ kind: MessageKind?, from reader: inout ByteReader) throws(WireError) {
+        switch kind {
+        case .circleHello: self = .hello
+        case .circleMembers:
+            var members: [CircleMember] = []
+            for _ in 0..<(try reader.readCount(limit: Limits.circleMemberCount + 1)) {
+                members.append(try CircleMember(from: &reader))
+            }
+            self = .members(members)
+        case .serveModel: self = .serveModel(try reader.read32(Digest.self))
+        case .modelPins:
+            let isNews = try reader.readUInt8() == 1
+            self = .pins(try ModelPin.read(from: &reader), isNews: isNews)
+        case .keepPiece:
+            let (root, byteCount) = (try reader.read32(Digest.self), try reader.readVarint())
+            guard byteCount > 0, byteCount < 1 << 40 else { throw .overLimit }
+            self = .keepPiece(PieceEntry(byteCount: byteCount, root: root))
+        case .pieceKept:
+            let root = try reader.read32(Digest.self)
+            self = .pieceKept(root: root, isKept: try reader.readUInt8() == 1)
+        default: throw .invalid
+        }
+    }
+
+    private var kind: MessageKind {
+        switch self {
+        case .hello: .circleHello
+        case .members: .circleMembers
+        case .serveModel: .serveModel
+        case .pins: .modelPins
+        case .keepPiece: .keepPiece
+        case .pieceKept: .pieceKept
+        }
+    }
+}

@@ -1,0 +1,127 @@
+public import Primitives
+
+/// The latest decision to pin a model for a whole circle, or to release it.
+public struct ModelPin: Hashable, Sendable {
+    public var model: Digest
+    /// A logical clock: each decision gets a number above all that its author knows.
+    public var version: UInt64
+    public var isPinned: Bool
+
+    public init(model: Digest, version: UInt64, isPinned: Bool) {
+        (self.model, self.version, self.isPinned) = (model, version, isPinned)
+    }
+
+    /// Orders decisions the same way on every node. Of two concurrent ones, the pin wins.
+    fileprivate func isLater(than other: ModelPin) -> Bool {
+        (version, isPinned ? 1 : 0, model) > (other.version, other.isPinned ? 1 : 0, other.model)
+    }
+
+    static func write(_ pins: [ModelPin], into writer: inout ByteWriter) {
+        writer.writeVarint(pins.count)
+        for pin in pins {
+            writer.write(pin.model)
+            writer.writeVarint(pin.version)
+            writer.write(UInt8(pin.isPinned ? 1 : 0))
+        }
+    }
+
+    static func read(from reader: inout ByteReader) throws(WireError) -> [ModelPin] {
+        var pins: [ModelPin] = []
+        for _ in 0..<(try reader.readCount(limit: Limits.circlePinCount)) {
+            let (model, version) = (try reader.read32(Digest.self), try reader.readVarint())
+            guard version < 1 << 62 else { throw .overLimit }
+            pins.append(
+                ModelPin(model: model, version: version, isPinned: try reader.readUInt8() == 1))
+        }
+        return pins
+    }
+}
+
+/// The models that a node has because its circle asked for them. It is saved across restarts.
+public struct SharedModels: Hashable, Sendable {
+    /// A model that a node has on behalf of its circle.
+    public struct Entry: Hashable, Sendable {
+        public var model: Digest
+        /// Whether the node runs layers of the model. If not, it only offers the pieces on its disk.
+        public var isServed: Bool
+    }
+
+    /// The circle's decisions to pin or release models, latest first. All members converge on the
+    /// same list.
+    public private(set) var pins: [ModelPin] = []
+    /// The models that this node was asked for, most recent first.
+    private var recent: [Entry] = []
+
+    public init() {}
+
+    /// The models that the node should have, most important first: the pinned ones, then the most
+    /// recently requested.
+    public var entries: [Entry] {
+        pins.filter(\.isPinned).map { Entry(model: $0.model, isServed: true) }
+            + recent.filter { !isPinned($0.model) }
+    }
+
+    public func isPinned(_ model: Digest) -> Bool {
+        pins.contains { $0.model == model && $0.isPinned }
+    }
+
+    /// Records that a member of the circle wants this node to serve a model, or only to offer it.
+    public mutating func request(_ model: Digest, isServed: Bool) {
+        let wasServed = recent.contains { $0.model == model && $0.isServed }
+        let entry = Entry(model: model, isServed: isServed || wasServed)
+        recent = Array(([entry] + recent.filter { $0.model != model }).prefix(Limits.modelsPerNode))
+    }
+
+    /// Adopts the decisions that are later than the known ones, and returns them.
+    public mutating func merge(_ others: [ModelPin]) -> [ModelPin] {
+        let before = pins
+        for pin in others where pins.allSatisfy({ $0.model != pin.model || pin.isLater(than: $0) })
+        {
+            pins = pins.filter { $0.model != pin.model } + [pin]
+        }
+        pins = Array(pins.sorted { $0.isLater(than: $1) }.prefix(Limits.circlePinCount))
+        let adopted = pins.filter { !before.contains($0) }
+        for pin in adopted where !pin.isPinned {
+            // The pieces of a released model stay available, because they may be the only copy.
+            if before.contains(where: { $0.model == pin.model && $0.isPinned }) {
+                request(pin.model, isServed: false)
+            }
+            for index in recent.indices where recent[index].model == pin.model {
+                recent[index].isServed = false
+            }
+        }
+        return adopted
+    }
+
+    /// A new decision about a model that overrides all known ones.
+    public func decision(about model: Digest, isPinned: Bool) -> ModelPin {
+        ModelPin(model: model, version: (pins.first?.version ?? 0) + 1, isPinned: isPinned)
+    }
+
+    // MARK: storage
+
+    private static let format: UInt8 = 1
+
+    public var encoded: [UInt8] {
+        var writer = ByteWriter()
+        writer.write(Self.format)
+        ModelPin.write(pins, into: &writer)
+        writer.writeVarint(recent.count)
+        for entry in recent {
+            writer.write(entry.model)
+            writer.write(UInt8(entry.isServed ? 1 : 0))
+        }
+        return writer.bytes
+    }
+
+    public init(decoding bytes: [UInt8]) throws(WireError) {
+        var reader = ByteReader(bytes)
+        guard try reader.readUInt8() == Self.format else { throw .invalid }
+        pins = try ModelPin.read(from: &reader)
+        for _ in 0..<(try reader.readCount(limit: Limits.modelsPerNode)) {
+            let model = try reader.read32(Digest.self)
+            recent.append(Entry(model: model, isServed: try reader.readUInt8() == 1))
+        }
+        try reader.finish()
+    }
+}

@@ -1,0 +1,254 @@
+import Circle
+import Identity
+import MeshNode
+import Pieces
+import Pipelines
+import Primitives
+import TestNetwork
+import Testing
+import Wire
+
+/// Computers that trust each other, with strangers on the same network.
+@Suite struct CircleTests {
+    // Layers of a little over 1 MiB, because nodes announce their memory in whole mebibytes.
+    static let large = PieceModel(name: "large", layerCount: 6, wholeChunkCount: 4)
+    static let other = PieceModel(name: "other", layerCount: 6, wholeChunkCount: 4)
+    let large = Self.large
+    let other = Self.other
+    let network = DiskNetwork([Self.large, Self.other])
+    let key = CircleKey.secret(Array(repeating: 7, count: 16))
+
+    /// Adds a node with memory for `layerCount` layers. One without a name is a stranger.
+    @discardableResult
+    func node(
+        _ name: String?, layerCount: Int = 3, _ change: (inout NodeSettings) -> Void = { _ in }
+    )
+        -> Int
+    {
+        network.add { settings in
+            settings.memoryByteCount = UInt64(layerCount + 1) << 20
+            settings.circle.key = name == nil ? .secret(Array(repeating: 9, count: 16)) : key
+            settings.circle.name = name ?? "stranger"
+            change(&settings)
+        }
+    }
+
+    func client(isMember: Bool = true) -> Int {
+        let index = network.add { settings in
+            (settings.flags, settings.circle.key) = ([.transient], isMember ? key : nil)
+        }
+        network.run(for: .seconds(1))
+        return index
+    }
+
+    /// Puts a model in a node's store, as an import by another process does.
+    func store(_ model: PieceModel, at index: Int) {
+        network.nodes[index].disk.formUnion(model.pieces.map(\.root))
+        network.nodes[index].manifests.append(model.signed)
+    }
+
+    /// Finds a model by name and opens a request for it. Returns the chain or the failure.
+    func prompt(_ model: PieceModel, from index: Int, patience: Interval = .seconds(15))
+        -> (chain: [NodeID], end: RequestEnd?)
+    {
+        let host = network.nodes[index]
+        network.act(index) { node, now, outbox in
+            node.findModel(
+                .name(model.signed.manifest.name), isServed: false, at: now, into: &outbox)
+        }
+        network.run(for: .seconds(1))
+        var ids: [RequestID] = []
+        network.act(index) { node, now, outbox in
+            ids.append(
+                node.openRequest(
+                    model: model.digest, positionLimit: 8, patience: patience, at: now,
+                    into: &outbox))
+        }
+        for _ in 0..<120 where host.opened[ids[0]] == nil && host.ended[ids[0]] == nil {
+            network.run(for: .seconds(1))
+        }
+        network.act(index) { node, now, outbox in node.cancelRequest(ids[0], at: now, into: &outbox)
+        }
+        return (host.opened[ids[0]]?.map(\.node) ?? [], host.ended[ids[0]])
+    }
+
+    func decide(_ model: PieceModel, isPinned: Bool, from index: Int) {
+        network.act(index) { node, now, outbox in
+            _ = node.propose(model.digest, isPinned: isPinned, at: now, into: &outbox)
+        }
+        network.run(for: .seconds(20))
+    }
+
+    func holders(of model: PieceModel) -> [Int] {
+        network.nodes.indices.filter { network.nodes[$0].loaded[model.digest] != nil }
+    }
+
+    func id(_ index: Int) -> NodeID { network.nodes[index].node.id }
+
+    @Test func `a model on one disk is spread over as few members as it needs`() {
+        for name in ["desk", "laptop", "server", "attic"] { node(name) }
+        let stranger = node(nil, layerCount: 9)
+        store(large, at: 2)
+        network.run(for: .seconds(5))
+        #expect(prompt(large, from: client()).chain.count == 2)
+        #expect(holders(of: large).count == 2)
+        #expect(network.nodes[stranger].disk.isEmpty)
+    }
+
+    @Test func `a stranger can neither find a stored model nor make a node fetch one`() {
+        for name in ["desk", "laptop"] { node(name) }
+        store(other, at: 0)
+        network.run(for: .seconds(5))
+        let stranger = node(nil) { $0.flags = [.transient] }
+        network.give(large, to: stranger, isServed: false)
+        network.run(for: .seconds(1))
+        for target in [id(0), id(1)] {
+            network.act(stranger) { node, now, outbox in
+                node.ask(target, toServe: large.digest, at: now, into: &outbox)
+            }
+        }
+        #expect(prompt(other, from: stranger).end == .unknownModel)
+        #expect(prompt(large, from: stranger).chain.isEmpty)
+        #expect(network.nodes[1].disk.isEmpty && network.nodes[1].manifests.isEmpty)
+        #expect(network.nodes[stranger].node.names[id(0)] == nil)
+    }
+
+    @Test func `a client learns every name, and who has left`() {
+        for name in ["desk", "laptop", "twin", "twin"] { node(name) }
+        let stranger = node(nil)
+        network.run(for: .seconds(5))
+        network.act(1) { node, now, outbox in node.leave(at: now, into: &outbox) }
+        network.run(for: .seconds(2))
+        let names = network.nodes[client()].node.names
+        #expect(names.label(of: id(0)) == "desk")
+        #expect(names.label(of: id(2)) == "twin (\(id(2).short))")
+        #expect(names.label(of: id(stranger)) == id(stranger).short)
+        #expect(names.absences.map(\.name) == ["laptop"])
+    }
+
+    @Test func `a request outwaits its patience while members are loading`() {
+        for name in ["desk", "laptop"] { node(name) }
+        store(large, at: 0)
+        network.loadTime = .seconds(40)
+        network.run(for: .seconds(5))
+        #expect(prompt(large, from: client()).chain.count == 2)
+    }
+
+    @Test func `nothing is downloaded for a model that the circle can't hold`() {
+        for name in ["desk", "laptop"] { node(name, layerCount: 2) }
+        node("closed", layerCount: 9) { $0.circle.takesModels = false }
+        store(large, at: 0)
+        network.run(for: .seconds(5))
+        guard case .modelTooLarge(let shortage) = prompt(large, from: client()).end else {
+            Issue.record("the request should name the shortage")
+            return
+        }
+        #expect(shortage.nodeCount == 2)
+        #expect(network.nodes[1].disk.isEmpty && network.nodes[2].disk.isEmpty)
+    }
+
+    @Test func `another member steps in for one that is paused or has no disk space`() {
+        node("desk")
+        node("full") { $0.diskByteLimit = 0 }
+        for name in ["laptop", "server"] { node(name) }
+        store(large, at: 0)
+        network.run(for: .seconds(5))
+        let user = client()
+        let first = prompt(large, from: user, patience: .seconds(30)).chain
+        #expect(first.count == 2 && !first.contains(id(1)))
+        let paused = holders(of: large).last ?? 0
+        network.act(paused) { node, now, outbox in node.setPresence(.paused, at: now, into: &outbox)
+        }
+        network.run(for: .seconds(3))
+        let second = prompt(large, from: user, patience: .seconds(30)).chain
+        #expect(second.count == 2 && !second.contains(id(paused)))
+    }
+
+    @Test func `a pinned model holds its memory until it is released`() {
+        for name in ["desk", "laptop"] { node(name) }
+        for model in [large, other] { store(model, at: 0) }
+        network.run(for: .seconds(5))
+        let user = client()
+        #expect(prompt(large, from: user).chain.count == 2)
+        #expect(prompt(other, from: user).chain.count == 2)
+        #expect(prompt(large, from: user).chain.count == 2)
+        decide(large, isPinned: true, from: user)
+        #expect(prompt(other, from: user).end == .memoryInUse)
+        let late = node("late", layerCount: 1)
+        network.run(for: .seconds(20))
+        #expect(holders(of: large) == [0, 1, late])
+        decide(large, isPinned: false, from: user)
+        #expect(holders(of: large).isEmpty)
+        #expect(prompt(other, from: user).chain.count >= 2)
+    }
+
+    @Test func `a release ends a configured model, but an old one spares a newcomer's`() {
+        network.give(large, to: node("desk", layerCount: 6))
+        network.run(for: .seconds(8))
+        decide(large, isPinned: false, from: client())
+        #expect(holders(of: large).isEmpty)
+        let late = node("late", layerCount: 6)
+        network.give(large, to: late)
+        network.run(for: .seconds(10))
+        #expect(holders(of: large) == [late])
+    }
+
+    @Test func `a node in use serves its circle and refuses strangers`() {
+        let desk = node("desk", layerCount: 6) { $0.circle.servesDuring = [.userActive] }
+        network.give(large, to: desk)
+        network.run(for: .seconds(8))
+        let (member, stranger) = (client(), client(isMember: false))
+        func set(_ presence: Presence) {
+            network.act(desk) { node, now, outbox in
+                node.setPresence(presence, at: now, into: &outbox)
+            }
+        }
+        // The stranger still takes the node for idle, so the node itself has to refuse.
+        set(.userActive)
+        #expect(prompt(large, from: stranger, patience: .seconds(3)).chain.isEmpty)
+        #expect(prompt(large, from: client()).chain == [id(desk)])
+        set(.paused)
+        #expect(prompt(large, from: member, patience: .seconds(3)).chain.isEmpty)
+        set(.idle)
+        #expect(prompt(large, from: stranger).chain == [id(desk)])
+    }
+
+    @Test func `pieces that were handed off during an import make a model that nobody has whole`() {
+        for name in ["desk", "laptop"] { node(name) { $0.diskByteLimit = 5 << 20 } }
+        network.run(for: .seconds(5))
+        let importer = client()
+        func handOff(_ piece: PieceEntry, to index: Int) -> Bool? {
+            let target = id(index)
+            network.act(importer) { node, now, outbox in
+                node.handOff(piece, to: target, at: now, into: &outbox)
+            }
+            network.run(for: .seconds(2))
+            network.nodes[importer].node.endHandOff(of: piece)
+            return network.nodes[importer].handedOff[piece.root]
+        }
+        for (index, piece) in large.pieces.enumerated() {
+            #expect(handOff(piece, to: index < 4 ? 0 : 1) == true)
+        }
+        #expect(handOff(other.pieces[1], to: 0) == false)
+        #expect(handOff(other.pieces[1], to: 1) == true)
+        let absent = Array(repeating: PieceStatus.absent, count: large.pieces.count)
+        network.act(importer) { node, now, outbox in
+            node.addModel(large.signed, pieces: absent, isServed: false, at: now, into: &outbox)
+        }
+        #expect(prompt(large, from: importer).chain.count == 2)
+        #expect(network.nodes.prefix(2).map(\.disk.count) == [4, 4])
+    }
+
+    @Test func `the same weights complete each other under three names`() {
+        let (second, third) = (PieceModel(large, renamed: "b"), PieceModel(large, renamed: "c"))
+        network.give(large, to: node(nil))
+        network.give(second, to: node(nil))
+        network.run(for: .seconds(20))
+        let user = client(isMember: false)
+        network.give(third, to: user, isServed: false)
+        for model in [large, second, third] { #expect(prompt(model, from: user).chain.count == 2) }
+        // Each engine knows the weights only under its own digest.
+        #expect(network.nodes.prefix(2).map(\.openedModel) == [large.digest, second.digest])
+        #expect(network.nodes.prefix(2).allSatisfy { $0.loaded.count == 1 })
+    }
+}

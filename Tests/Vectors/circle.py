@@ -1,0 +1,28 @@
+"""Writes circle.json from the text of Protocol.md: one message of each kind in "Circles"."""
+
+import hashlib
+import json
+import struct
+from pathlib import Path
+
+from fields import blob, varint
+
+SECRET = bytes(range(16))
+SENDER, RECIPIENT, MODEL = (bytes([number]) * 32 for number in (1, 2, 3))
+PROOF = hashlib.blake2b(b"bored circle" + SENDER + RECIPIENT, digest_size=16, key=SECRET).digest()
+USER_ACTIVE, FOREIGN_LOAD = 1, 4
+SERVES_DURING = struct.pack("<H", 1 << USER_ACTIVE | 1 << FOREIGN_LOAD)
+
+BODIES = {
+    "circleHello": b"",
+    "circleMembers": varint(1) + SENDER + blob("Zoë's laptop".encode()) + SERVES_DURING + b"\1",
+    "serveModel": MODEL,
+    "modelPins": b"\1" + varint(1) + MODEL + varint(300) + b"\1",
+    "keepPiece": MODEL + varint(1_000_000),
+    "pieceKept": MODEL + b"\1",
+}
+VECTORS = {
+    name: (bytes([0x70 + index]) + PROOF + body).hex()
+    for index, (name, body) in enumerate(BODIES.items())
+}
+Path(__file__).with_suffix(".json").write_text(json.dumps(VECTORS, indent=1) + "\n")
