@@ -51,8 +51,8 @@ public enum FailureText {
         case .modelTooLarge(let shortage): return sentence(for: shortage, model: model)
         case .memoryInUse:
             return "\(model) doesn't fit beside the other models on its nodes, which give way only "
-                + "when no request is using them. A pinned model stays until bored model unload. Offer "
-                + "more with bored node --memory SIZE, or \(waiting)."
+                + "when no request is using them. A pinned model stays until bored model unload. "
+                + "Offer more with bored node --memory SIZE, or \(waiting)."
         case .layersLoading(_, let count):
             return "\(count == 1 ? "One node is" : "\(count) nodes are") still loading layers of "
                 + "\(model): \(waiting)."

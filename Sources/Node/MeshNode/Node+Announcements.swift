@@ -23,7 +23,7 @@ extension Node {
         catalog.describe(in: &state) { model in plans.first { $0.model == model }?.layers }
         aliases.announce(in: &state)
         state.presence =
-            isLeaving ? .leaving : presence == .idle ? reasonToRefuseStrangers ?? .idle : presence
+            isLeaving ? .leaving : presence == .idle ? reasonToRefuseOutsiders ?? .idle : presence
         state.activeRequestCount = stageCount
         state.memoryMebibytes = Int(settings.memoryByteCount >> 20)
         let changed = state != gossip.ownState

@@ -349,7 +349,7 @@ extension Node {
         case .pieces: pieceCore.receive(bytes, from: peer, at: now, into: &outgoing)
         case .circle: receiveCircleMessage(bytes, from: peer, at: now)
         case .pipelines:
-            let isRefused = reasonToRefuseStrangers != nil && !circle.contains(peer)
+            let isRefused = reasonToRefuseOutsiders != nil && !circle.contains(peer)
             pipelines.server.refusedEntry = isRefused ? peer : nil
             pipelines.receive(
                 bytes, from: party, paths: { sessions.path(to: $0) }, at: now, into: &outgoing)

@@ -116,13 +116,13 @@ extension Node {
         _ presence: Presence, at now: Instant, into outbox: inout Outbox
     ) {
         precondition(presence != .leaving, "Node.beginLeaving and Node.leave say goodbye for good")
-        if presence != reasonToRefuseStrangers ?? self.presence, self.presence != .leaving {
+        if presence != reasonToRefuseOutsiders ?? self.presence, self.presence != .leaving {
             let wasIdle = self.presence == .idle
             let servesCircle = settings.circle.servesDuring.contains(presence)
             self.presence = servesCircle ? .idle : presence
-            reasonToRefuseStrangers = servesCircle ? presence : nil
+            reasonToRefuseOutsiders = servesCircle ? presence : nil
             note(.presence(presence))
-            if servesCircle { dismissStrangers(at: now) }
+            if servesCircle { dismissOutsiders(at: now) }
             if wasIdle, self.presence != .idle { reclaim(at: now) }
             if !wasIdle, self.presence == .idle { resume(at: now) }
             stateChanged = true
@@ -148,7 +148,7 @@ extension Node {
     }
 
     /// Hands over the stages of clients outside the circle, and keeps the layers for the circle.
-    private mutating func dismissStrangers(at now: Instant) {
+    private mutating func dismissOutsiders(at now: Instant) {
         pipelines.server.migrate(
             computeUntil: now + NodeSettings.reclaimServeTime,
             until: now + NodeSettings.reclaimKeepTime, at: now, into: &outgoing

@@ -53,7 +53,7 @@ public struct Node: ~Copyable, Core {
     /// is idle. A node that keeps serving its circle counts as idle.
     public internal(set) var presence = Presence.idle
     /// Why the node currently serves only its circle, or nil if it makes no difference.
-    var reasonToRefuseStrangers: Presence?
+    var reasonToRefuseOutsiders: Presence?
     var isLineSpared = false
     var random: SeededRandom
     var deadlines: NodeDeadlines

@@ -58,7 +58,7 @@ public struct PresenceCore: Sendable {
         }
         let held = zip(PresencePolicy.reasons, standings).filter(\.1.holds).map(\.0)
         // A reason that stops work for everyone outranks one that stops it only for strangers.
-        let partial = policy.reasonsForStrangersOnly
+        let partial = policy.reasonsForOutsidersOnly
         let verdict = held.first { !partial.contains($0) } ?? held.first ?? .idle
         guard verdict != presence else { return false }
         if presence == .idle { noteReclaim(verdict, at: now) }

@@ -65,7 +65,7 @@ public struct PresencePolicy: Hashable, Sendable {
 
     /// The reasons to suspend work that don't apply to the node's circle, the computers that it
     /// trusts.
-    public var reasonsForStrangersOnly: [Presence] {
+    public var reasonsForOutsidersOnly: [Presence] {
         guard mode == .circle else { return [] }
         return Self.reasons.filter { reason in
             reason == .foreignLoad || reason == .userActive

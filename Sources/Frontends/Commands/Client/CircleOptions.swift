@@ -34,7 +34,7 @@ extension Settings {
         var circle = CircleSettings()
         circle.name = try nodeName()
         circle.takesModels = !flag("no-shared-models")
-        circle.servesDuring = loop.presence?.policy.reasonsForStrangersOnly ?? []
+        circle.servesDuring = loop.presence?.policy.reasonsForOutsidersOnly ?? []
         if Fleet(swarm: try swarmName()) != nil {
             circle.key = .fleet
         } else {
