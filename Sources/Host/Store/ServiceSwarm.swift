@@ -60,7 +60,7 @@ public enum ServiceSwarm {
             }
             let old = try FileBytes.read(path).split(
                 separator: 0x0A, omittingEmptySubsequences: false)
-            let new = old.map { setting(in: $0) == nil ? $0 : [UInt8(ascii: "#")] + $0 }
+            let new = old.map { choosesSwarm($0) ? [UInt8(ascii: "#")] + $0 : $0 }
             guard new != old else { continue }
             do throws(SystemError) {
                 try write(Array(new.joined(separator: [0x0A])), to: path, mode: mode, owner: owner)
@@ -72,17 +72,15 @@ public enum ServiceSwarm {
 
     /// The variables that choose a swarm in the contents of a systemd environment file.
     public static func overrides(in bytes: [UInt8]) -> [String: String] {
-        Dictionary(bytes.split(separator: 0x0A).compactMap(setting)) { _, last in last }
-            .filter { !$0.value.isEmpty }
+        let file = EnvironmentFile(bytes)
+        return variables.reduce(into: [:]) { values, name in
+            if let value = file[name], !value.isEmpty { values[name] = value }
+        }
     }
 
-    private static func setting(in line: ArraySlice<UInt8>) -> (String, String)? {
-        let parts = String(decoding: line, as: UTF8.self)
-            .split(separator: "=", maxSplits: 1, omittingEmptySubsequences: false)
-            .map { String($0).trimmingSpaces }
-        guard parts.count == 2, variables.contains(String(parts[0])) else { return nil }
-        let isQuoted = ["\"", "'"].contains { parts[1].hasPrefix($0) && parts[1].hasSuffix($0) }
-        return (String(parts[0]), String(isQuoted ? parts[1].dropFirst().dropLast() : parts[1]))
+    private static func choosesSwarm(_ line: ArraySlice<UInt8>) -> Bool {
+        let file = EnvironmentFile(Array(line))
+        return variables.contains { file[$0] != nil }
     }
 
     private static func write(
@@ -92,7 +90,7 @@ public enum ServiceSwarm {
     }
 
     /// Replaces a file atomically, giving it its owner and mode before it gets its name.
-    private static func write(
+    static func write(
         _ bytes: [UInt8], to path: String, mode: mode_t, owner: (user: uid_t, group: gid_t)
     ) throws(SystemError) {
         let temporary = path + ".new"

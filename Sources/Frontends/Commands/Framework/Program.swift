@@ -32,6 +32,7 @@ public enum Program {
         FleetNewCommand.self, FleetInviteCommand.self, FleetAdmitCommand.self,
         FleetJoinCommand.self, FleetLeaveCommand.self, FleetListCommand.self,
         FleetRevokeCommand.self,
+        ServiceSetCommand.self, ServiceUnsetCommand.self, ServiceShowCommand.self,
         PresenceCommand.self,
         PauseCommand.self, ResumeCommand.self, CountersCommand.self, HealthCommand.self,
         DoctorCommand.self, DevicesCommand.self, ImportCommand.self, GetCommand.self,

@@ -12,6 +12,13 @@ enum Systemd {
     /// Runs `systemctl` with these arguments, and returns whether it succeeded.
     static func control(_ arguments: [String]) -> Bool { run(["systemctl"] + arguments) }
 
+    /// Restarts a systemd unit, however often it has been started lately, and returns whether its
+    /// program was executed.
+    static func restart(_ unit: String) -> Bool {
+        _ = control(["reset-failed", unit])
+        return control(["restart", unit])
+    }
+
     /// Whether a systemd unit's last run ended in an error, also while it waits to be restarted.
     static func hasFailed(_ unit: String) -> Bool {
         let script = #"systemctl show --property=Result "$1" | grep -qvx Result=success"#
