@@ -9,7 +9,7 @@ export BORED_COMMIT := $(shell git describe --always --dirty --exclude '*' 2> /d
 
 .PHONY: help deps build build-tests test check demo program install install-files install-services
 .PHONY: uninstall python package bench fuzz lint format tidy docs containers ci clean
-.PHONY: reference-models test-reference test-package
+.PHONY: reference-models test-reference test-package test-household
 
 help:
 	@echo "make demo     build, start a local mesh and send it a prompt"
@@ -19,8 +19,8 @@ help:
 	@echo "make package  build a .deb for Debian and Ubuntu in PACKAGES=.build/packages"
 	@echo "make ci       run everything that a change has to pass"
 	@echo "also          deps build reference-models test-reference python install-services"
-	@echo "              uninstall test-package bench fuzz lint format tidy docs containers"
-	@echo "              clean"
+	@echo "              uninstall test-package test-household bench fuzz lint format tidy"
+	@echo "              docs containers clean"
 
 deps:
 	@Scripts/deps.sh
@@ -136,6 +136,9 @@ package: program
 test-package: program
 	Scripts/test-package.sh "$$(Packaging/deb.sh $(BORED) $(PACKAGES))"
 
+test-household: build
+	Scripts/test-household.py $(BIN)/bored
+
 bench: build
 	$(BIN)/bored-bench
 
@@ -168,6 +171,7 @@ ci: lint python build-tests reference-models
 	$(MAKE) test
 	Scripts/check-conformance.sh $(BIN)/bored
 	Scripts/fail-on-skip.sh Scripts/measure-links.py $(BIN)/bored short
+	Scripts/fail-on-skip.sh Scripts/test-household.py $(BIN)/bored
 	Scripts/fail-on-skip.sh Scripts/check-arm64.sh
 
 clean:

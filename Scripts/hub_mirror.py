@@ -1,0 +1,128 @@
+#!/usr/bin/env python3
+"""A small Hugging Face mirror for computers that have no internet access.
+
+Run as a program, it only fills its cache in .build/hub-mirror.
+"""
+
+import contextlib
+import fcntl
+import hashlib
+import json
+import os
+import re
+import threading
+import urllib.request
+from collections.abc import Iterator
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+from pathlib import Path
+
+LARGE = "HuggingFaceTB/SmolLM2-360M-Instruct"
+SMALL = "HuggingFaceTB/SmolLM2-135M-Instruct"
+FILES = (
+    "config.json", "generation_config.json", "model.safetensors", "special_tokens_map.json",
+    "tokenizer.json", "tokenizer_config.json",
+)  # fmt: skip
+CACHE = Path(__file__).resolve().parents[1] / ".build/hub-mirror"
+
+
+def download() -> None:
+    """Downloads the repositories that the cache lacks. Each one's listing is written last."""
+    endpoint = os.environ.get("HF_ENDPOINT", "https://huggingface.co").rstrip("/")
+    CACHE.mkdir(parents=True, exist_ok=True)
+    with open(CACHE / "lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        for name in (LARGE, SMALL):
+            folder = CACHE / name
+            if (folder / "listing").exists():
+                continue
+            folder.mkdir(parents=True, exist_ok=True)
+            files = [save(f"{endpoint}/{name}/resolve/main/{f}", folder / f) for f in FILES]
+            commit = hashlib.sha1(json.dumps(files).encode()).hexdigest()
+            listing = json.dumps({"id": name, "sha": commit, "siblings": files})
+            (folder / "listing.new").write_text(listing)
+            (folder / "listing.new").rename(folder / "listing")
+
+
+def save(url: str, path: Path) -> dict[str, object]:
+    """Downloads a file, and returns its entry for the repository's listing."""
+    digest = hashlib.sha256()
+    with urllib.request.urlopen(url, timeout=300) as response, open(path, "wb") as file:
+        while block := response.read(1 << 20):
+            digest.update(block)
+            file.write(block)
+        size = file.tell()
+        if size != int(response.headers.get("Content-Length", size)):
+            raise OSError(f"{url} ended after {size} bytes")
+    return {"rfilename": path.name, "lfs": {"sha256": digest.hexdigest(), "size": size}}
+
+
+class Server(ThreadingHTTPServer):
+    def __init__(self, address: str) -> None:
+        super().__init__((address, 0), Handler)
+        self.url = f"http://{address}:{self.server_port}"
+        self._requests: list[tuple[str, int]] = []
+
+    def note(self, client: str, byte_count: int) -> None:
+        self._requests.append((client, byte_count))
+
+    def bytes_requested_by(self, client: str) -> int:
+        return sum(count for address, count in self._requests if address == client)
+
+
+class Handler(BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    server: Server
+
+    def do_GET(self) -> None:
+        path = self.cached_file()
+        if not path:
+            self.send_error(404)
+            return
+        size = path.stat().st_size
+        start, end = 0, size
+        wanted = re.fullmatch(r"bytes=(\d+)-(\d*)", self.headers.get("Range", ""))
+        if wanted:
+            start, end = int(wanted[1]), min(size, int(wanted[2] or size) + 1)
+        if start >= end:
+            self.send_error(416)
+            return
+        self.send_response(206 if wanted else 200)
+        if wanted:
+            self.send_header("Content-Range", f"bytes {start}-{end - 1}/{size}")
+        self.send_header("Content-Length", str(end - start))
+        self.send_header("ETag", f'"{size}"')
+        self.end_headers()
+        self.server.note(self.client_address[0], end - start)
+        with open(path, "rb") as file:
+            self.connection.sendfile(file, start, end - start)
+
+    def cached_file(self) -> Path | None:
+        route = self.path.partition("?")[0]
+        for name in (LARGE, SMALL):
+            if route == f"/api/models/{name}":
+                return CACHE / name / "listing"
+            found = re.fullmatch(rf"/{name}/resolve/\w+/(.+)", route)
+            if found and found[1] in FILES:
+                return CACHE / name / found[1]
+        return None
+
+    def handle(self) -> None:
+        with contextlib.suppress(ConnectionError):
+            super().handle()
+
+    def log_message(self, format: str, *args: object) -> None:
+        pass
+
+
+@contextlib.contextmanager
+def serving(address: str) -> Iterator[Server]:
+    with Server(address) as server:
+        threading.Thread(target=server.serve_forever, daemon=True).start()
+        try:
+            yield server
+        finally:
+            server.shutdown()
+
+
+if __name__ == "__main__":
+    download()

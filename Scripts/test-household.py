@@ -1,0 +1,288 @@
+#!/usr/bin/env python3
+"""Follows the README on three computers with the Debian package, beside a stranger's node.
+
+    test-household.py BORED
+
+The computers run systemd in namespaces, and none lends enough memory for SmolLM2-360M. They plan,
+fetch and chat with it, switch to a second model in the web UI and back, pause one computer and
+change another's settings. No step edits a file or restarts a service. Needs root, 6 GB of memory,
+and on the first run 1 GB from Hugging Face.
+"""
+
+import json
+import os
+import re
+import shlex
+import shutil
+import subprocess
+import sys
+import time
+from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+from typing import Any
+
+import hub_mirror
+from household_lab import ROUTER, Computer, Failure, Lab, Unavailable, isolate, until
+from hub_mirror import LARGE, SMALL
+
+ROOT = Path(__file__).resolve().parents[1]
+TOOLS = (
+    "/lib/systemd/systemd", "apt", "chromium", "curl", "deb-systemd-helper", "dpkg-shlibdeps",
+    "ip", "nsenter", "setpriv", "sudo", "unshare", "useradd",
+)  # fmt: skip
+QUESTION = "Describe the sea."
+TOKEN_COUNT = 8
+SAMPLING = f"--temperature 0 --max-tokens {TOKEN_COUNT}"
+LAYER_COUNT = 32
+JSON = dict[str, Any]
+
+
+def expect(condition: object, complaint: str) -> None:
+    if not condition:
+        raise Failure(complaint)
+
+
+def last_json(output: str) -> JSON:
+    value: JSON = json.loads(output.splitlines()[-1])
+    return value
+
+
+def prompt(model: str) -> str:
+    return f"bored prompt '{QUESTION}' --model {model} {SAMPLING}"
+
+
+def nodes(computer: Computer) -> list[JSON]:
+    """The nodes in `bored health`, which also lists them while a model is incomplete."""
+    done = computer.attempt("bored health --json")
+    return list(last_json(done.stdout)["nodes"]) if done.returncode in (0, 1) else []
+
+
+class Household:
+    """The steps of the test. `desktop` creates the fleet and downloads the large model."""
+
+    def __init__(self, lab: Lab, mirror: hub_mirror.Server, bored: Path) -> None:
+        self.mirror = mirror
+        self.share = lab.work / "share"
+        self.share.mkdir()
+        shutil.copy(bored, self.share / "bored")
+        # A program that is not linked statically needs this machine's Swift runtime.
+        libraries = subprocess.run(["ldd", bored], capture_output=True, text=True, check=True)
+        runtime = re.findall(r"=> (/.*)/libswiftCore\.so", libraries.stdout)
+        shared = [self.share, *map(Path, runtime)]
+        self.desktop, self.laptop, self.server, self.stranger = (
+            lab.boot(name, mirror.url, shared)
+            for name in ("desktop", "laptop", "server", "stranger")
+        )
+        self.home = [self.desktop, self.laptop, self.server]
+        self.names = {computer.name for computer in self.home}
+        self.expected: dict[str, str] = {}
+
+    def steps(self) -> list[Callable[[], None]]:
+        return [
+            self.install, self.meet_the_stranger, self.form_a_fleet, self.plan, self.fetch,
+            self.chat, self.ask_the_api, self.switch_in_the_browser, self.switch_back,
+            self.pause_one, self.change_settings, self.check_the_stranger,
+        ]  # fmt: skip
+
+    def install(self) -> None:
+        # The computers share this machine's CPUs, so none of them would ever find itself idle.
+        commands = f"""set -e
+            sudo apt install --yes {self.share}/bored_*.deb
+            sudo usermod --append --groups bored $USER
+            sudo bored service set --memory 330M --run always"""
+        with ThreadPoolExecutor() as pool:
+            stranger = pool.submit(self.prepare_the_stranger)
+            subprocess.run(
+                [ROOT / "Packaging/deb.sh", self.share / "bored", self.share],
+                env=os.environ | {"COMPRESSION": "none"}, stdout=subprocess.DEVNULL, check=True,
+            )  # fmt: skip
+            list(pool.map(lambda computer: computer.run(commands), self.home))
+            stranger.result()
+
+    def prepare_the_stranger(self) -> None:
+        """The stranger has both models whole, so it also computes the expected responses."""
+        self.stranger.run(f"sudo ln -s {self.share}/bored /usr/local/bin")
+        for name, source in (("large", LARGE), ("small", SMALL)):
+            self.stranger.run(f"bored model get {source} --name {name}")
+            self.expected[name] = self.stranger.run(prompt(name) + " --alone").strip()
+        texts = set(self.expected.values()) - {""}
+        expect(len(texts) == 2, f"the responses do not tell the models apart: {self.expected}")
+        self.stranger.start("bored node --model large --model small --run always", "node.log")
+
+    def meet_the_stranger(self) -> None:
+        """Until they form a fleet, all four computers are in the public swarm."""
+        until("the four computers meet", lambda: len(nodes(self.laptop)) == 4)
+        ready = "grep -q 'ready .*large' node.log && grep -q 'ready .*small' node.log"
+        until("the stranger serves", lambda: self.stranger.attempt(ready).returncode == 0)
+
+    def form_a_fleet(self) -> None:
+        self.desktop.run("sudo bored fleet new home --name desktop --service")
+        for computer in (self.laptop, self.server):
+            printed = self.desktop.run(f"bored fleet invite --name {computer.name}")
+            code = max(printed.split(), key=len)
+            computer.run(f"sudo bored fleet join {code} --service")
+        until("the fleet has three nodes", lambda: len(nodes(self.desktop)) == 3)
+
+    def plan(self) -> None:
+        alone = self.desktop.attempt(f"bored model plan {LARGE} --alone --memory 330M")
+        expect(alone.returncode == 1, f"the model fits one computer: {alone}")
+        self.desktop.run(f"bored model plan {LARGE}")
+        fetched = self.mirror.bytes_requested_by(self.desktop.address)
+        expect(fetched < 30e6, f"planning downloaded {fetched} bytes")
+
+    def fetch(self) -> None:
+        self.desktop.run(f"sudo bored model get {LARGE} --name large --service")
+
+    def chat(self) -> None:
+        self.compare("large", self.laptop.run(f"echo '{QUESTION}' | bored chat large {SAMPLING}"))
+        self.check_the_split()
+        for computer in (self.laptop, self.server):
+            fetched = self.mirror.bytes_requested_by(computer.address)
+            expect(fetched < 30e6, f"{computer.name} downloaded {fetched} bytes from the hub")
+
+    def check_the_split(self) -> None:
+        health = last_json(self.laptop.attempt("bored health --json").stdout)
+        digests = [model["digest"] for model in health["models"] if model["name"] == "large"]
+        held = [
+            set(range(*holding["layers"]))
+            for node in health["nodes"]
+            for holding in node["holdings"]
+            if holding["model"] in digests
+        ]
+        expect(len(set().union(*held)) == LAYER_COUNT, f"layers are missing: {health}")
+        expect(max(map(len, held)) < LAYER_COUNT, f"one node holds the whole model: {health}")
+        self.check_names([node.get("name") for node in health["nodes"]], 3, "bored health")
+
+    def check_names(self, names: list[str], least: int, source: str) -> None:
+        is_right = len(set(names)) >= least and set(names) <= self.names | {"this computer"}
+        expect(is_right, f"{source} names {names}, not {least} or more computers of the fleet")
+
+    def ask_the_api(self) -> None:
+        request = {
+            "model": "large", "messages": [{"role": "user", "content": QUESTION}],
+            "temperature": 0, "max_tokens": TOKEN_COUNT, "stream": True,
+        }  # fmt: skip
+        output = self.server.run(
+            "curl --silent --show-error --fail-with-body http://127.0.0.1:7777/v1/chat/completions"
+            f" --json {shlex.quote(json.dumps(request))}"
+        )
+        chunks = [json.loads(line) for line in re.findall(r"^data: (\{.*)", output, re.MULTILINE)]
+        expect(chunks and not any("error" in chunk for chunk in chunks), output)
+        deltas = [choice["delta"] for chunk in chunks for choice in chunk["choices"]]
+        self.compare("large", "".join(delta.get("content") or "" for delta in deltas))
+        names = [name for chunk in chunks for name in chunk.get("computed_by", [])]
+        self.check_names(names, 2, "computed_by")
+
+    def switch_in_the_browser(self) -> None:
+        address = self.laptop.run("bored page --no-browser").split()[-1]
+        driver = [sys.executable, "-B", str(ROOT / "Tests/Clients/fetch_in_page.py")]
+        done = subprocess.run(
+            [*self.laptop.network, *driver, address, SMALL, "small", QUESTION, str(TOKEN_COUNT)],
+            env=os.environ | {"TMPDIR": str(self.share.parent)}, stdout=subprocess.PIPE, text=True,
+            timeout=300, check=True,
+        )  # fmt: skip
+        page = last_json(done.stdout)
+        expect(not page["errors"], f"the page logged errors: {page}")
+        self.compare("small", page["text"])
+        self.check_names(page["computers"], 1, "the page's response")
+        self.check_names(page["map"], 2, "the page's map")
+
+    def switch_back(self) -> None:
+        self.compare("large", self.laptop.run(prompt("large")))
+
+    def pause_one(self) -> None:
+        def paused() -> list[str]:
+            return [node["id"] for node in nodes(self.laptop) if node["presence"] == "paused"]
+
+        self.server.run("bored pause")
+        ids = until("the laptop sees the pause", paused)
+        done = self.laptop.attempt(prompt("large") + " --json")
+        if done.returncode == 0:
+            answer = last_json(done.stdout)
+            self.compare("large", answer["text"])
+            expect(all(s["node"] not in ids for s in answer["chain"]), "the paused node computed")
+        else:
+            is_named = re.search(r"\bserver\b", done.stdout + done.stderr)
+            expect(done.returncode == 1 and is_named, f"the error names no computer: {done}")
+        self.server.run("bored resume")
+        until("the laptop sees the server resume", lambda: not paused())
+
+    def change_settings(self) -> None:
+        self.desktop.run("sudo bored service set --memory 360M --threads 1")
+        shown = last_json(self.desktop.run("bored service show --json"))
+        expect(shown == {"memory": "360M", "threads": "1", "run": "always"}, f"set are {shown}")
+        self.compare("large", self.laptop.run(prompt("large")))
+        until(
+            "the desktop lends 360 MiB",
+            lambda: any(node["memoryMebibytes"] == 360 for node in nodes(self.laptop)),
+        )
+
+    def check_the_stranger(self) -> None:
+        def signs() -> tuple[bool, bool]:
+            counters = last_json(self.stranger.run("bored counters --json"))["pipelines"]
+            return (
+                counters["stagesOpened"] + counters["stagesRefused"] > 0,
+                bool(re.search(r"^\S+ stage ", self.stranger.run("cat node.log"), re.MULTILINE)),
+            )
+
+        expect(not any(signs()), "the stranger was asked to compute a prompt")
+        # A prompt that is meant for the stranger proves that both signs work.
+        self.stranger.run(prompt("small") + " --data guest --peer 127.0.0.1:7777")
+        until("the stranger reports a stage of its own guest", lambda: all(signs()))
+
+    def compare(self, model: str, text: str) -> None:
+        expected = self.expected[model]
+        expect(text.strip() == expected, f"{model} responded {text!r}, but alone {expected!r}")
+
+
+def print_logs(lab: Lab) -> None:
+    logs = """sudo journalctl --no-pager --no-hostname -n 80 -t bored
+        sudo journalctl --no-pager --no-hostname --quiet -n 10 -p warning -t systemd
+        tail -n 40 node.log 2> /dev/null; bored health"""
+    for computer in lab.computers:
+        done = computer.attempt(logs)
+        print(f"\n--- {computer.name} ---\n{done.stdout}{done.stderr}", flush=True)
+
+
+def run_steps(bored: Path, work: Path, cgroup: Path) -> int:
+    lab = Lab(work, cgroup)
+    name, start = "boot", time.monotonic()
+    try:
+        with hub_mirror.serving(ROUTER) as mirror:
+            for step in Household(lab, mirror, bored).steps():
+                name = step.__name__.replace("_", " ")
+                step()
+                print(f"{time.monotonic() - start:5.1f} s  {name}", flush=True)
+    except Exception as error:
+        print_logs(lab)
+        print(f"FAILED: {name}: {error}", flush=True)
+        if not isinstance(error, Failure):
+            raise
+        return 1
+    return 0
+
+
+def main(arguments: list[str]) -> int:
+    if len(arguments) == 4 and arguments[0] == "--inside":
+        return run_steps(*map(Path, arguments[1:]))
+    if len(arguments) != 1 or not os.path.isfile(arguments[0]):
+        print(__doc__, file=sys.stderr)
+        return 64
+    try:
+        if os.geteuid() != 0:
+            raise Unavailable("root")
+        if missing := [tool for tool in TOOLS if not shutil.which(tool)]:
+            raise Unavailable(", ".join(missing))
+        try:
+            hub_mirror.download()
+        except OSError as error:
+            raise Unavailable(f"two models from Hugging Face: {error}") from error
+        return isolate([sys.executable, "-B", __file__, "--inside", os.path.abspath(arguments[0])])
+    except Unavailable as error:
+        print(f"SKIPPED: the household test needs {error}")
+        return 0
+
+
+if __name__ == "__main__":
+    sys.exit(main(sys.argv[1:]))
