@@ -19,7 +19,7 @@ done
 read -r version changed < <(Packaging/version.sh "$("$program" --version | cut -d ' ' -f 2)")
 export SOURCE_DATE_EPOCH=$changed
 architecture=$(dpkg --print-architecture)
-work=$(mktemp -d /tmp/bored-package.XXXXXX)
+work=$(mktemp -d --tmpdir bored-package.XXXXXX)
 trap 'rm -rf "$work"' EXIT
 root=$work/bored
 maintainer="${DEBFULLNAME:-The BoredMesh authors} <${DEBEMAIL:-maintainers@boredmesh.example}>"

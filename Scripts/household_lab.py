@@ -93,6 +93,7 @@ class Lab:
         self.work, self.cgroup = work, cgroup
         self.computers: list[Computer] = []
         subprocess.run(["mount", "-t", "tmpfs", "-o", "mode=755", "tmpfs", work], check=True)
+        os.environ["TMPDIR"] = str(work)
         ip(
             "link set lo up", "link add lan type bridge mcast_snooping 0",
             f"address add {ROUTER}/24 dev lan", "link set lan up",

@@ -179,8 +179,7 @@ class Household:
         driver = [sys.executable, "-B", str(ROOT / "Tests/Clients/fetch_in_page.py")]
         done = subprocess.run(
             [*self.laptop.network, *driver, address, SMALL, "small", QUESTION, str(TOKEN_COUNT)],
-            env=os.environ | {"TMPDIR": str(self.share.parent)}, stdout=subprocess.PIPE, text=True,
-            timeout=300, check=True,
+            stdout=subprocess.PIPE, text=True, timeout=300, check=True,
         )  # fmt: skip
         page = last_json(done.stdout)
         expect(not page["errors"], f"the page logged errors: {page}")

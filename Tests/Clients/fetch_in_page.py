@@ -23,8 +23,8 @@ def click(tab: Tab, selector: str) -> None:
         return node.contains(document.elementFromPoint(x, y)) && !node.closest("aside, form")
             ?.getAnimations().length ? {{ x, y }} : null;
     }})({element(selector)})"""
-    tab.wait(center)
-    place = tab.value(center)
+    tab.wait(f"window.clickAt = {center}")
+    place = tab.value("window.clickAt")
     for kind in ["mousePressed", "mouseReleased"]:
         tab.call("Input.dispatchMouseEvent", type=kind, button="left", clickCount=1, **place)
 

@@ -26,7 +26,7 @@ enum InstalledNodeOptions {
             throw UsageError(
                 "--\(name) cannot be changed for the node alone: the API server and users' "
                     + "commands share its swarm and data directory. To move them to another swarm, "
-                    + "run sudo bored fleet join CODE --service or sudo bored fleet leave --service."
+                    + "run: sudo bored fleet join CODE --service"
             )
         }
         let hint = nearest(to: name, among: settable.map(\.name)).map { "Did you mean \($0)?" }
