@@ -10,7 +10,8 @@ tools=${1:-.build/python}/bin
 older='^(Training/|Tests/Vectors/(chat-templates|element-types|fields|gossip|identity|older-vocabularies)'
 older+='|Tests/Vectors/(kademlia_pieces|pipelines|sampling|tekken|tokenizer|tokenizer-files|tokenizer-patterns)\.py'
 older+='|Tests/Vectors/unigrams|Scripts/(boredwire|compare-llama|exact_1|lookup_capture|measure-drafts)'
-older+='|Scripts/(measure-serving|measure-turns|protocol_vectors|reference_models|test-|visitor))'
+older+='|Scripts/(measure-serving|measure-turns|protocol_vectors|reference_models|visitor)'
+older+='|Scripts/test-(equality|namespaces|reclaim|recovery))'
 mapfile -t files < <(git ls-files '*.py' | grep -Ev "$older")
 mapfile -t programs < <(printf '%s\n' "${files[@]}" | grep -v '^Tests/')
 

@@ -239,6 +239,24 @@ import Wire
         #expect(network.nodes.prefix(2).map(\.disk.count) == [4, 4])
     }
 
+    @Test(arguments: [false, true])
+    func `a client that has been idle fetches the ends of a model that came later`(isMember: Bool) {
+        for name in ["desk", "laptop"] { node(name) }
+        let (user, digest) = (client(isMember: isMember), large.digest)
+        network.run(for: .minutes(5))
+        network.give(large, to: 1)
+        network.run(for: .seconds(10))
+        network.act(user) { node, now, outbox in
+            node.findModel(.name("large"), isServed: false, at: now, into: &outbox)
+        }
+        network.run(for: .seconds(2))
+        network.act(user) { node, now, outbox in
+            node.fetch(model: digest, pieceIndex: 0, at: now, into: &outbox)
+        }
+        network.run(for: .seconds(3))
+        #expect(network.nodes[user].disk == [large.pieces[0].root])
+    }
+
     @Test func `the same weights complete each other under three names`() {
         let (second, third) = (PieceModel(large, renamed: "b"), PieceModel(large, renamed: "c"))
         network.give(large, to: node(nil))

@@ -106,7 +106,9 @@ extension Node {
     /// The members of the circle that may have a model on disk without announcing it: whoever asked
     /// this node to serve it, then the nodes that list it, then the others.
     func circlePeers(for model: Digest?) -> [NodeID] {
-        let nodes = circle.members.map(\.id).filter { gossip.known.contains($0) }
+        let nodes = circle.members.map(\.id).filter {
+            gossip.known.contains($0) || sessions.isEstablished($0)
+        }
         guard let model else { return Array(nodes.prefix(NodeSettings.circleAskCount)) }
         func lists(_ id: NodeID) -> Bool {
             gossip.known[id]?.signed.state.holding(of: model) != nil

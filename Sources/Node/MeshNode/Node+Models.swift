@@ -30,6 +30,8 @@ extension Node {
         _ query: ManifestQuery, isServed: Bool, at now: Instant, into outbox: inout Outbox
     ) {
         catalog.searches.begin(query, isServed: isServed, at: now)
+        // A client that has been idle no longer knows who holds what.
+        if isTransient { askStates(at: now) }
         searchManifests(at: now)
         settle(at: now, into: &outbox)
     }
@@ -83,6 +85,9 @@ extension Node {
     ) {
         let events = catalog.requestPiece(pieceIndex, of: model)
         guard !events.isEmpty else { return }
+        if isTransient, pieceSources(at: now).count(of: model, pieceIndex: pieceIndex) == 0 {
+            askStates(at: now)
+        }
         apply(events, at: now)
         settle(at: now, into: &outbox)
     }

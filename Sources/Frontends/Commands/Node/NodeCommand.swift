@@ -152,7 +152,7 @@ enum NodeCommand: Command {
             }
             throw CommandError(
                 "The installed service bored-node already runs a node on port \(port). Change its "
-                    + "options in \(ServiceSwarm.nodeSettingsPath), or move it to another swarm "
+                    + "options with sudo bored service set, or move it to another swarm "
                     + "with sudo bored fleet join CODE --service. For a second node, pass \(other)."
             )
         }

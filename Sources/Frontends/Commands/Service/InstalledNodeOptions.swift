@@ -68,6 +68,6 @@ enum InstalledNodeOptions {
         _ = try settings.integer("keep", in: 0...Limits.cacheKeepSecondsMaximum)
         _ = try (settings.contactNames(), settings.advertisedAddresses(), settings.metricsAddress())
         _ = try (settings.threadCount(), settings.kernelLevel(), settings.presence())
-        _ = try (settings.group(), settings.watts(), settings.price())
+        _ = try (settings.group(), settings.watts(), settings.price(), settings.nodeName())
     }
 }
