@@ -1,6 +1,7 @@
 #include "CCurl.h"
 
 #include <dlfcn.h>
+#include <pthread.h>
 #include <stddef.h>
 #include <string.h>
 
@@ -15,12 +16,16 @@ static struct {
     int (*final)(void *, unsigned char *, unsigned *);
 } crypto;
 
+static void *open_library(void) {
+    void *library = dlopen("libcrypto.so.3", RTLD_NOW | RTLD_LOCAL);
+    return library ? library : dlopen("libcrypto.so.1.1", RTLD_NOW | RTLD_LOCAL);
+}
+
 static int load(void) {
     static int is_loaded = -1;
     if (is_loaded >= 0) return is_loaded;
     is_loaded = 0;
-    void *library = dlopen("libcrypto.so.3", RTLD_NOW | RTLD_LOCAL);
-    if (!library) library = dlopen("libcrypto.so.1.1", RTLD_NOW | RTLD_LOCAL);
+    void *library = open_library();
     if (!library) return 0;
     const struct {
         const char *name;
@@ -61,4 +66,51 @@ void bored_hash_add(bored_hash *hash, const uint8_t *bytes, int64_t count) {
 void bored_hash_close(bored_hash *hash, uint8_t *digest) {
     if (digest) crypto.final(hash, digest, NULL);
     crypto.context_free(hash);
+}
+
+// MARK: resumable SHA-256
+
+// OpenSSL's SHA256_CTX, whose layout is public. The EVP functions hide the intermediate value.
+typedef struct {
+    uint32_t words[8];
+    uint32_t low_bit_count, high_bit_count;
+    uint32_t pending[16];
+    uint32_t pending_count, digest_count;
+} sha256_context;
+
+static struct {
+    int (*begin)(sha256_context *);
+    int (*update)(sha256_context *, const void *, size_t);
+    int (*final)(unsigned char *, sha256_context *);
+} sha256;
+
+static void load_sha256(void) {
+    void *library = open_library();
+    if (!library) return;
+    const char *names[] = {"SHA256_Init", "SHA256_Update", "SHA256_Final"};
+    void *places[] = {&sha256.begin, &sha256.update, &sha256.final};
+    for (int i = 0; i < 3; i++) {
+        void *symbol = dlsym(library, names[i]);
+        memcpy(places[i], &symbol, sizeof symbol);
+    }
+}
+
+int bored_sha256_continue(
+    uint32_t *words, int64_t done, const uint8_t *bytes, int64_t count, int is_last) {
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    pthread_once(&once, load_sha256);
+    sha256_context context;
+    if (!sha256.begin || !sha256.update || !sha256.final || sha256.begin(&context) != 1) return -1;
+    if (done > 0) memcpy(context.words, words, sizeof context.words);
+    context.low_bit_count = (uint32_t)((uint64_t)done << 3);
+    context.high_bit_count = (uint32_t)((uint64_t)done >> 29);
+    sha256.update(&context, bytes, (size_t)count);
+    if (!is_last) {
+        memcpy(words, context.words, sizeof context.words);
+        return 0;
+    }
+    unsigned char digest[32];
+    sha256.final(digest, &context);
+    for (int i = 0; i < 32; i++) words[i / 4] = words[i / 4] << 8 | digest[i];
+    return 0;
 }

@@ -36,6 +36,8 @@ enum Disk {
         path.lastIndex(of: "/").map { String(path[..<$0]) } ?? "."
     }
 
+    static func name(of path: String) -> String { String(path.split(separator: "/").last ?? "") }
+
     /// The sorted names in a directory, or an empty list if it can't be read.
     static func names(in path: String) -> [String] {
         guard let folder = unsafe opendir(path) else { return [] }
@@ -60,8 +62,9 @@ enum Disk {
         return String(validating: file.read(at: 0, count: 1 << 20), as: UTF8.self)
     }
 
-    /// Atomically replaces a small text file. Returns false on failure.
-    static func write(_ text: String, to path: String) -> Bool {
+    /// Atomically replaces a small text file, and waits until it is on disk if `isDurable`. Returns
+    /// false on failure.
+    static func write(_ text: String, to path: String, isDurable: Bool = false) -> Bool {
         let draft = path + ".new"
         guard let file = try? OpenFile(draft, O_WRONLY | O_CREAT | O_TRUNC) else { return false }
         let bytes = Array(text.utf8)
@@ -69,7 +72,10 @@ enum Disk {
         guard unsafe Glibc.write(file.descriptor, bytes, bytes.count) == bytes.count else {
             return false
         }
-        return unsafe Glibc.rename(draft, path) == 0
+        guard !isDurable || file.synchronize(), unsafe Glibc.rename(draft, path) == 0 else {
+            return false
+        }
+        return !isDurable || (try? OpenFile(folder(of: path), O_RDONLY).synchronize()) == true
     }
 
     /// The target of a symbolic link, or nil if the path is not a link.
@@ -95,6 +101,13 @@ enum Disk {
     }
 
     static func remove(_ path: String) { _ = unsafe unlink(path) }
+
+    /// Removes a file, or a directory with its contents. Symbolic links are not followed.
+    static func removeTree(_ path: String) {
+        guard unsafe unlink(path) != 0, errno == EISDIR else { return }
+        for name in names(in: path) { removeTree("\(path)/\(name)") }
+        _ = unsafe rmdir(path)
+    }
 
     /// Removes `path` and its parents up to `top`, stopping at the first directory that is not
     /// empty.

@@ -38,6 +38,8 @@ public struct DownloadPlan: Hashable, Sendable {
     public let hasParts: Bool
     private var parts: [Part]
     private var connectionCount: Int
+    /// How many byte ranges, counted from the first unfinished one, a download may request.
+    private var windowCount = Int.max
     /// How many consecutive HTTP requests of the download made no progress.
     private var failureCount = 0
     private var pauseEnd = Instant.origin
@@ -59,6 +61,16 @@ public struct DownloadPlan: Hashable, Sendable {
         }
     }
 
+    /// Plans the download of the given byte ranges in order, requesting only among the
+    /// `windowCount` ranges from the first unfinished one.
+    public init(ranges: [Range<Int>], windowCount: Int) {
+        byteCount = ranges.reduce(0) { $0 + $1.count }
+        hasParts = true
+        parts = ranges.map { Part(range: $0) }
+        connectionCount = Limits.downloadConnectionCount
+        self.windowCount = windowCount
+    }
+
     /// The size of the byte ranges in which a file is downloaded. It depends only on the file's
     /// size: 64 ranges, or fewer of 16 MiB.
     static func partByteCount(of byteCount: Int) -> Int {
@@ -78,13 +90,19 @@ public struct DownloadPlan: Hashable, Sendable {
         parts.first { !$0.isComplete }.map { $0.range.lowerBound + $0.received } ?? byteCount
     }
 
+    /// How many of a download's byte ranges, from the first, are complete with no request running.
+    public private(set) var leadingPartCount = 0
+
+    /// The byte ranges that a download may be requesting now.
+    private var window: ArraySlice<Part> { parts[leadingPartCount...].prefix(windowCount) }
+
     // MARK: requests
 
     /// The next byte range that the download should request now; nil if none is left, all
     /// connections are busy or it is backing off.
     public mutating func next(at now: Instant) -> Request? {
-        guard now >= pauseEnd, parts.count(where: { $0.start != nil }) < connectionCount,
-            let index = parts.firstIndex(where: { $0.start == nil && !$0.isComplete })
+        guard now >= pauseEnd, window.count(where: { $0.start != nil }) < connectionCount,
+            let index = window.firstIndex(where: { $0.start == nil && !$0.isComplete })
         else { return nil }
         if !hasParts { parts[index].received = 0 }
         let part = parts[index]
@@ -96,8 +114,8 @@ public struct DownloadPlan: Hashable, Sendable {
     /// The earliest time at which the download may start another HTTP request; `never` if a running
     /// one must end first.
     public var nextDeadline: Instant {
-        parts.contains { $0.start == nil && !$0.isComplete }
-            && parts.count(where: { $0.start != nil }) < connectionCount ? pauseEnd : .never
+        window.contains { $0.start == nil && !$0.isComplete }
+            && window.count(where: { $0.start != nil }) < connectionCount ? pauseEnd : .never
     }
 
     /// Records that the running HTTP request for one range of a file has received `count` bytes in
@@ -114,6 +132,9 @@ public struct DownloadPlan: Hashable, Sendable {
     public mutating func ended(_ part: Int, _ ending: Ending, at now: Instant) -> Bool {
         let hasGrown = parts[part].received > parts[part].start ?? 0
         parts[part].start = nil
+        while let first = window.first, first.isComplete, first.start == nil {
+            leadingPartCount += 1
+        }
         if case .busy = ending { connectionCount = max(1, connectionCount - 1) }
         guard !parts[part].isComplete else { return true }
         if !hasGrown { failureCount += 1 }

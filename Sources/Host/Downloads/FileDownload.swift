@@ -105,10 +105,7 @@ final class FileDownload {
             if try fetch(refusal: refusal, tell: tell) { break }
             // Resumed data may be corrupt or from an older version, so start over, but only once.
             forget()
-            guard !isFresh else {
-                throw DownloadError(
-                    "The file from \(order.url) doesn't match its checksum. Try again later.")
-            }
+            guard !isFresh else { throw DownloadError.mismatched(order.url) }
             isFresh = true
         }
         guard file.synchronize() else {
@@ -183,20 +180,14 @@ final class FileDownload {
         plan.arrived(state.received, of: part)
         guard state.code != nil else { return }
         let answer = transfers.answer(of: slot)
-        // A server that ignores If-Range sends a range of whichever version it has now.
-        let isOther = order.version.map { version in
-            (200...299).contains(answer.status) && transfers.header("ETag", of: slot) != version
-        }
+        let hasChanged = transfers.showsChange(of: order, in: slot)
         transfers.end(slot)
         parts[slot] = nil
-        let isWhole = order.hasParts && answer.status == 200
-        if answer.status == 416 || isOther == true || isWhole && order.version != nil
-            || state.total.map({ $0 != order.byteCount }) ?? false
-        {
+        if hasChanged {
             forget()
             throw DownloadError.changed(order.url)
         }
-        if isWhole {
+        if order.hasParts, answer.status == 200 {
             // The server doesn't support ranges, so fall back to a single connection.
             order.hasParts = false
             forget()
@@ -294,7 +285,28 @@ struct LeadingHash: ~Copyable {
     consuming func digits() -> String { hash.finish() }
 }
 
+extension Transfers {
+    /// Whether the response of a finished HTTP transfer shows that the file on the server is no
+    /// longer the one that is being downloaded.
+    func showsChange(of order: FileOrder, in slot: Int) -> Bool {
+        let state = state(of: slot)
+        if state.status == 416 || state.total.map({ $0 != order.byteCount }) == true { return true }
+        guard let version = order.version else { return false }
+        // A server that ignores If-Range sends a range of whichever version it has now.
+        return order.hasParts && state.status == 200
+            || (200...299).contains(state.status) && header("ETag", of: slot) != version
+    }
+}
+
 extension DownloadError {
+    static let missingHashLibrary = DownloadError(
+        "Downloads need libcrypto, which is missing. Install it (libssl3 on Debian).")
+
+    /// The error for a downloaded file whose hash differs from the one that the server publishes.
+    static func mismatched(_ url: String) -> DownloadError {
+        DownloadError("The file from \(url) doesn't match its checksum. Try again later.")
+    }
+
     /// The error for a download that the user stopped with Ctrl-C.
     static let stopped = DownloadError(
         "Stopped. Run the same command again to resume.")

@@ -14,6 +14,8 @@ struct HeaderReader {
     var firstRequestByteCount: Int
     /// How many more bytes may be fetched for the remote model that is being opened.
     var budget = Limits.remoteHeaderByteCount
+    /// The byte range of the header in each of a remote model's files, by file name.
+    var headers: [String: Range<Int>] = [:]
 
     /// Opens a remote model as a checkpoint whose weights read as zeros.
     mutating func open() throws -> Checkpoint {
@@ -29,8 +31,9 @@ struct HeaderReader {
         return try SafetensorsDirectory.open(regions, name: String(name))
     }
 
-    private func sparse(_ file: RemoteModel.File, _ start: [UInt8]) -> SparseFile {
-        SparseFile(name: file.name, byteCount: file.byteCount, parts: [(0, start)])
+    private mutating func sparse(_ file: RemoteModel.File, _ start: [UInt8]) -> SparseFile {
+        headers[file.name] = start.indices
+        return SparseFile(name: file.name, byteCount: file.byteCount, parts: [(0, start)])
     }
 
     // MARK: formats
@@ -70,8 +73,13 @@ struct HeaderReader {
             if files.count > 1 { partCount = try GGUF.part(try parts[0].region()).count }
         }
         let checkpoint = try GGUF.open(try parts.map { try $0.region() })
+        // A GGUF header ends before the first tensor, however much more was fetched.
+        for tensor in checkpoint.tensors where !tensor.byteRange.isEmpty {
+            let name = files[tensor.fileIndex].name
+            headers[name] = headers[name]?.clamped(to: 0..<tensor.byteRange.lowerBound)
+        }
         // The RoPE frequency tables are tensors, but they are part of a model's shape.
-        let tables = checkpoint.tensors.filter { $0.name.hasPrefix("rope_") }
+        let tables = checkpoint.shapingTensors
         guard !tables.isEmpty else { return checkpoint }
         for table in tables {
             let bytes = try read(table.byteRange, of: files[table.fileIndex])
@@ -117,7 +125,8 @@ struct HeaderReader {
             throw DownloadError(
                 "The headers and configuration of \(model.source) are larger than "
                     + "\(sizeText(Limits.remoteHeaderByteCount)). Download the model with bored "
-                    + "model get.")
+                    + "model get."
+            ).with(.downloadWholeFiles)
         }
         budget -= range.count
         let bytes: [UInt8]

@@ -9,6 +9,16 @@ extension Limits {
     /// size of each. Larger files get larger ranges.
     public static let downloadPartCount = 64
     public static let downloadPartByteCount = 16 * 1_024 * 1_024
+    /// The size of a streaming download's range requests, within these bounds: a third of the
+    /// model's median piece, or a sixteenth of its largest if that is more.
+    public static let streamRequestByteCounts = (256 * 1_024)...(64 * 1_024 * 1_024)
+    /// The most requests that a streamed model's size is divided into, which limits the length of
+    /// its schedule.
+    public static let streamRequestCount = 65_536
+    /// How many range requests a streaming download may be ahead of its first unfinished one.
+    public static let streamWindowCount = 9
+    /// How often a streaming download saves its progress while it waits for a piece's tensors.
+    public static let streamSaveTime = Interval.seconds(2)
     /// The number of consecutive HTTP requests without progress before a model download gives up,
     /// which takes about two minutes.
     public static let downloadFailureCount = 9

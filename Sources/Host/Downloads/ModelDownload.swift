@@ -49,21 +49,25 @@ public struct DownloadedModel: Sendable {
 
 /// Downloads all files of a model, given its name or URL.
 public final class ModelDownload {
-    private let hub: Hub
+    let hub: Hub
     private let copies: LocalCopies
-    private let folder: String
-    private let now: () -> Instant
+    let folder: String
+    let now: () -> Instant
     private let refusal: (String) -> String?
     private let tell: (DownloadEvent) -> Bool
     /// The size in bytes of the model's files that are completely downloaded, and of all its files.
-    private var doneByteCount = 0
-    private var totalByteCount = 0
-    private var speed = SpeedEstimate()
+    var doneByteCount = 0
+    var totalByteCount = 0
+    var speed = SpeedEstimate()
     /// The repository listing that was fetched last, so that a download after an inspection gets
     /// the same commit without a second request.
     private var lastListing: (address: RepositoryAddress, listing: RepositoryListing)?
     /// How many bytes covered the header of the GGUF model that was inspected last.
     private var headerByteCount = Limits.headerRequestByteCount
+    /// The remote model that was opened last, with its weightless checkpoint and the byte range of
+    /// each file's header.
+    private(set) var inspected:
+        (model: RemoteModel, outline: Checkpoint, headers: [String: Range<Int>])?
 
     /// Prepares a model download, with the Hugging Face and proxy settings from the environment.
     ///
@@ -87,9 +91,10 @@ public final class ModelDownload {
         self.tell = tell
     }
 
-    /// Downloads the missing files of the model that `text` names.
+    /// Downloads the missing files of the model that `text` names, each as a whole.
     public func run(_ text: String) throws(DownloadError) -> DownloadedModel {
-        switch try ModelAddress(text, endpoint: hub.settings.endpoint) {
+        doneByteCount = 0
+        return switch try ModelAddress(text, endpoint: hub.settings.endpoint) {
         case .file(let url): try fetchFile(at: url)
         case .repository(let address): try fetchModel(address)
         }
@@ -138,7 +143,10 @@ public final class ModelDownload {
         var reader = HeaderReader(
             hub: hub, model: model, note: note, firstRequestByteCount: headerByteCount)
         defer { headerByteCount = reader.firstRequestByteCount }
-        return try reader.open()
+        inspected = nil
+        let outline = try reader.open()
+        inspected = (model, outline, reader.headers)
+        return outline
     }
 
     /// The download speed that remote models' headers arrived at over one connection, in bytes per
@@ -169,8 +177,7 @@ public final class ModelDownload {
         let listing = try listing(of: address, at: endpoint)
         let choice = try ModelChoice(address.choice, from: listing)
         if let note = choice.note { self.note(note) }
-        let name = listing.name.split(separator: "/")
-        let place = "\(folder)/\(name.joined(separator: "--"))/\(name.last ?? "")"
+        let place = place(of: listing)
         if choice.isFolder { tidy(place, for: choice.files) }
         let files = try sized(choice.files, in: listing, at: endpoint)
         totalByteCount = files.reduce(0) { $0 + $1.byteCount }
@@ -180,12 +187,9 @@ public final class ModelDownload {
             try Disk.makeFolder(Disk.folder(of: path))
             if try !isHere(file, at: path, of: listing.name) {
                 try checkRoom(at: path)
-                let url = try url(of: file, in: listing, at: endpoint)
-                let order = FileOrder(
-                    url: url, token: hub.token(for: url), byteCount: file.byteCount,
-                    digest: file.digest, version: nil, path: path)
+                let order = try order(for: file, in: listing, at: endpoint, to: path)
                 try fetch(
-                    order, hub.explanation(of: listing.name, at: url, isRepository: true),
+                    order, hub.explanation(of: listing.name, at: order.url, isRepository: true),
                     isAlone: files.count == 1)
             }
             doneByteCount += file.byteCount
@@ -195,8 +199,24 @@ public final class ModelDownload {
             path: choice.isFolder ? place : paths[0], paths: paths, folder: folder)
     }
 
+    /// The directory into which a repository's files are downloaded as a whole.
+    func place(of listing: RepositoryListing) -> String {
+        let name = listing.name.split(separator: "/")
+        return "\(folder)/\(name.joined(separator: "--"))/\(name.last ?? "")"
+    }
+
+    func order(
+        for file: RepositoryFile, in listing: RepositoryListing, at endpoint: String,
+        to path: String
+    ) throws(DownloadError) -> FileOrder {
+        let url = try url(of: file, in: listing, at: endpoint)
+        return FileOrder(
+            url: url, token: hub.token(for: url), byteCount: file.byteCount, digest: file.digest,
+            version: nil, path: path)
+    }
+
     /// Asks the server for the size and hash of each file whose size a repository's listing omits.
-    private func sized(
+    func sized(
         _ files: [RepositoryFile], in listing: RepositoryListing, at endpoint: String
     ) throws(DownloadError) -> [RepositoryFile] {
         var files = files
@@ -208,7 +228,7 @@ public final class ModelDownload {
         return files
     }
 
-    private func listing(of address: RepositoryAddress, at endpoint: String)
+    func listing(of address: RepositoryAddress, at endpoint: String)
         throws(DownloadError) -> RepositoryListing
     {
         if let lastListing, lastListing.address == address { return lastListing.listing }
@@ -270,7 +290,7 @@ public final class ModelDownload {
 
     // MARK: direct URLs
 
-    private func orders(forFileAt url: String) throws(DownloadError) -> [FileOrder] {
+    func orders(forFileAt url: String) throws(DownloadError) -> [FileOrder] {
         guard !hub.settings.isOffline else {
             throw DownloadError("HF_HUB_OFFLINE is set. Unset it to download \(url).")
         }
@@ -309,7 +329,7 @@ public final class ModelDownload {
     ///
     /// - Parameter isAlone: whether the file is the whole model. Only then is a GGUF header checked
     ///   during the download.
-    private func fetch(_ order: FileOrder, _ explanation: Explanation, isAlone: Bool)
+    func fetch(_ order: FileOrder, _ explanation: Explanation, isAlone: Bool)
         throws(DownloadError)
     {
         defer { Disk.removeEmptyFolders(Disk.folder(of: order.path), upTo: folder) }
@@ -328,15 +348,30 @@ public final class ModelDownload {
         throws(DownloadError) -> Bool
     {
         if Disk.byteCount(path) == file.byteCount, try isWhole(file, at: path) { return true }
-        for copy in copies.candidates(for: file, of: repository) {
-            guard try isWhole(file, at: copy), Disk.makeLink(at: path, to: copy) else { continue }
-            note("Found a local copy of \(file.path): \(copy)")
-            return true
-        }
-        return false
+        guard let copy = try verifiedCopy(of: file, in: repository) else { return false }
+        return link(path, to: copy, of: file)
     }
 
-    private func isWhole(_ file: RepositoryFile, at path: String) throws(DownloadError) -> Bool {
+    /// The path of another tool's copy of a file to download that has the right hash, if any.
+    func verifiedCopy(of file: RepositoryFile, in repository: String) throws(DownloadError)
+        -> String?
+    {
+        for copy in copies.candidates(for: file, of: repository)
+        where try isWhole(file, at: copy) {
+            return copy
+        }
+        return nil
+    }
+
+    /// Links another tool's copy of a file into a download directory, and tells the user. Returns
+    /// false if the file system doesn't support links.
+    func link(_ path: String, to copy: String, of file: RepositoryFile) -> Bool {
+        guard Disk.makeLink(at: path, to: copy) else { return false }
+        note("Found a local copy of \(file.path): \(copy)")
+        return true
+    }
+
+    func isWhole(_ file: RepositoryFile, at path: String) throws(DownloadError) -> Bool {
         guard let digest = file.digest, let copy = try? OpenFile(path, O_RDONLY) else {
             return false
         }
@@ -351,19 +386,13 @@ public final class ModelDownload {
     /// Throws before a download if the disk has too little room for the model. Importing needs at
     /// least half the download's size on top, since 32-bit weights become 16-bit.
     private func checkRoom(at path: String) throws(DownloadError) {
-        guard let free = Disk.freeByteCount(at: Disk.folder(of: path)) else { return }
         let missing = totalByteCount - doneByteCount - Disk.usedByteCount(path + ".part")
-        let needed = missing + totalByteCount / 2
-        guard free < needed else { return }
-        throw DownloadError(
-            "\(folder) has \(sizeText(free)) free, but downloading and importing this model "
-                + "needs at least \(sizeText(needed)). Free up space, or set --data to a "
-                + "directory on another disk.")
+        try requireRoom(for: missing + totalByteCount / 2, in: Disk.folder(of: path))
     }
 
-    private func note(_ sentence: String) { _ = tell(.note(sentence)) }
+    func note(_ sentence: String) { _ = tell(.note(sentence)) }
 
-    private func tellProgress(_ step: DownloadProgress.Step, _ byteCount: Int) -> Bool {
+    func tellProgress(_ step: DownloadProgress.Step, _ byteCount: Int) -> Bool {
         speed.add(byteCount, at: now())
         return tell(
             .progress(

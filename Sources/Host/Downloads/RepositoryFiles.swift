@@ -38,6 +38,8 @@ public enum FileDigest: Hashable, Sendable {
         }
     }
 
+    var isGitBlob: Bool { if case .gitBlob = self { true } else { false } }
+
     public var digits: String {
         switch self {
         case .sha256(let digits), .gitBlob(let digits): digits

@@ -132,10 +132,9 @@ struct RunningHash: ~Copyable {
     /// Starts hashing a file of `byteCount` bytes with the algorithm of its expected digest:
     /// SHA-256, or the SHA-1 of a Git blob.
     init(for digest: FileDigest, byteCount: Int) throws(DownloadError) {
-        let isShort = if case .gitBlob = digest { true } else { false }
+        let isShort = digest.isGitBlob
         guard let handle = unsafe bored_hash_open(isShort ? 1 : 0) else {
-            throw DownloadError(
-                "Downloads need libcrypto, which is missing. Install it (libssl3 on Debian).")
+            throw DownloadError.missingHashLibrary
         }
         unsafe self.handle = handle
         self.byteCount = isShort ? 20 : 32

@@ -65,11 +65,14 @@ public struct Checkpoint: Sendable {
     /// All of a checkpoint's tensors, in file order.
     public let tensors: [TensorEntry]
     public let files: [NamedRegion]
+    /// The embedding and output head, if their values were compared to decide whether they are
+    /// tied.
+    private let comparedTensors: [TensorEntry]
     private let positions: [String: Int]
 
     init(
         format: Format, architecture: String, metadata: Metadata, tensors: [TensorEntry],
-        files: [NamedRegion]
+        files: [NamedRegion], comparedTensors: [TensorEntry] = []
     ) throws(CheckpointError) {
         guard tensors.count <= Limits.checkpointTensorCount else {
             throw .malformed(
@@ -91,7 +94,14 @@ public struct Checkpoint: Sendable {
         self.metadata = metadata
         self.tensors = tensors
         self.files = files
+        self.comparedTensors = comparedTensors
         self.positions = positions
+    }
+
+    /// The tensors whose values, and not only their dimensions, determine a model's shape: RoPE
+    /// frequency tables, and an embedding and output head that are tied if they are equal.
+    public var shapingTensors: [TensorEntry] {
+        comparedTensors + tensors.filter { $0.name.hasPrefix("rope_") }
     }
 
     /// Looks up a checkpoint's tensor by its GGUF name. Returns nil if there is none.

@@ -48,6 +48,7 @@ public enum SafetensorsDirectory {
         if configuration.isEncoder { folder.entries += try readDense(of: directory) }
         try configuration.family.arrange(&folder)
         var (files, tensors) = (files, folder.entries)
+        let ends = tensors.filter { ["token_embd.weight", "output.weight"].contains($0.name) }
         let isTied = tieEmbeddings(&tensors, isTied: configuration.isTied, files)
         for (name, numbers) in configuration.tables {
             let bytes = numbers.flatMap { value in
@@ -65,7 +66,8 @@ public enum SafetensorsDirectory {
         }
         return try Checkpoint(
             format: .safetensors, architecture: configuration.architecture, metadata: metadata,
-            tensors: tensors, files: files)
+            tensors: tensors, files: files,
+            comparedTensors: configuration.isTied == true && ends.count > 1 ? ends : [])
     }
 
     /// Reads a tokenizer's files without a model, as a checkpoint with no tensors.

@@ -75,4 +75,11 @@ void bored_hash_add(bored_hash *hash, const uint8_t *bytes, int64_t count);
 // Writes the 32-byte or 20-byte digest, unless `digest` is NULL, and frees the hash.
 void bored_hash_close(bored_hash *hash, uint8_t *digest);
 
+// Continues a SHA-256 hash from its intermediate value, which a caller can save and restore.
+// `words` holds the value's 8 words after `done` bytes, a multiple of 64; they are ignored if
+// `done` is 0. If `is_last`, they become the digest; otherwise `count` must be a multiple of 64.
+// Returns 0, or -1 if libcrypto is not installed.
+int bored_sha256_continue(
+    uint32_t *words, int64_t done, const uint8_t *bytes, int64_t count, int is_last);
+
 #endif

@@ -107,16 +107,16 @@ struct TargetDirectory {
     private static var needsRoot: CommandError {
         CommandError(
             "The installed service's files belong to the service user. Run the command with "
-                + "sudo:\n  \(commandForRoot)")
+                + "sudo:\n  \(commandForRoot(Array(CommandLine.arguments.dropFirst())))")
     }
 
-    /// This process's command line prefixed with `sudo`, for the user to run. It preserves the
+    /// A `bored` command line prefixed with `sudo`, for the user to run. It preserves the
     /// Hugging Face and proxy variables that sudo would drop.
-    private static var commandForRoot: String {
+    static func commandForRoot(_ arguments: [String]) -> String {
         let names = ["HF_ENDPOINT", "HF_TOKEN", "HF_HOME", "HF_HUB_CACHE", "https_proxy"]
             .filter { environmentValue($0)?.isEmpty == false }
         let kept = names.isEmpty ? "" : "--preserve-env=\(names.joined(separator: ",")) "
-        let words = CommandLine.arguments.dropFirst().map(quoted)
+        let words = arguments.map(quoted)
         return "sudo \(kept)bored \(words.joined(separator: " "))"
     }
 

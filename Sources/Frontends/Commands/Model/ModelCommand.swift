@@ -26,10 +26,23 @@ enum ImportCommand: Command {
             settings.operands[0], into: TargetDirectory(settings, isForChanges: true), settings)
     }
 
-    /// Imports the model at `path` into a data directory's store and prints a summary.
-    static func bring(_ path: String, into folder: TargetDirectory, _ settings: Settings) throws
-        -> Int32
+    /// Decides, before `bored model import` or `bored model get` converts anything, whether the
+    /// model's pieces are offered to other computers. Returns nil to keep them all here.
+    ///
+    /// This function and the hook that it returns run as the data directory's owner.
+    static func handOff(for plan: ImportPlan, in directory: DataDirectory, _ settings: Settings)
+        throws -> PieceHandOff?
     {
+        nil
+    }
+
+    /// Imports the model at `path` into a data directory's store and prints a summary.
+    ///
+    /// - Parameter isDownloaded: whether `bored model get` has downloaded the files at `path`.
+    static func bring(
+        _ path: String, into folder: TargetDirectory, _ settings: Settings,
+        isDownloaded: Bool = false
+    ) throws -> Int32 {
         if let name = settings.string("name"), !ModelStore.isUsableName(name) {
             throw UsageError(
                 "--name takes 1 to \(Limits.modelNameByteCount) bytes without '/' or control "
@@ -43,8 +56,24 @@ enum ImportCommand: Command {
         let signed = try folder.change { directory in
             try ModelStore(in: directory).importFiles(
                 checkpoint, from: source, name: settings.string("name"),
-                keys: try directory.keys(), isQuiet: settings.wantsJSON)
+                keys: try directory.keys(), isQuiet: settings.wantsJSON,
+                printsJSON: settings.flag("progress") && !isDownloaded,
+                handOff: { try handOff(for: $0, in: directory, settings) })
         }
+        try report(
+            signed.manifest, from: checkpoint, since: start, in: folder, settings,
+            command: isDownloaded ? "get" : "import")
+        return 0
+    }
+
+    /// Prints the summary of a finished model import, and makes the installed service serve the
+    /// model if it was imported with `--service`.
+    ///
+    /// - Parameter command: the `bored model` subcommand that would add the model to the service.
+    static func report(
+        _ manifest: ModelManifest, from checkpoint: Checkpoint, since start: Instant,
+        in folder: TargetDirectory, _ settings: Settings, command: String
+    ) throws {
         if let template = try checkpoint.metadata.string("tokenizer.chat_template"),
             template.utf8.count > Limits.chatTemplateByteCount
         {
@@ -52,7 +81,6 @@ enum ImportCommand: Command {
                 "(skipping the model's chat template: it has \(template.utf8.count) bytes, and the "
                     + "limit is \(Limits.chatTemplateByteCount))")
         }
-        let manifest = signed.manifest
         let conversions = checkpoint.conversions(keepsMXFP4: manifest.version > 1)
         let time = decimal(SystemClock.now().since(start).seconds, 1)
         let byteCount = manifest.pieces.reduce(UInt64(0)) { $0 + $1.byteCount }
@@ -71,8 +99,16 @@ enum ImportCommand: Command {
                     + "\(size(byteCount)), in \(time) s"
             )
         }
-        if folder.isOfService { try folder.serve(manifest) }
-        return 0
+        if folder.isOfService {
+            try folder.serve(manifest)
+        } else if !settings.wantsJSON, settings.string("data") == nil, TargetDirectory.isServiceHere
+        {
+            let name = settings.string("name").map { ["--name", $0] } ?? []
+            let words = ["model", command, settings.operands[0]] + name + ["--service"]
+            Console.note(
+                "Only your own commands, such as bored chat, can use this model. To add it to the "
+                    + "web UI, run: \(TargetDirectory.commandForRoot(words))")
+        }
     }
 
     /// A sentence that tells the user how a model import converted the weight matrices of one data
@@ -97,17 +133,23 @@ enum ImportCommand: Command {
 
 extension ModelStore {
     /// Imports an opened checkpoint at the user's request, showing progress unless `isQuiet`.
+    ///
+    /// - Parameter printsJSON: whether to print the progress as JSON lines, even if `isQuiet`.
     func importFiles(
         _ checkpoint: Checkpoint, from source: ModelFiles.Source?, name: String? = nil,
-        keys: NodeKeys, isQuiet: Bool = false
+        keys: NodeKeys, isQuiet: Bool = false, printsJSON: Bool = false,
+        handOff: (ImportPlan) throws -> PieceHandOff? = { _ in nil }
     ) throws -> SignedManifest {
         let start = SystemClock.now()
         var bar = ProgressBar()
+        var lines = ProgressLines()
         var finishedPieceCount = 0
         defer { bar.clear() }
         return try importModel(
-            checkpoint, name: name, keys: keys, isNameUnique: true, source: source
+            checkpoint, name: name, keys: keys, isNameUnique: true, source: source,
+            handOff: handOff
         ) { progress in
+            if printsJSON { lines.show(Int(progress.byteCount), of: Int(progress.totalByteCount)) }
             guard !isQuiet else { return }
             let bytes = Self.bytes(progress, after: SystemClock.now().since(start).seconds)
             let share = Double(progress.byteCount) / Double(max(1, progress.totalByteCount))

@@ -1,3 +1,4 @@
+import Checkpoints
 import Downloads
 import Glibc
 import Platform
@@ -14,6 +15,7 @@ enum GetCommand: Command {
         operands: "NAME", operandCount: 1...1,
         options: [
             .init("name", .value("NAME"), "local model name (default: the name in the file)"),
+            .init("progress", .flag, "with --json, print progress objects before the result"),
             .data, .service, .config, .json,
         ],
         notes: [
@@ -29,6 +31,9 @@ enum GetCommand: Command {
 
     static func run(_ settings: Settings) throws -> Int32 {
         let name = settings.operands[0]
+        guard settings.wantsJSON || !settings.flag("progress") else {
+            throw UsageError("--progress requires --json.")
+        }
         if isFile(name) { return try ImportCommand.run(settings) }
         let folder = try TargetDirectory(settings, isForChanges: true)
         if !settings.wantsJSON, settings.string("data") == nil, TargetDirectory.isServiceHere,
@@ -40,11 +45,32 @@ enum GetCommand: Command {
         }
         try folder.change { try checkName(settings, for: ModelStore(in: $0)) }
         let desk = try folder.desk()
-        let model = try download(name, to: desk, for: folder, settings)
+        let start = SystemClock.now()
+        let outcome = try download(name, to: desk, for: folder, settings)
         Interruption.ignore()
+        switch outcome {
+        case .imported(let checkpoint, let manifest):
+            try ImportCommand.report(
+                manifest, from: checkpoint, since: start, in: folder, settings, command: "get")
+            return 0
+        case .files(let model): return try bring(model, from: desk, into: folder, settings)
+        }
+    }
+
+    /// The result of downloading a model: a finished streaming import, or whole files to import.
+    private enum Outcome {
+        case imported(Checkpoint, ModelManifest)
+        case files(DownloadedModel)
+    }
+
+    /// Imports a model that was downloaded as whole files, and deletes them.
+    private static func bring(
+        _ model: DownloadedModel, from desk: TargetDirectory.Desk, into folder: TargetDirectory,
+        _ settings: Settings
+    ) throws -> Int32 {
         let code: Int32
         do {
-            code = try ImportCommand.bring(model.path, into: folder, settings)
+            code = try ImportCommand.bring(model.path, into: folder, settings, isDownloaded: true)
         } catch {
             if refusal(of: model.path) != nil {
                 model.remove()
@@ -67,8 +93,9 @@ enum GetCommand: Command {
     private static func download(
         _ name: String, to desk: TargetDirectory.Desk, for folder: TargetDirectory,
         _ settings: Settings
-    ) throws -> DownloadedModel {
-        let display = DownloadDisplay(wantsBar: !settings.wantsJSON)
+    ) throws -> Outcome {
+        let display = DownloadDisplay(
+            wantsBar: !settings.wantsJSON, printsJSON: settings.flag("progress"))
         defer { display.finish() }
         do {
             let download = try desk.user.act {
@@ -84,7 +111,12 @@ enum GetCommand: Command {
             }
             let model = try desk.user.act { try DownloadCheck.inspect(name, with: download) }
             if let model { try DownloadCheck.warnUnlessFitting(model, folder) }
-            return try desk.user.act { try download.run(name) }
+            let streaming = StreamingImport(
+                download: download, desk: desk, folder: folder, settings: settings)
+            if let (checkpoint, manifest) = try streaming.run() {
+                return .imported(checkpoint, manifest)
+            }
+            return .files(try desk.user.act { try download.run(name) })
         } catch let error as DownloadError {
             let isPoorer = environmentValue("SUDO_UID") != nil && error.isOutOfReach
             let hint =
@@ -120,7 +152,7 @@ enum GetCommand: Command {
 }
 
 /// Catches Ctrl-C and SIGTERM during a download so that it can save its progress and stop.
-private enum Interruption {
+enum Interruption {
     private static let count = Atomic<Int>(0)
     private static let isWatching = Atomic<Bool>(false)
 
@@ -153,8 +185,12 @@ private final class DownloadDisplay {
     private let hasBar: Bool
     private var bar = ProgressBar()
     private var lineTime: Instant?
+    private var jsonLines: ProgressLines?
 
-    init(wantsBar: Bool) { hasBar = wantsBar && ProgressBar.isPossible }
+    init(wantsBar: Bool, printsJSON: Bool) {
+        hasBar = wantsBar && ProgressBar.isPossible
+        jsonLines = printsJSON ? ProgressLines() : nil
+    }
 
     func show(_ event: DownloadEvent) {
         switch event {
@@ -162,6 +198,7 @@ private final class DownloadDisplay {
             finish()
             Console.note(sentence)
         case .progress(let progress):
+            jsonLines?.show(progress.byteCount, of: progress.totalByteCount)
             let share = Double(progress.byteCount) / Double(max(1, progress.totalByteCount))
             guard !hasBar else {
                 bar.show(share, Self.words(progress))

@@ -1,9 +1,7 @@
 public import Checkpoints
-import Glibc
 public import Identity
 public import Platform
 import Primitives
-import Synchronization
 import Tokenizers
 public import Transformers
 public import Wire
@@ -39,33 +37,35 @@ extension ModelStore {
         isNameUnique: Bool = false, source: ModelFiles.Source? = nil,
         progress: (ImportProgress) -> Void = { _ in }
     ) throws(DataError) -> SignedManifest {
-        let builder = try Self.builder(of: checkpoint)
-        let planned = try Self.manifest(
-            of: checkpoint, name: name, shape: builder.shape,
-            pieces: (0..<builder.pieceCount).map { index in
-                PieceEntry(
-                    byteCount: UInt64(builder.layout(of: index).byteCount), root: Digest(.zero))
-            })
-        let lock = try lockForChange()
-        var namesakes = Namesakes(of: planned, in: isNameUnique ? models() : [])
-        try namesakes.requireOne()
-        if isNameUnique { try removeUnused() }
-        try attempt { () throws(SystemError) in try Files.makeDirectory(files.path) }
-        if namesakes.isEmpty { try requireRoom(for: planned) }
-        var made: [PieceEntry] = []
         do {
-            let entries = try makePieces(
-                builder, isDurable: isDurable, &namesakes, made: &made, progress)
-            let manifest = try Self.manifest(
-                of: checkpoint, name: name, shape: builder.shape, pieces: entries)
-            let signed = SignedManifest(manifest, keys: keys)
-            try add(signed, isDurable: isDurable)
-            try keep(SamplingDefaults(checkpoint), of: manifest.digest)
-            try markKept(manifest.digest, source)
-            _ = consume lock
-            return signed
+            return try importModel(
+                checkpoint, name: name, keys: keys, isDurable: isDurable,
+                isNameUnique: isNameUnique, source: source, handOff: { _ in nil },
+                progress: progress)
         } catch {
-            if !made.isEmpty { try? removeUnused(among: made.map(\.root)) }
+            throw error as? DataError ?? DataError("\(error)")
+        }
+    }
+
+    /// Imports a checkpoint, and may hand its pieces to other computers instead of keeping them.
+    ///
+    /// - Parameter handOff: given the sizes of the pieces and the room for them, returns the hook
+    ///   to offer each piece to, or nil to keep them all.
+    public func importModel(
+        _ checkpoint: Checkpoint, name: String?, keys: NodeKeys, isDurable: Bool = true,
+        isNameUnique: Bool, source: ModelFiles.Source?,
+        handOff: (ImportPlan) throws -> PieceHandOff?, progress: (ImportProgress) -> Void
+    ) throws -> SignedManifest {
+        let job = try PieceImport(
+            checkpoint, name: name, into: self, isDurable: isDurable, isNameUnique: isNameUnique)
+        do {
+            let plan = job.plan()
+            let handOff = try handOff(plan)
+            try job.requireRoom(for: plan, isHandingOff: handOff != nil)
+            try job.convertAll(handOff: handOff, tell: progress)
+            return try job.finish(keys: keys, source: source)
+        } catch {
+            job.discard()
             throw error
         }
     }
@@ -109,32 +109,34 @@ extension ModelStore {
 
 /// Detects name conflicts during an import. A stored model may share the imported model's name only
 /// if the two turn out to be identical.
-private struct Namesakes {
+struct Namesakes {
     private let name: String
     /// The first stored model that has the same name as the one being imported. A name conflict
     /// error cites it.
     private let first: ModelManifest?
     /// The stored models that have the imported model's name and match all of it that has been
     /// converted so far.
-    private var alike: [ModelManifest]
+    private var alike: [StoredModel]
 
     /// Finds the stored models that have the same name as one about to be imported.
     ///
     /// - Parameter planned: the new model's manifest, complete except for the piece hashes.
     init(of planned: ModelManifest, in models: [StoredModel]) {
         name = planned.name
-        let all = models.map(\.manifest).filter { $0.name == planned.name }
-        first = all.first
-        alike = all.filter { other in
-            other.license == planned.license && other.shape == planned.shape
+        let all = models.filter { $0.manifest.name == planned.name }
+        first = all.first?.manifest
+        alike = all.filter { model in
+            let other = model.manifest
+            return other.license == planned.license && other.shape == planned.shape
                 && other.pieces.map(\.byteCount) == planned.pieces.map(\.byteCount)
         }
     }
 
-    var isEmpty: Bool { first == nil }
+    /// Whether a piece is on disk for a stored model that may be identical to the imported one.
+    func hasPiece(_ index: Int) -> Bool { alike.contains { $0.isComplete[index] } }
 
     mutating func compare(_ entry: PieceEntry, at index: Int) throws(DataError) {
-        alike.removeAll { $0.pieces[index] != entry }
+        alike.removeAll { $0.manifest.pieces[index] != entry }
         try requireOne()
     }
 
@@ -149,41 +151,6 @@ private struct Namesakes {
 }
 
 extension ModelStore {
-    private func makePieces(
-        _ builder: PieceBuilder, isDurable: Bool, _ namesakes: inout Namesakes,
-        made: inout [PieceEntry], _ progress: (ImportProgress) -> Void
-    ) throws(DataError) -> [PieceEntry] {
-        var entries: [PieceEntry] = []
-        var state = ImportProgress(builder)
-        let maker = try attempt { () throws(SystemError) in try PieceMaker(builder) }
-        defer { maker.finish() }
-        for index in 0..<builder.pieceCount {
-            let (entry, isNew) = try keepNext(of: maker, isDurable: isDurable) { byteCount in
-                var part = state
-                part.byteCount += UInt64(byteCount)
-                progress(part)
-            }
-            if isNew { made.append(entry) }
-            try namesakes.compare(entry, at: index)
-            entries.append(entry)
-            state.finishedPieceCount += 1
-            state.finishedTensorCount += builder.layout(of: index).tensorCount
-            state.byteCount += entry.byteCount
-            progress(state)
-        }
-        return entries
-    }
-
-    /// Throws if the disk has no room for the model's pieces.
-    private func requireRoom(for planned: ModelManifest) throws(DataError) {
-        let byteCount = planned.pieces.reduce(UInt64(0)) { $0 + $1.byteCount }
-        guard let free = Files.diskRoom(at: files.path)?.free, free < byteCount else { return }
-        let unit = UInt64(1 << 20)
-        throw DataError(
-            "The model needs \(byteCount / unit + 1) MiB, but \(files.path) has only "
-                + "\(free / unit) MiB free. Free up space, or use another disk with --data.")
-    }
-
     /// Reads the checkpoint's parameters and tokenizer. Throws if the model can't be run.
     public static func builder(
         of checkpoint: Checkpoint, mayHaveNoTokenizer: Bool = false
@@ -240,7 +207,7 @@ extension ModelStore {
         return words.hasSuffix(".") ? String(words.dropLast()) : words
     }
 
-    private static func manifest(
+    static func manifest(
         of checkpoint: Checkpoint, name: String?, shape: ModelShape, pieces: [PieceEntry]
     ) throws(DataError) -> ModelManifest {
         let metadata = checkpoint.metadata
@@ -259,48 +226,12 @@ extension ModelStore {
         }
         return manifest
     }
-
-    /// Writes the next piece of a model import to the store, reporting the bytes written after
-    /// every block but the last. Whether the store already has the piece is known only at the end,
-    /// from its hash.
-    private func keepNext(
-        of maker: PieceMaker, isDurable: Bool, tell: (Int) -> Void
-    ) throws(DataError) -> (entry: PieceEntry, isNew: Bool) {
-        var file: NewFile
-        do { file = try NewFile(at: files.imported, isDurable: isDurable) } catch {
-            throw DataError(error)
-        }
-        var digests: [Digest] = []
-        var isWhole = false
-        while !isWhole {
-            let part = try Self.explained { () throws(ModelError) in try maker.next() }
-            do { try file.append(part.block, count: part.byteCount) } catch {
-                throw DataError(error)
-            }
-            digests += part.chunkDigests
-            isWhole = part.isLast
-            maker.reuse(part.block)
-            if !isWhole { tell(file.byteCount) }
-        }
-        let entry = PieceEntry(
-            byteCount: UInt64(file.byteCount), root: PieceEntry.root(of: digests))
-        do {
-            try files.keep(chunkDigests: digests, of: entry, isDurable: isDurable)
-            guard !files.isComplete(entry) else { return (entry, false) }
-            try file.name(files.complete(entry.root))
-            files.noteChecked(entry.root)
-            try Files.remove(files.part(entry.root))
-        } catch {
-            throw DataError(error)
-        }
-        return (entry, true)
-    }
 }
 
 extension ImportProgress {
     /// Creates the initial progress of a model import: the totals are known and nothing is
     /// finished.
-    fileprivate init(_ builder: PieceBuilder) {
+    init(_ builder: PieceBuilder) {
         let layouts = (0..<builder.pieceCount).map { builder.layout(of: $0) }
         pieceCount = layouts.count
         tensorCount = layouts.reduce(0) { $0 + $1.tensorCount }
@@ -313,5 +244,5 @@ extension ImportProgress {
 
 extension PieceLayout {
     /// The number of tensors in a model piece, excluding raw byte sections such as the tokenizer.
-    fileprivate var tensorCount: Int { sections.count { $0.format != .bytes } }
+    var tensorCount: Int { sections.count { $0.format != .bytes } }
 }

@@ -48,9 +48,8 @@ final class PieceMaker: Sendable {
     private let threads: [PlainThread]
     private let takenCount = Atomic(0)
 
-    /// Starts the threads that convert and hash a model's pieces for an import, beginning with the
-    /// first piece.
-    init(_ builder: PieceBuilder) throws(SystemError) {
+    /// Starts the threads that convert and hash a range of a model's pieces for an import.
+    init(_ builder: PieceBuilder, pieces: Range<Int>) throws(SystemError) {
         let (lanes, pool) = ((0..<Limits.importHashThreadCount).map { _ in Lane() }, pool)
         var threads: [PlainThread] = []
         do throws(SystemError) {
@@ -59,7 +58,7 @@ final class PieceMaker: Sendable {
             threads.append(
                 try PlainThread(name: "bored-pieces") {
                     var line = line
-                    line.make(builder)
+                    line.make(pieces, with: builder)
                 })
         } catch {
             for lane in lanes { lane.close() }
@@ -109,8 +108,8 @@ private struct BlockFiller: Sendable {
         self.pool = pool
     }
 
-    mutating func make(_ builder: PieceBuilder) {
-        for index in 0..<builder.pieceCount where !isClosed {
+    mutating func make(_ pieces: Range<Int>, with builder: PieceBuilder) {
+        for index in pieces where !isClosed {
             leftByteCount = builder.layout(of: index).byteCount
             do throws(ModelError) {
                 try builder.build(index) { take($0) }

@@ -59,6 +59,17 @@ public struct PieceBuilder: Sendable {
 
     public func layout(of index: Int) -> PieceLayout { layouts[index] }
 
+    /// The checkpoint tensors that building a model's piece `index` reads.
+    public func tensors(of index: Int) -> [TensorEntry] {
+        let (sources, piece) =
+            index > shape.layerCount ? (mtpSources ?? sources, 1) : (sources, index)
+        var seen: Set<String> = []
+        return layout(of: index).sections.filter { $0.format != .bytes }.compactMap { section in
+            let name = sources.source(of: section, piece: piece).name
+            return seen.insert(name).inserted ? checkpoint.tensor(name) : nil
+        }
+    }
+
     /// Builds a model's piece `index` from the checkpoint, in memory. Throws if a weight does not
     /// fit in Float16.
     public func build(_ index: Int) throws(ModelError) -> [UInt8] {

@@ -15,12 +15,19 @@ enum DownloadCheck {
     static func inspect(_ name: String, with download: ModelDownload) throws -> PlannedModel? {
         guard let remote = try download.find(name).first, remote.missingByteCount > smallByteCount
         else { return nil }
-        do {
-            return PlannedModel(name, try ModelOutline(try download.open(remote)), remote: remote)
-        } catch is DownloadError {
-            return nil
-        } catch {
-            throw CommandError("\(name) can't be used here. \(error)")
+        var attemptsLeft = 3
+        while true {
+            do {
+                let outline = try ModelOutline(try download.open(remote))
+                return PlannedModel(name, outline, remote: remote)
+            } catch let error as DownloadError {
+                if error.recovery == .downloadWholeFiles { return nil }
+                // Going on without the headers would give up streaming and its saved progress.
+                attemptsLeft -= 1
+                guard error.isOutOfReach, attemptsLeft > 0 else { throw error }
+            } catch {
+                throw CommandError("\(name) can't be used here. \(error)")
+            }
         }
     }
 
