@@ -1,6 +1,8 @@
+import Discovery
 import Glibc
 import Platform
 import Primitives
+import Store
 import Synchronization
 import TestServer
 import Testing
@@ -60,6 +62,25 @@ import Testing
         let lists = try [data, mesh.data(2)].map { try shell("cd \($0); find models | sort") }
         #expect(lists[0].output == lists[1].output)
         #expect(unsafe access(data + "/downloads", F_OK) != 0)
+    }
+
+    @Test func `layers go to the circle as they arrive, and the model runs although nobody has it`()
+        throws
+    {
+        try mesh.start(1, ["--name", "desk", "--memory", "3M"])
+        var invitation = Invitation(swarm: mesh.swarm, addresses: [try mesh.address(1)])
+        invitation.circleSecret = DataDirectory.circleSecret(in: data)
+        try mesh.start(3, ["--name", "laptop", "--memory", "3M", "--join", invitation.text])
+        _ = try mesh.health(of: invitation.addresses[0]) { $0.field("nodeCount") == "2" }
+        let run = try get(from: hub(["tiny.gguf": Self.gguf]), "--name tiny --spread")
+        #expect(run.code == 0 && run.output.contains("laptop"), "\(run.output)")
+        let own = try mesh.run(["model", "list", "--json", "--data", data]).output
+        #expect(own.contains(#""pieces":17,"#) && !own.contains(#""piecesHere":17"#))
+        let words = ["prompt", "hi", "--raw", "--seed", "1", "--max-tokens", "4", "--json"]
+        let answer = try mesh.run(words + ["--model", "tiny", "--data", mesh.data(3)])
+        let alone = try mesh.run(
+            words + ["--model", source + "/tiny.gguf", "--alone", "--data", mesh.data(2)])
+        #expect(answer.code == 0 && answer.field("ids") == alone.field("ids"), "\(answer.output)")
     }
 
     @Test func `a GGUF file is never on disk as a whole`() throws {

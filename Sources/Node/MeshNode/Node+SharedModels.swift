@@ -33,7 +33,8 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
-    /// Completes a `findStoredModel` effect. A model that was found is offered to peers from now on.
+    /// Completes a `findStoredModel` effect. A model that was found is offered to peers from now
+    /// on.
     public mutating func answer(
         _ query: StoredModelQuery,
         with found: (manifest: SignedManifest, pieces: [PieceStatus], isKept: Bool)?,
@@ -76,7 +77,8 @@ extension Node {
             && sharedModels.contains { $0.model == manifest.digest && $0.isServed }
     }
 
-    /// Starts serving or offering a model that the circle wants, fetching its manifest if necessary.
+    /// Starts serving or offering a model that the circle wants, fetching its manifest if
+    /// necessary.
     mutating func adopt(_ model: Digest, from sponsor: NodeID?, at now: Instant) {
         guard let wanted = sharedModels.first(where: { $0.model == model }) else { return }
         if let sponsor { sponsors[model] = sponsor }

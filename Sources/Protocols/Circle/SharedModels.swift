@@ -42,7 +42,8 @@ public struct SharedModels: Hashable, Sendable {
     /// A model that a node has on behalf of its circle.
     public struct Entry: Hashable, Sendable {
         public var model: Digest
-        /// Whether the node runs layers of the model. If not, it only offers the pieces on its disk.
+        /// Whether the node runs layers of the model. If not, it only offers the pieces on its
+        /// disk.
         public var isServed: Bool
     }
 

@@ -25,14 +25,15 @@ struct CircleVisit: ~Copyable {
 
     /// Connects to the circle's nodes. Throws if none of them responds.
     ///
-    /// - Parameter store: The models that the command can supply. By default, the user's.
-    static func start(_ settings: Settings, store: ModelStore? = nil, patience: Interval? = nil)
-        throws -> CircleVisit
+    /// - Parameter target: The store that a model is being imported into, if any. The import then
+    ///   handles signals.
+    static func start(_ settings: Settings, importingInto target: ModelStore? = nil) throws
+        -> CircleVisit
     {
         let contacts = try ClientNode.contacts(settings, try settings.dataDirectory())
-        let store = try store ?? settings.askedStore()
-        let patience = try patience ?? settings.seconds("wait")
-        var loop = try ClientNode.start(settings, store: store, contacts: contacts.addresses)
+        let (store, patience) = (try target ?? settings.askedStore(), try settings.seconds("wait"))
+        var loop = try ClientNode.start(
+            settings, store: store, contacts: contacts.addresses, watchesSignals: target == nil)
         guard try HealthCommand.look(&loop, patience: min(patience, .seconds(5))) != nil else {
             throw ClientNode.nobodyAnswers(at: contacts)
         }
@@ -49,7 +50,9 @@ struct CircleVisit: ~Copyable {
     /// Runs the event loop for a moment, and keeps the states of the nodes up to date. Throws after
     /// Ctrl-C.
     mutating func turn() throws -> [NodeEvent] {
-        guard !loop.isSignalled else { throw CommandError("Interrupted.", exitCode: 130) }
+        guard !loop.isSignalled, !Interruption.hasCome else {
+            throw CommandError("Interrupted.", exitCode: 130)
+        }
         if nextPoll <= SystemClock.now() {
             nextPoll = SystemClock.now() + .milliseconds(500)
             loop.with { node, now, outbox in node.askStates(at: now, into: &outbox) }

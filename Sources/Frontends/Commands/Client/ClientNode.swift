@@ -25,7 +25,7 @@ enum ClientNode {
     static func start(
         _ settings: Settings, store: ModelStore?, contacts: [PeerAddress],
         identity: borrowing ClientIdentity = ClientIdentity(), neighbourhoodLimit: Int? = nil,
-        isObserver: Bool = false
+        isObserver: Bool = false, watchesSignals: Bool = true
     ) throws -> NodeLoop {
         var node = NodeSettings(
             swarm: SwarmKey(name: try settings.swarmName()), firstSequence: identity.firstSequence)
@@ -39,7 +39,7 @@ enum ClientNode {
         try settings.addTrust(to: &loopSettings)
         try settings.addMembership(to: &loopSettings, for: identity.keys.id)
         var loop = try NodeLoop(keys: identity.keys, settings: loopSettings, store: store)
-        try loop.watchSignals()
+        if watchesSignals { try loop.watchSignals() }
         loop.with { node, now, outbox in node.meet(contacts, at: now, into: &outbox) }
         return loop
     }

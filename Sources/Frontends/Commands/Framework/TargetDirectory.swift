@@ -139,8 +139,8 @@ extension TargetDirectory {
         try served.add(model.digest)
         guard !Self.isChosenByHand else {
             Console.note(
-                "BORED_MODELS in \(Self.settingsPath) sets the models that the service serves. Add "
-                    + "'\(model.name)' there, then run: sudo systemctl restart bored-node")
+                "BORED_MODELS in \(Self.settingsPath) lists the service's models. "
+                    + "To use those added with --service, run: sudo bored service unset model")
             return
         }
         Console.note(

@@ -17,7 +17,7 @@ enum LoadCommand: Command {
         operandCount: 1...1, options: CircleVisit.options,
         notes: [
             "NAME is a model on this computer or another in your circle: your fleet, or the "
-                + "computers linked by bored invite. Their nodes download the layers that they run, "
+                + "computers linked by bored invite. Their nodes download their layers, "
                 + "within --memory and --disk. Only another pinned model can take its memory.",
             "exit codes: 0 every layer is loaded, 1 the model can't be found or does not fit.",
         ])

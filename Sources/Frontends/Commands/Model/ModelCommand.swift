@@ -1,4 +1,5 @@
 import Checkpoints
+import Circle
 import Identity
 import JSON
 import Platform
@@ -14,7 +15,7 @@ enum ImportCommand: Command {
         operands: "PATH", operandCount: 1...1,
         options: [
             .init("name", .value("NAME"), "model name (default: the name in the file)"),
-            .data, .service, .config, .json,
+            .spread, .data, .service, .config, .json,
         ],
         notes: [
             "example: sudo bored model import my-model.gguf --service",
@@ -24,16 +25,6 @@ enum ImportCommand: Command {
     static func run(_ settings: Settings) throws -> Int32 {
         try bring(
             settings.operands[0], into: TargetDirectory(settings, isForChanges: true), settings)
-    }
-
-    /// Decides, before `bored model import` or `bored model get` converts anything, whether the
-    /// model's pieces are offered to other computers. Returns nil to keep them all here.
-    ///
-    /// This function and the hook that it returns run as the data directory's owner.
-    static func handOff(for plan: ImportPlan, in directory: DataDirectory, _ settings: Settings)
-        throws -> PieceHandOff?
-    {
-        nil
     }
 
     /// Imports the model at `path` into a data directory's store and prints a summary.
@@ -54,11 +45,17 @@ enum ImportCommand: Command {
         }
         let start = SystemClock.now()
         let signed = try folder.change { directory in
-            try ModelStore(in: directory).importFiles(
+            var spreader: PieceSpreader?
+            let signed = try ModelStore(in: directory).importFiles(
                 checkpoint, from: source, name: settings.string("name"),
                 keys: try directory.keys(), isQuiet: settings.wantsJSON,
                 printsJSON: settings.flag("progress") && !isDownloaded,
-                handOff: { try handOff(for: $0, in: directory, settings) })
+                handOff: { plan in
+                    spreader = try PieceSpreader.start(for: plan, in: directory, settings)
+                    return spreader?.place
+                })
+            try spreader?.finish(signed)
+            return signed
         }
         try report(
             signed.manifest, from: checkpoint, since: start, in: folder, settings,
@@ -233,6 +230,13 @@ enum RemoveCommand: Command {
         }
         try folder.stopServing(model.manifest.digest)
         try folder.change { try ModelStore(in: $0).remove(model.manifest.digest) }
+        let shared = try folder.change { $0.sharedModels().entries }
+        if shared.contains(where: { $0.model == model.manifest.digest && $0.isServed }) {
+            Console.note(
+                "(The node serves this model for your circle, and may download it again. To stop "
+                    + "that, run: bored model unload \(model.manifest.digest))"
+            )
+        }
         if settings.wantsJSON {
             var line = JSONLine()
             line.add("removed", model.manifest.digest.description)

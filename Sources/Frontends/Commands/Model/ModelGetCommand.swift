@@ -16,7 +16,7 @@ enum GetCommand: Command {
         options: [
             .init("name", .value("NAME"), "local model name (default: the name in the file)"),
             .init("progress", .flag, "with --json, print progress objects before the result"),
-            .data, .service, .config, .json,
+            .spread, .data, .service, .config, .json,
         ],
         notes: [
             "example: sudo bored model get Qwen/Qwen3-4B-GGUF:Q4_K_M --service",
@@ -123,7 +123,10 @@ enum GetCommand: Command {
                 isPoorer
                 ? "\nsudo drops HF_ENDPOINT and https_proxy by default. To keep them, run: sudo "
                     + "--preserve-env=HF_ENDPOINT,https_proxy bored ..." : ""
-            throw CommandError("\(error)\(hint)", exitCode: Interruption.hasCome ? 130 : 1)
+            let mesh =
+                name.contains("/")
+                ? "" : "\nFor a model that another computer has, run: bored model load \(name)"
+            throw CommandError("\(error)\(hint)\(mesh)", exitCode: Interruption.hasCome ? 130 : 1)
         }
     }
 

@@ -44,9 +44,10 @@ struct StreamingImport {
                     resumeKey: stream.folder)
             }
             job = begun
-            try convert(stream, of: checkpoint, with: begun)
+            let spreader = try convert(stream, of: checkpoint, with: begun)
             let signed = try folder.change { try begun.finish(keys: try $0.keys(), source: source) }
             try desk.user.act { stream.remove() }
+            try folder.change { _ in try spreader?.finish(signed) }
             return (checkpoint, signed.manifest)
         } catch {
             let recovery = (error as? DownloadError)?.recovery
@@ -63,22 +64,24 @@ struct StreamingImport {
     }
 
     /// Checks the disk space, then downloads, converts and offers each piece that is still missing.
+    /// Returns the connection to the computers that took pieces, if the model is being spread.
     private func convert(_ stream: ModelStream, of checkpoint: Checkpoint, with job: PieceImport)
-        throws
+        throws -> PieceSpreader?
     {
         let resumed = try folder.change { _ in try job.resume(stream.receipts) }
         try desk.user.act { try stream.schedule(job.remainingTensors, of: checkpoint) }
         let device = try desk.user.act { Self.device(of: stream.folder) }
-        let handOff = try folder.change { directory in
+        let spreader = try folder.change { directory in
             let isOneDisk = Self.device(of: directory.path) == device
             let plan = job.plan(downloadByteCount: isOneDisk ? stream.growthByteCount : 0)
-            let handOff = try ImportCommand.handOff(for: plan, in: directory, settings)
-            try job.requireRoom(for: plan, isHandingOff: handOff != nil)
-            return handOff
+            let spreader = try PieceSpreader.start(for: plan, in: directory, settings)
+            try job.requireRoom(for: plan, isHandingOff: spreader != nil)
+            return spreader
         }
         try desk.user.act { try stream.requireRoom() }
         func offer(_ index: Int) throws {
-            if let handOff { try folder.change { _ in try job.offer(index, to: handOff) } }
+            guard let spreader else { return }
+            try folder.change { _ in try job.offer(index, to: spreader.place) }
         }
         for index in resumed { try offer(index) }
         while let index = try desk.user.act({ try stream.nextPiece() }) {
@@ -86,6 +89,7 @@ struct StreamingImport {
             try desk.user.act { try stream.release(root: entry.root.description) }
             try offer(index)
         }
+        return spreader
     }
 
     /// The ID of the file system that holds a path; nil if the path can't be reached.

@@ -10,6 +10,7 @@ public typealias PieceHandOff = (_ index: Int, _ piece: PieceEntry) throws -> Bo
 public struct ImportPlan: Hashable, Sendable {
     /// The name under which an imported model will be stored.
     public let name: String
+    public let layerCount: Int
     /// The size of each of a model's pieces in manifest order: the embedding and output head, the
     /// layers, and the multi-token prediction layer if there is one.
     public let pieceByteCounts: [UInt64]

@@ -83,7 +83,8 @@ public final class PieceImport {
     public func plan(downloadByteCount: Int = 0) -> ImportPlan {
         let missing = entries.indices.filter { entries[$0] == nil && !namesakes.hasPiece($0) }
         return ImportPlan(
-            name: planned.name, pieceByteCounts: planned.pieces.map(\.byteCount),
+            name: planned.name, layerCount: planned.layerCount,
+            pieceByteCounts: planned.pieces.map(\.byteCount),
             missingByteCount: missing.reduce(0) { $0 + planned.pieces[$1].byteCount },
             downloadByteCount: UInt64(downloadByteCount),
             freeByteCount: Files.diskRoom(at: files.path)?.free)

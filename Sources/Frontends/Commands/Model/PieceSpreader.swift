@@ -1,41 +1,16 @@
 import MeshNode
 import Platform
-public import Primitives
+import Primitives
 import Runtime
 import Store
 import Wire
 
-/// Decides which node of a circle stores each layer of a model that is being imported. Each gets a
-/// contiguous share in proportion to its memory, so that it can later run the layers that it has.
-public struct LayerShares {
-    /// The ID and the memory for weights of each node, in the order of their shares.
-    private let nodes: [(id: NodeID, memoryByteCount: Int)]
-    private let layerByteCounts: [Int]
-
-    public init(layerByteCounts: [Int], nodes: [(id: NodeID, memoryByteCount: Int)]) {
-        self.layerByteCounts = layerByteCounts
-        self.nodes = nodes.filter { $0.memoryByteCount > 0 }.sorted { $0.id < $1.id }
-    }
-
-    /// The nodes to offer a layer to: the one whose share it is, then the others as a fallback.
-    public func candidates(forLayer layer: Int) -> [NodeID] {
-        let middle = layerByteCounts[..<layer].reduce(0, +) + layerByteCounts[layer] / 2
-        let share = Double(middle) / Double(layerByteCounts.reduce(0, +))
-        var rest = share * Double(nodes.reduce(0) { $0 + $1.memoryByteCount })
-        let first = nodes.firstIndex { node in
-            rest -= Double(node.memoryByteCount)
-            return rest < 0
-        }
-        return (nodes[(first ?? 0)...] + nodes[..<(first ?? 0)]).map(\.id)
-    }
-}
-
-/// Sends the pieces of a model to the nodes of the user's circle while it is being imported, so that
-/// this computer needs no disk space for the whole model.
-final class PieceHandOff {
+/// Sends the pieces of a model to the nodes of the user's circle while it is being imported, so
+/// that this computer needs no disk space for the whole model.
+final class PieceSpreader {
     private var visit: CircleVisit
     private let shares: LayerShares
-    private let layerCount: Int
+    private let plan: ImportPlan
     /// The node that uses the store into which the model is imported. Its share stays in place.
     private let localNode: NodeID?
     /// How many more bytes of pieces may stay in that store.
@@ -43,41 +18,74 @@ final class PieceHandOff {
     /// The nodes that have refused a piece or stopped responding, and are not asked again.
     private var refusers: [NodeID] = []
     private var holders: [NodeID] = []
+    /// The pieces that other nodes have taken, and the number of pieces placed anywhere.
+    private var sent: [(piece: PieceEntry, node: NodeID)] = []
+    private var placedCount = 0
 
     /// How long a node may go without downloading anything before it counts as gone.
     private static let stallTime = Interval.seconds(60)
 
-    /// Connects to the circle. Throws if it has no other node that takes models.
-    ///
-    /// - Parameter localRoom: The bytes of layers that the local store has room for.
-    init(
-        layerByteCounts: [Int], into store: ModelStore, of localNode: NodeID?, localRoom: Int,
-        _ settings: Settings
-    ) throws {
-        let visit = try CircleVisit.start(settings, store: store, patience: .seconds(30))
+    /// Prepares to spread a model if `--spread` asks for it or the local disk has no room for all
+    /// of it. Returns nil to keep it here, which is also the only choice without other computers.
+    static func start(for plan: ImportPlan, in directory: DataDirectory, _ settings: Settings)
+        throws -> PieceSpreader?
+    {
+        guard settings.flag("spread") || !plan.hasRoomForAll else { return nil }
+        do {
+            return try PieceSpreader(plan, directory)
+        } catch  where !settings.flag("spread") {
+            return nil
+        }
+    }
+
+    private init(_ plan: ImportPlan, _ directory: DataDirectory) throws {
+        let node = directory.runningNode()
+        let settings = try Settings(
+            LoadCommand.specification,
+            arguments: ["MODEL", "--data", directory.path, "--no-local-discovery"]
+                + (node.map { ["--swarm", $0.swarm] } ?? []),
+            environment: environmentValue, readFile: ServiceFollowing.localFile)
+        let visit = try CircleVisit.start(settings, importingInto: ModelStore(in: directory))
         let states = visit.loop.node.knownStates.map(\.state).filter { state in
             state.presence != .leaving && visit.loop.node.takesModels(state.id)
         }
-        guard states.contains(where: { $0.id != localNode }) else {
-            throw CommandError("No other computer of your circle is running a node.")
+        guard states.contains(where: { $0.id != node?.id }) else {
+            throw CommandError("--spread needs another computer of your circle that runs a node.")
         }
         shares = LayerShares(
-            layerByteCounts: layerByteCounts, nodes: states.map { ($0.id, $0.memoryMebibytes) })
-        (layerCount, self.localNode, self.localRoom) = (layerByteCounts.count, localNode, localRoom)
+            layerByteCounts: plan.pieceByteCounts[1...plan.layerCount].map { Int($0) },
+            nodes: states.map { ($0.id, $0.memoryMebibytes) })
+        let reserve = plan.neededByteCount(isHandingOff: true)
+        localRoom = plan.freeByteCount.map { Int(clamping: $0) - Int(clamping: reserve) } ?? .max
+        (self.plan, localNode) = (plan, node?.id)
         self.visit = visit
     }
 
-    /// Finds a place for a piece that is complete in the local store. Returns true if the local copy
-    /// is no longer needed.
+    /// Finds a place for a piece that is complete in the local store. Returns true if the local
+    /// copy is no longer needed.
     func place(_ index: Int, _ piece: PieceEntry) throws -> Bool {
+        let isGone = try findHolder(of: piece, at: index)
+        placedCount += 1
+        guard placedCount == plan.pieceByteCounts.count else { return isGone }
+        // An import on another computer deletes the pieces there that belong to no model yet.
+        for (piece, node) in sent where try !send(piece, to: node) {
+            throw CommandError(
+                "\(visit.loop.node.names.label(of: node)) has left or lost some layers. Run "
+                    + "the command again.")
+        }
+        return isGone
+    }
+
+    private func findHolder(of piece: PieceEntry, at index: Int) throws -> Bool {
         // Every client needs the embedding, the output head and the MTP layer, so they stay here.
-        let isLayer = (1...layerCount).contains(index)
+        let isLayer = (1...plan.layerCount).contains(index)
         guard isLayer || localNode == nil else { return false }
         for node in shares.candidates(forLayer: isLayer ? index - 1 : 0)
         where !refusers.contains(node) {
             let isLocal = node == localNode
             if isLocal ? keepHere(piece) : try send(piece, to: node) {
                 if !holders.contains(node) { holders.append(node) }
+                if !isLocal { sent.append((piece, node)) }
                 return isLayer && !isLocal
             }
             refusers.append(node)
@@ -88,8 +96,9 @@ final class PieceHandOff {
                 + "raise --disk or resume paused nodes, then run the command again.")
     }
 
-    /// Gives the finished model's manifest to the nodes that hold its pieces, and returns their names.
-    func finish(_ model: SignedManifest) throws -> [String] {
+    /// Gives the finished model's manifest to the nodes that hold its pieces, and names them to the
+    /// user.
+    func finish(_ model: SignedManifest) throws {
         visit.offer(model)
         let digest = model.manifest.digest
         func lacking(_ node: borrowing Node) -> [NodeID] {
@@ -111,7 +120,8 @@ final class PieceHandOff {
                 "\(silent.map(names.label).joined(separator: ", ")) stopped responding before the "
                     + "import was complete. When it is back, run: bored model load \(digest.short)")
         }
-        return holders.map(names.label)
+        Console.note(
+            "(The layers are stored on \(holders.map(names.label).joined(separator: ", ")).)")
     }
 
     private func keepHere(_ piece: PieceEntry) -> Bool {
@@ -141,4 +151,10 @@ final class PieceHandOff {
             }
         }
     }
+}
+
+extension OptionSpecification {
+    static let spread = OptionSpecification(
+        "spread", .flag,
+        "store the layers across your computers (default: only if this disk is too small)")
 }
