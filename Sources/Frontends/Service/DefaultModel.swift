@@ -1,6 +1,7 @@
 package import MeshNode
 import Platform
 import Primitives
+import Runtime
 public import Store
 import Wire
 
@@ -31,6 +32,18 @@ public struct DefaultModel: Sendable {
 
     public var name: String {
         served.first ?? stored.first ?? (around.count == 1 ? around[0] : EmbeddedModel.name)
+    }
+}
+
+extension ServiceSettings {
+    /// The name or digest of the model for requests that don't name one, or nil if that depends on
+    /// which models the peers have. It may read files.
+    package var settledDefaultModel: String? {
+        if let modelName { return modelName }
+        if isAlone { return DefaultModel().name }
+        guard loop.node.runsOwnLayers else { return nil }
+        let candidates = DefaultModel(here: store, node: findNode())
+        return candidates.isSettled ? candidates.name : nil
     }
 }
 

@@ -1,4 +1,6 @@
 import Service
+import Store
+import Wire
 
 /// `bored chat`: a conversation in the terminal.
 enum ChatCommand: Command {
@@ -31,12 +33,15 @@ enum ChatCommand: Command {
         }
         let identity = try ClientIdentity.of(settings)
         defer { identity.leave() }
-        let service = try AnswerService(
-            try ServiceOptions.service(settings, as: identity, asking: word))
+        let wanted = try ServiceOptions.service(settings, as: identity, asking: word)
+        let service = try AnswerService(wanted)
         defer { service.finish(waitsForWorkers: false) }
         service.preload(settings.operands.first ?? "")
         let session = try ChatSession(
             settings, service, signals: try SignalPipe(), history: ChatHistory(in: directory))
-        return try session.run()
+        let first = settings.operands.first ?? wanted.settledDefaultModel
+        // A digest or a path is shown as the stored model's name.
+        let stored = first.flatMap { try? wanted.store.model(named: $0) }
+        return try session.run(expecting: stored?.manifest.name ?? first)
     }
 }

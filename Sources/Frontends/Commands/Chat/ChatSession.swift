@@ -34,6 +34,8 @@ final class ChatSession {
     private var last: ChatAnswer?
     private var answerCount: UInt64 = 0
     private var isIntroduced = false
+    /// The model that a chat last named to its user, or nil if it has named none yet.
+    private var shownModel: String?
 
     init(_ settings: Settings, _ service: AnswerService, signals: SignalPipe, history: ChatHistory)
         throws
@@ -53,7 +55,10 @@ final class ChatSession {
     }
 
     /// Reads and responds to chat input until the user exits, and returns the exit code.
-    func run() throws -> Int32 {
+    ///
+    /// - Parameter name: The model that will respond, or nil if the mesh decides that.
+    func run(expecting name: String?) throws -> Int32 {
+        if let name { show(model: name) }
         if reader.isInteractive { Console.note("(type /help for commands, Ctrl-D to exit)") }
         var lines = ChatLines()
         while true {
@@ -112,8 +117,11 @@ extension ChatSession {
             if !argument.isEmpty {
                 model = try service.nameOfModel(meantBy: argument, signals: signals)
             }
-            let usual = settings.string("model") ?? last?.beginning?.model.name
-            note("model: \(model.isEmpty ? usual ?? "default" : model)")
+            if let name = argument.isEmpty ? shownModel : model {
+                show(model: name)
+            } else {
+                note("model: default")
+            }
         case .seed:
             if argument == "-" {
                 seed = nil
@@ -138,6 +146,11 @@ extension ChatSession {
     /// Prints a chat's status note in interactive use only. Scripts get nothing but the responses.
     private func note(_ text: String) {
         if reader.isInteractive { Console.note("(\(TerminalText.shown(text)))") }
+    }
+
+    private func show(model name: String) {
+        shownModel = name
+        note("model: \(name)")
     }
 
     /// Returns the file path given to a chat's slash command, with `~` expanded because no shell
@@ -194,10 +207,15 @@ extension ChatSession {
         return try answer(orElse: before) {}
     }
 
-    /// Warns once per chat if the tiny built-in demo model is responding, because its quality is
-    /// low.
+    /// Names the model that is responding in a chat, unless it is the one named last. Warns once
+    /// per chat about the tiny built-in demo model, because its quality is low.
     private func introduceModel(_ answer: inout ChatAnswer) {
-        guard answer.beginning?.model.name == EmbeddedModel.name, !isIntroduced else { return }
+        guard let name = answer.beginning?.model.name else { return }
+        if name != shownModel {
+            answer.hideWaiting()
+            show(model: name)
+        }
+        guard name == EmbeddedModel.name, !isIntroduced else { return }
         isIntroduced = true
         answer.hideWaiting()
         Console.note(

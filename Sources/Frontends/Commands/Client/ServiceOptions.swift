@@ -1,3 +1,4 @@
+import Glibc
 import Identity
 import MeshNode
 import Networking
@@ -141,11 +142,17 @@ extension Settings {
             ? ModelStore(in: directory, beside: ControlClient.service) : ModelStore(in: directory)
     }
 
-    /// The local node: the data directory's or, without `--data`, the installed service's if this
-    /// user has access to it.
+    /// The local node: the data directory's or, without `--data`, the installed service's, even if
+    /// this user may not control it.
     func askedNode(_ directory: DataDirectory) -> RunningNode? {
-        directory.runningNode()
-            ?? (string("data") == nil ? ControlClient.service.runningNode() : nil)
+        if let own = directory.runningNode() { return own }
+        guard string("data") == nil else { return nil }
+        if let service = ControlClient.service.runningNode() { return service }
+        // A killed node leaves its file behind. Signal 0 only tests whether the process exists.
+        guard ControlClient.service.refusal != nil, let node = ServiceFollowing.node(),
+            node.processID > 0, kill(pid_t(clamping: node.processID), 0) == 0 || errno == EPERM
+        else { return nil }
+        return node
     }
 }
 
