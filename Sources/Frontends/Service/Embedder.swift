@@ -73,6 +73,11 @@ public final class Embedder: Sendable {
             }
             tokenCount += ids.count
             let vector = model.encoder.embed(ids, pool: model.pool)
+            guard vector.allSatisfy(\.isFinite) else {
+                // The next request reads the weights again, in case they were damaged in memory.
+                loaded.withLock { $0 = nil }
+                throw GatewayError(.failed, "\(NotFiniteError(model: model.name))")
+            }
             vectors.append(request.dimensionCount.map { shortened(vector, to: $0) } ?? vector)
         }
         return Embeddings(model: model.name, vectors: vectors, tokenCount: tokenCount)
@@ -80,7 +85,7 @@ public final class Embedder: Sendable {
 
     private func load(_ name: String) throws(GatewayError) -> Loaded {
         guard let stored = store.models(meantBy: name).first, stored.hasAllPieces else {
-            throw .modelNotFound(name: name, available: encoderNames)
+            throw notFound(name)
         }
         guard stored.givesVectors else {
             let others = encoderNames.joined(separator: ", ")
@@ -109,6 +114,17 @@ public final class Embedder: Sendable {
         } catch {
             throw GatewayError(.failed, "\(stored.manifest.name) can't be loaded: \(error)")
         }
+    }
+
+    /// The error for an unknown embedding model. It speaks only of embedding models, because the
+    /// server may well have others.
+    private func notFound(_ name: String) -> GatewayError {
+        let names = encoderNames
+        guard names.isEmpty else { return .modelNotFound(name: name, available: names) }
+        return GatewayError(
+            .notFound,
+            "The model '\(name)' does not exist. This computer has no embedding model. Add one "
+                + "with bored model get.", parameter: "model", code: "model_not_found")
     }
 
     private var encoderNames: [String] {

@@ -2,6 +2,7 @@ import Checkpoints
 import JSON
 import Platform
 import Primitives
+import Service
 import Store
 import Tensors
 import Tokenizers
@@ -36,6 +37,7 @@ enum EmbedCommand: Command {
         }
         let pool = try ThreadPool(threadCount: try settings.threadCount())
         let vector = encoder.embed(ids, pool: pool)
+        guard vector.allSatisfy(\.isFinite) else { throw NotFiniteError(model: source.name) }
         if settings.wantsJSON {
             var line = JSONLine()
             line.add("ids", ids)

@@ -1,4 +1,5 @@
 import JSON
+import Service
 import Tokenizers
 import Transformers
 
@@ -24,8 +25,11 @@ enum LogitsCommand: Command {
         let wantsAll = settings.flag("all")
         let tokenizer = settings.wantsJSON ? nil : try? offline.tokenizer()
         var positions: [JSONLine] = []
+        var isFinite = true
         offline.eachLogits(of: ids[...], wants: { wantsAll || $0 == ids.count - 1 }) {
             position, logits in
+            isFinite = isFinite && logits.allSatisfy(\.isFinite)
+            guard isFinite else { return }
             let ranked = top.map { best(logits, $0) }
             guard settings.wantsJSON else {
                 for id in ranked ?? Array(logits.indices) {
@@ -52,6 +56,7 @@ enum LogitsCommand: Command {
             }
             positions.append(line)
         }
+        guard isFinite else { throw NotFiniteError(model: offline.name) }
         if settings.wantsJSON {
             var line = JSONLine()
             line.add("positions", positions)

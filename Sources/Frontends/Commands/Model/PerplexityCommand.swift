@@ -2,6 +2,7 @@ import Glibc
 import JSON
 import Platform
 import Primitives
+import Service
 import Tokenizers
 import Transformers
 
@@ -40,13 +41,17 @@ enum PerplexityCommand: Command {
         var progress = Progress(tokenCount: ids.count)
         for window in windows(of: ids, tokenizer, length) {
             offline.eachLogits(of: window, wants: { $0 < window.count - 1 }) { position, logits in
-                sum += surprise(window[window.startIndex + position + 1], logits)
+                let id = window[window.startIndex + position + 1]
+                sum += logits.allSatisfy(\.isFinite) ? surprise(id, logits) : .nan
                 count += 1
-                guard !settings.wantsJSON else { return }
-                progress.tell(count, perplexity: exp(sum / Double(count)))
+                let perplexity = exp(sum / Double(count))
+                guard !settings.wantsJSON, perplexity.isFinite else { return }
+                progress.tell(count, perplexity: perplexity)
             }
+            if sum.isNaN { break }
         }
         let perplexity = exp(sum / Double(count))
+        guard perplexity.isFinite else { throw NotFiniteError(model: offline.name) }
         if settings.wantsJSON {
             var line = JSONLine()
             line.add("perplexity", raw: JSONText.number(perplexity))

@@ -1,0 +1,11 @@
+/// The error for an embedding, logits or a perplexity that contains NaN or infinity.
+package struct NotFiniteError: Error, CustomStringConvertible {
+    private let model: String
+
+    package init(model: String) { self.model = model }
+
+    package var description: String {
+        "\(model) produced NaN or infinity on this computer. Its weights may be damaged, or it "
+            + "overflows on this input. Get another copy or another quantization of the model."
+    }
+}
