@@ -74,6 +74,7 @@ public final class StageEngine: Sendable {
         var files: [MappedFile]
         /// The bytes of each loaded layer's piece, which can be compared with the model's hashes.
         var pieces: [WeightBytes]
+        var time = LayerTimeEstimate(microseconds: 1)
     }
 
     /// One request's KV cache and what is needed to run its steps.
@@ -159,6 +160,8 @@ public final class StageEngine: Sendable {
         var displaced: [RequestID] = []
         /// Models that were unloaded because their memory-mapped weight files became unreadable.
         var lostModels: [Digest] = []
+        /// Models whose time per layer has changed, and whose new time is yet to be reported.
+        var retimedModels: [Digest] = []
         var scheduler = BatchScheduler()
         /// The time until which the next batch is delayed so that steps of other requests can join
         /// it; nil if it is not delayed.
@@ -225,7 +228,9 @@ public final class StageEngine: Sendable {
             state.models[model] = loaded
             kernels.device?.sweep()
             let byteCount = pieces.reduce(0) { $0 + $1.byteCount }
-            return measure(loaded, workspace) ?? max(1, byteCount / layers.count / 4_000)
+            let time = measure(loaded, workspace) ?? max(1, byteCount / layers.count / 4_000)
+            state.models.update(model) { $0.time = LayerTimeEstimate(microseconds: time) }
+            return time
         }
     }
 
@@ -541,6 +546,9 @@ extension StageEngine {
         let rowCount = parts.reduce(0) { $0 + $1.rowCount }
         state.counters.batchesRun += 1
         state.counters.rowsRun += UInt64(rowCount)
+        if rowCount == 1, batch[0].outputRowCount == 1 {
+            state.noteStep(of: lead, took: end.since(start), at: end)
+        }
         publish(parts, outputs, &state)
         keepStates(parts, &state)
         let isShort = parts.allSatisfy { state.queue.entries[$0.index].isShort }

@@ -95,6 +95,7 @@ public struct NodeLoop: ~Copyable {
     /// disk read.
     enum LoopAnswer: Sendable {
         case loaded(model: Digest, LayerRange, layerMicroseconds: Int?)
+        case retimed(model: Digest, layerMicroseconds: Int)
         case lost(model: Digest)
         /// A model's layers on this node produced NaN or infinity.
         case notFinite(model: Digest)
@@ -181,6 +182,9 @@ public struct NodeLoop: ~Copyable {
             let (result, failedModel) = engine.screen(unchecked)
             if let failedModel { answers.post(.notFinite(model: failedModel)) }
             answers.post(.stage(result))
+        }
+        for (model, time) in engine.takeLayerTimes() {
+            answers.post(.retimed(model: model, layerMicroseconds: time))
         }
         for model in engine.takeLostModels() { answers.post(.lost(model: model)) }
         return round
@@ -570,6 +574,8 @@ extension NodeLoop {
             node.layersLoaded(
                 model: model, layers: layers, layerMicroseconds: microseconds, at: now,
                 into: &outbox)
+        case .retimed(let model, let microseconds):
+            node.setLayerTime(microseconds: microseconds, of: model, at: now, into: &outbox)
         case .lost(let model):
             if let manifest = node.manifest(model)?.manifest {
                 compute.require { [store] in store?.doubtPieces(of: manifest) }

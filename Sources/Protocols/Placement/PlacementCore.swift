@@ -223,6 +223,12 @@ public struct PlacementCore: ~Copyable {
         }
     }
 
+    /// Corrects this node's time per layer and token for a model. It counts from the next
+    /// selection of layers on.
+    public mutating func setLayerTime(microseconds: Int, of model: Digest) {
+        placements.update(model) { $0.layerMicroseconds = microseconds }
+    }
+
     /// Records that the driver could not load the layers that this node chose, and schedules a
     /// retry. The previous layers stay loaded.
     public mutating func loadFailed(model: Digest, at now: Instant) {

@@ -223,6 +223,11 @@ package struct ModelCatalog: Sendable {
         return events + advance(model, holderCount: holderCount)
     }
 
+    /// Corrects the time per layer and token of a model's loaded layers.
+    mutating func setLayerTime(microseconds: Int, of model: Digest) {
+        models.update(model) { $0.layerMicroseconds = microseconds }
+    }
+
     /// Stops downloading and loading layers for all models that the node serves. Downloads that the
     /// driver requested continue.
     mutating func suspendServedModels() -> [CatalogEvent] {
