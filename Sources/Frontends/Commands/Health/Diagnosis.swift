@@ -63,6 +63,8 @@ struct MeshCondition: Hashable, Sendable {
     /// holder.
     var modelCount = 0
     var incompleteModelCount = 0
+    /// How many of the models that lack layers in the mesh this computer runs by itself.
+    var ownModelCount = 0
     /// Whether the local node is currently reserved for its owner, so its layers count as missing.
     var isHeld = false
     /// A lower bound on how far this machine's clock is behind other nodes' clocks.
@@ -189,19 +191,27 @@ enum Diagnosis {
                     "Compare --model or BORED_MODELS with the names in bored health and bored "
                         + "model list."))
         }
-        if mesh.incompleteModelCount > 0 {
-            findings.append(
-                Finding(
-                    "models in the mesh", mesh.isHeld ? .hint : .fault,
-                    "\(mesh.incompleteModelCount) of \(mesh.modelCount) have layers that no idle "
-                        + "node holds.",
-                    "Raise --memory or --layers, or start more nodes. bored health lists the "
-                        + "missing layers."))
-        } else if mesh.modelCount > 0 {
-            findings.append(
-                Finding("models in the mesh", .good, "\(mesh.modelCount), all complete."))
-        }
+        if mesh.modelCount > 0 { findings.append(models(mesh)) }
         return findings
+    }
+
+    /// Diagnoses whether the mesh's models are complete. Layers that are missing only because this
+    /// computer is not idle need no fix if it still answers its owner's prompts.
+    private static func models(_ mesh: MeshCondition) -> Finding {
+        let (subject, count) = ("models in the mesh", mesh.modelCount)
+        guard mesh.incompleteModelCount > 0 else {
+            return Finding(subject, .good, "\(count), all complete.")
+        }
+        let ownCount = mesh.isHeld ? mesh.ownModelCount : 0
+        let own = "\(ownCount) of \(count) answered by this computer, for your prompts only."
+        let lackingCount = mesh.incompleteModelCount - ownCount
+        guard lackingCount > 0 else { return Finding(subject, .hint, own) }
+        return Finding(
+            subject, mesh.isHeld ? .hint : .fault,
+            "\(lackingCount) of \(count) have layers that no idle node holds."
+                + (ownCount > 0 ? " " + own : ""),
+            "Raise --memory or --layers, or start more nodes. bored health lists the missing "
+                + "layers.")
     }
 
     /// The diagnosis that `bored doctor` prints when no node responds.

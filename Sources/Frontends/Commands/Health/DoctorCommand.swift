@@ -188,6 +188,7 @@ enum DoctorCommand: Command {
         if let report {
             mesh.answers = true
             mesh.unknownModelCount = unknownModelCount(report, here)
+            mesh.ownModelCount = report.modelsAnsweredHere(settings).count
             take(report, loop.node.knownStates, own: here.running?.id, into: &mesh)
         }
         try loop.leave()
@@ -230,12 +231,14 @@ enum DoctorCommand: Command {
 
     static func text(_ findings: [Finding]) -> String {
         let marks: [Finding.Outcome: String] = [.good: "ok", .hint: "hint", .fault: "FAULT"]
-        var lines = [system, ""]
+        let width = Terminal.columnCount() ?? .max
+        var lines = TextLines.wrap(system, width: width) + [""]
         for (line, finding) in zip(
             columns(findings.map { [marks[$0.outcome] ?? "", $0.subject, $0.sentence] }), findings)
         {
             lines.append(line)
-            if !finding.remedy.isEmpty { lines.append("       " + finding.remedy) }
+            guard !finding.remedy.isEmpty else { continue }
+            lines += TextLines.wrap("       " + finding.remedy, width: width)
         }
         let count = findings.count { $0.outcome == .fault }
         let sum = count == 1 ? "1 problem found." : "\(count) problems found."

@@ -25,8 +25,8 @@ enum HealthCommand: Command {
         notes: ["exit codes: 0 all known models are complete, 1 some are not, 2 no node responded."]
     )
 
-    static func run(_ settings: Settings) throws -> Int32 {
-        let settings = settings.flag("here") ? try ofOwnNode(settings) : settings
+    static func run(_ given: Settings) throws -> Int32 {
+        let settings = given.flag("here") ? try ofOwnNode(given) : given
         if settings.flag("swarm-wide") { return try SwarmHealth.run(settings) }
         let directory = try? settings.dataDirectory()
         let contacts = try ClientNode.contacts(settings, directory)
@@ -49,7 +49,9 @@ enum HealthCommand: Command {
             if settings.wantsJSON {
                 Console.line(report.json.text)
             } else {
-                let table = report.table(names: memberNames(loop.node, directory))
+                let table = report.table(
+                    names: memberNames(loop.node, directory),
+                    answeredHere: report.modelsAnsweredHere(given))
                 // Clear the screen and home the cursor so that the table redraws in place.
                 let isStill = settings.flag("watch") && Console.isScreen
                 Console.out((isStill ? "\u{1B}[2J\u{1B}[H" : "") + table)
@@ -166,7 +168,9 @@ extension HealthReport {
     var table: String { table(names: [:]) }
 
     /// Formats a mesh health report, with a column for fleet member names if any is given.
-    func table(names: [NodeID: String]) -> String {
+    ///
+    /// - Parameter answeredHere: The incomplete models that this computer runs by itself.
+    func table(names: [NodeID: String], answeredHere: Set<Digest> = []) -> String {
         let count = max(nodeCountEstimate, nodes.count)
         var lines = ["nodes seen: \(nodes.count), idle: \(idleCount)"]
         if count > nodes.count { lines[0] += ", about \(count) in the swarm" }
@@ -193,7 +197,8 @@ extension HealthReport {
         }
         for model in models {
             lines.append("")
-            lines += describe(model).flatMap { TextLines.wrap($0, width: width, indent: 2) }
+            lines += describe(model, isAnsweredHere: answeredHere.contains(model.digest))
+                .flatMap { TextLines.wrap($0, width: width, indent: 2) }
         }
         return lines.joined(separator: "\n") + "\n"
     }
@@ -246,9 +251,15 @@ extension HealthReport {
         return "\(model) \(layers)"
     }
 
-    private func describe(_ model: ModelLine) -> [String] {
+    private func describe(_ model: ModelLine, isAnsweredHere: Bool) -> [String] {
         let layerCount = counted(model.holderCounts.count, "layer")
         let title = "\(TerminalText.shown(model.name)) (\(model.digest.short)), \(layerCount):"
+        if isAnsweredHere {
+            return [
+                "\(title) \(Terminal.styled("answered by this computer", .good)); no idle node "
+                    + "offers layers \(list(model.missing)) to other computers"
+            ]
+        }
         if !model.missing.isEmpty {
             let missing = Terminal.styled("MISSING", .fault)
             return [

@@ -4,12 +4,13 @@ import Primitives
 import Runtime
 import Sensors
 
-/// `bored counters`: shows the local node's counters and energy cost.
+/// `bored counters`: shows the local node's work, traffic and energy cost.
 enum CountersCommand: Command {
     static let specification = CommandSpecification(
-        "counters", "show the local node's activity, drop and energy counters",
+        "counters", "show the local node's work, traffic and energy use",
         options: [
-            .init("all", .flag, "include counters that are 0"), .watts, .price, .data, .config,
+            .init("all", .flag, "also list every counter of every module"), .watts, .price, .data,
+            .config,
             .json,
         ],
         notes: [
@@ -32,16 +33,49 @@ enum CountersCommand: Command {
             let cost = price.map { ",\"cost\":" + costJSON(energy, price: $0) } ?? ""
             Console.line(CounterText.json(modules).dropLast() + cost + "}")
         } else {
-            Console.out(text(modules, showsAll: settings.flag("all")))
-            if let sentence = sentence(energy, price: price) { Console.out("\n\(sentence)\n") }
+            for line in columns(summary(modules, energy, price: price)) { Console.line(line) }
+            if let sentence = sentence(energy, price: price) { Console.sentence("\n" + sentence) }
+            if settings.flag("all") { Console.out("\n" + table(modules)) }
         }
         return 0
     }
 
-    static func text(_ modules: [ModuleCounters], showsAll: Bool) -> String {
+    /// Table rows that tell a node's owner what it has done since it started, and at what cost.
+    private static func summary(
+        _ modules: [ModuleCounters], _ energy: EnergyCounters, price: Double?
+    ) -> [[String]] {
+        func count(_ module: String, _ name: String) -> UInt64 {
+            modules.first { $0.name == module }?.counts.first { $0.name == name }?.value ?? 0
+        }
+        let sent = size(count("socket", "sentByteCount"))
+        let received = size(count("socket", "receivedByteCount"))
+        let rows = [
+            ["requests helped with", "\(count("pipelines", "stagesOpened"))"],
+            ["tokens computed", "\(count("engine", "rowsRun"))"],
+            ["time at work", duration(seconds: Double(energy.busyMilliseconds) / 1_000)],
+            ["traffic", "\(sent) sent, \(received) received"],
+        ]
+        guard energy.millijoules > 0 else {
+            return rows + [["energy", energy.positions > 0 ? "unknown; see --watts" : "-"]]
+        }
+        let wattHours = Double(energy.millijoules) / 3_600_000
+        let cost = price.map { wattHours / 1_000 * $0 }
+        return rows + [
+            ["energy", decimal(wattHours, wattHours < 1 ? 3 : 1) + " Wh"],
+            ["cost", cost.map(money) ?? "unknown; see --price"],
+        ]
+    }
+
+    private static func duration(seconds: Double) -> String {
+        if seconds >= 3_600 { return decimal(seconds / 3_600, 1) + " h" }
+        return seconds >= 60 ? decimal(seconds / 60, 1) + " min" : decimal(seconds, 1) + " s"
+    }
+
+    private static func money(_ amount: Double) -> String { decimal(amount, amount < 1 ? 4 : 2) }
+
+    private static func table(_ modules: [ModuleCounters]) -> String {
         let rows = modules.flatMap { module in
-            module.counts.filter { showsAll || $0.value > 0 }
-                .map { [module.name, $0.name, String($0.value)] }
+            module.counts.map { [module.name, $0.name, String($0.value)] }
         }
         return columns([["module", "counter", "count"]] + rows).joined(separator: "\n") + "\n"
     }
@@ -56,7 +90,7 @@ enum CountersCommand: Command {
         }
         let text = "\(decimal(each, each < 10 ? 3 : 0)) tokens per joule"
         guard let price, let million = energy.price(ofMillionAt: price) else { return text }
-        return text + "; a million tokens cost \(decimal(million, million < 1 ? 4 : 2))"
+        return text + "; a million tokens cost \(money(million))"
     }
 
     private static func costJSON(_ energy: EnergyCounters, price: Double) -> String {
