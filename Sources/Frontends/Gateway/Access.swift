@@ -12,6 +12,8 @@ public struct AccessRules: Hashable, Sendable {
     public var origins: [String]
     /// The API key. If nil, anyone who can reach the server may use it.
     public var key: String?
+    /// The secret that requests must carry in `X-Owner-Token` to manage models. If nil, none may.
+    public var ownerToken: String?
 
     public init(hosts: [String] = [], origins: [String] = [], key: String? = nil) {
         self.hosts = hosts
@@ -34,6 +36,11 @@ public struct AccessRules: Hashable, Sendable {
     public func verdict(
         method: String, path: String, isLoopback: Bool, header: (String) -> String?
     ) -> Verdict {
+        if Gateway.match(path)?.route.builtin?.needsOwner == true,
+            let error = ownerRefusal(method: method, header: header)
+        {
+            return .refused(error, headers: [:])
+        }
         let host = header("Host")
         // Remote clients with a key skip the host check, because a foreign page can't know the key.
         if isLoopback || key == nil, let host, !knows(host) {
@@ -60,6 +67,32 @@ public struct AccessRules: Hashable, Sendable {
             return .refused(offered.isEmpty ? missingKey : wrongKey, headers: headers)
         }
         return .allowed(headers: headers)
+    }
+}
+
+// MARK: managing models
+
+extension AccessRules {
+    /// Why a request may not manage models, or nil if it may. Only the server's own web UI and
+    /// programs that are not browsers qualify: neither `--origin` nor a `*` host extends that.
+    private func ownerRefusal(method: String, header: (String) -> String?) -> GatewayError? {
+        let strict = AccessRules(hosts: hosts.filter { $0 != "*" })
+        let host = header("Host") ?? ""
+        guard !hostName(host).isEmpty, strict.knows(host) else { return unknown(host) }
+        let isOwnPage = header("Origin").map { origin in
+            ["http", "https"].contains(scheme(of: origin))
+                && ([host] + strict.hosts).contains { place(of: $0) == place(of: origin) }
+        }
+        guard isOwnPage ?? true, header("Sec-Fetch-Site") ?? "same-origin" == "same-origin" else {
+            return otherSite
+        }
+        guard isSame(Array((header("X-Owner-Token") ?? "").utf8), Array((ownerToken ?? "").utf8))
+        else { return notOwner }
+        let type = header("Content-Type")?.split(separator: ";").first?.lowercased()
+        guard method != "POST" || type == "application/json" else {
+            return GatewayError(.invalidRequest, "Send `Content-Type: application/json`.")
+        }
+        return nil
     }
 }
 
@@ -177,6 +210,16 @@ private let missingKey = GatewayError(
 private let wrongKey = GatewayError(
     .unauthorized, "Incorrect API key. Use the one that was passed to `bored serve --key`.",
     code: "invalid_api_key")
+
+private let notOwner = GatewayError(
+    .forbidden,
+    "Managing models requires the server's owner token. Open the web UI with `bored page`, or "
+        + "send the token as `X-Owner-Token`.", code: "invalid_owner_token")
+
+private let otherSite = GatewayError(
+    .forbidden,
+    "Only the server's own web UI may manage models. Behind a proxy, start the server with "
+        + "`bored serve --host NAME`.", code: "unknown_origin")
 
 private func unknown(_ host: String) -> GatewayError {
     let name = hostName(host)

@@ -28,4 +28,6 @@ extension Limits {
     public static let toolCount = 512
     /// The maximum length of a tool's name in an API request. Longer ones are rejected.
     public static let toolNameByteCount = 256
+    /// The maximum size of the body of a request to download, load or unload a model.
+    public static let modelActionByteCount = 2_048
 }

@@ -12,6 +12,10 @@ import CPage
 /// - `memoryMebibytes`: this machine's memory for models.
 /// - `suggestions`: models that would fit, each with its `name`, `byteCount`, `repository`, the
 ///   `command` that downloads it, and a short description in `about`.
+/// - `suggestedFor`: the `memoryMebibytes` and `computerCount` that the suggestions fit, and
+///   `isLocal`, whether that is this computer alone.
+/// - `storedModels`: the names of the stored models that the mesh could load.
+/// - `isInstalled`: whether the server is the installed service.
 /// - `energy`: `tokensPerJoule` and `pricePerMillionTokens`.
 ///
 /// Absent and null fields are not shown. Errors use OpenAI's format, `{"error":{"message":…}}`.

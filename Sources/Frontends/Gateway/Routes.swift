@@ -26,6 +26,11 @@ public enum Gateway {
         Route("GET", "/health", builtin: .health, needsKey: false, allowsHead: true),
         Route("GET", "/metrics", builtin: .metrics, needsKey: true, allowsHead: false),
         Route("GET", "/mesh", builtin: .mesh, needsKey: true, allowsHead: false),
+        Route("GET", "/mesh/action", builtin: .action, needsKey: true, allowsHead: false),
+        Route("POST", "/mesh/fetch", builtin: .fetch, needsKey: true, allowsHead: false),
+        Route("POST", "/mesh/load", builtin: .load, needsKey: true, allowsHead: false),
+        Route("POST", "/mesh/unload", builtin: .unload, needsKey: true, allowsHead: false),
+        Route("POST", "/mesh/cancel", builtin: .cancel, needsKey: true, allowsHead: false),
     ]
 
     /// One row of the route table: either an API route or a built-in one.
@@ -90,6 +95,17 @@ public enum Gateway {
         case metrics
         /// The route that serves the mesh status, as JSON, for the web UI to display.
         case mesh
+        /// The route that reports the progress of the latest model download, load or unload.
+        case action
+        case fetch, load, unload, cancel
+
+        /// Whether a built-in route manages models, and so requires the server's owner token.
+        var needsOwner: Bool {
+            switch self {
+            case .home, .asset, .health, .metrics, .mesh: false
+            case .action, .fetch, .load, .unload, .cancel: true
+            }
+        }
     }
 
     /// The compatible API that a route belongs to, which determines the format of its errors.

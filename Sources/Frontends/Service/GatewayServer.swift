@@ -23,6 +23,9 @@ public struct GatewaySettings: Sendable {
     /// Receives the API server's log lines about requests, such as one that is waiting for a node.
     public var log: @Sendable (String) -> Void = { _ in }
     public var service: ServiceSettings
+    /// The `BORED_` environment variables, as `NAME=VALUE`, that give the `bored model` commands
+    /// which the API server runs its data directory and swarm.
+    public var commandOptions: [String] = []
 
     public init(listen: [PeerAddress], service: ServiceSettings) {
         self.listen = listen
@@ -41,6 +44,7 @@ public struct GatewayServer: ~Copyable {
     private let service: AnswerService
     private let embedder: Embedder
     private let reader: CallReader
+    private let actions: ModelActions
     private let messages: Mailbox<Message>
     private let settings: GatewaySettings
     private var exchanges: [ClientRequestID: Exchange] = [:]
@@ -73,6 +77,9 @@ public struct GatewayServer: ~Copyable {
         let reader = try CallReader()
         service = try AnswerService(inner)
         service.preload()
+        actions = ModelActions(
+            program: ChildProcess.ownPath, options: settings.commandOptions, store: inner.store,
+            isAlone: inner.isAlone)
         self.reader = reader
         self.embedder = embedder
         self.messages = messages
@@ -94,6 +101,7 @@ public struct GatewayServer: ~Copyable {
         // Flush the remaining output.
         let end = SystemClock.now() + ServiceSettings.gatewayFarewellTime
         while SystemClock.now() < end { _ = http.turn(until: end, now: SystemClock.now()) }
+        actions.finish()
         reader.finish()
         service.finish()
         embedder.finish()
@@ -125,6 +133,7 @@ public struct GatewayServer: ~Copyable {
     private mutating func stop() {
         stopAt = stopAt == .never ? SystemClock.now() + ServiceSettings.gatewayStopTime : .origin
         http.stopListening()
+        actions.cancel()
     }
 
     private mutating func begin(_ request: HTTPRequest) {
@@ -171,7 +180,22 @@ public struct GatewayServer: ~Copyable {
                     settings.service, energy: settings.findEnergy(), price: settings.price)
                 tell(.success(page))
             }
+        case .fetch, .load, .unload:
+            try actions.begin(
+                try ModelAction(builtin, body: call.body, isName: ModelStore.isUsableName))
+            finishWithAction(id, status: 202)
+        case .cancel:
+            actions.cancel()
+            finishWithAction(id, status: 202)
+        case .action: finishWithAction(id, status: 200)
         }
+    }
+
+    /// Completes an HTTP request with the progress of the latest model download, load or unload.
+    private mutating func finishWithAction(_ id: ClientRequestID, status: Int) {
+        var reply = GatewayReply(status: status, body: actions.status)
+        reply.headers["Cache-Control"] = "no-store"
+        finish(id, reply)
     }
 
     /// Parses an API request. Large bodies are parsed on another thread, so that they don't delay

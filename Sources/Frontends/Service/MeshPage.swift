@@ -1,7 +1,11 @@
 import Gateway
+import Identity
 import JSON
 import Platform
+import Primitives
 import Sensors
+import Store
+import Wire
 
 /// The mesh status that the web UI shows next to the chat.
 extension MeshView {
@@ -14,7 +18,17 @@ extension MeshView {
         line.add("isAlone", settings.isAlone)
         line.add("ownModels", ownModels)
         line.add("memoryMebibytes", Int(clamping: MachineMemory.byteCount >> 20))
-        let known = KnownModel.fitting(into: MachineMemory.byteCount / 2)
+        line.add("isInstalled", settings.isInstalled)
+        let stored = settings.store.models().filter {
+            ($0.isKept || $0.hasAllPieces) && $0.isReadable && !$0.isEncoder
+        }
+        line.add("storedModels", stored.map(\.manifest.name))
+        let budget = ModelBudget(
+            nodes: (try? JSONValue(parsing: Array(line.text.utf8)))?["nodes"]?.array ?? [],
+            localNode: settings.findNode()?.id.description,
+            machineByteCount: MachineMemory.byteCount)
+        line.add("suggestedFor", budget.json)
+        let known = KnownModel.fitting(into: UInt64(budget.mebibyteCount) << 20)
         line.add("suggestions", known.map { $0.json(isInstalled: settings.isInstalled) })
         if let energy, let each = energy.positionsPerJoule {
             var cost = JSONLine()
@@ -81,6 +95,7 @@ private struct KnownModel {
         line.add("name", name)
         line.add("byteCount", byteCount)
         line.add("repository", repository)
+        line.add("source", "\(repository):Q4_K_M")
         let command = "bored model get \(repository):Q4_K_M"
         line.add("command", isInstalled ? "sudo \(command) --service" : command)
         line.add("about", about)

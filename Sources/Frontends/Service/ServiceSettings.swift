@@ -121,6 +121,11 @@ extension ServiceSettings {
     static let gatewayStopTime = Interval.seconds(20)
     /// How long the API server spends flushing output to its HTTP clients at shutdown.
     static let gatewayFarewellTime = Interval.milliseconds(200)
+    /// How long a `bored model` command that the API server runs may print nothing before it is
+    /// stopped.
+    static let actionSilenceTime = Interval.minutes(60)
+    /// How long a `bored model` command that the API server stops has to exit before it is killed.
+    static let actionStopTime = Interval.seconds(2)
     /// How often a node refreshes its Prometheus metrics about the mesh.
     static let metricsMeshInterval = Interval.seconds(1)
     /// How long a newly started client waits for peers to name their models before it picks a

@@ -2,6 +2,9 @@ import Glibc
 import HTTP
 import Platform
 import Primitives
+import Runtime
+import Service
+import Store
 
 /// `bored page`: opens the web UI in a browser.
 enum PageCommand: Command {
@@ -11,10 +14,12 @@ enum PageCommand: Command {
             .init(
                 "listen", .list("ADDR:PORT"),
                 "address of bored serve (default: 127.0.0.1:7777)", variable: "listen"),
-            .config,
+            .init("no-browser", .flag, "only print the URL"), .data, .config,
         ],
         notes: [
             "Set BROWSER to override the default browser. Without a display, the URL is printed.",
+            "If you can read the server's owner token, the URL includes it, and the web UI can",
+            "manage models. For the installed service, use sudo or join the group bored.",
             "exit codes: 0 the web UI is available, 1 bored serve did not respond.",
         ])
 
@@ -31,13 +36,25 @@ enum PageCommand: Command {
                 "The server at \(address) is not bored serve. Pass the right address with --listen."
             )
         }
-        let page = "http://\(address)/"
-        if let browser, open(page, with: browser) {
+        let page =
+            "http://\(address)/" + (token(for: address, settings).map { "#owner=" + $0 } ?? "")
+        // A browser must not run as root for a user who only needs sudo to read the token.
+        let isSudo = UserAccount.caller(environment: environmentValue) != .current
+        if !settings.flag("no-browser"), !isSudo, let browser, open(page, with: browser) {
             Console.line("Opened in your browser: \(page)")
         } else {
             Console.line("Open this address in a browser: \(page)")
         }
         return 0
+    }
+
+    /// The owner token of the API server at `address`, from the data directory or, without
+    /// `--data`, from the installed service's. Nil if this user cannot read it.
+    private static func token(for address: PeerAddress, _ settings: Settings) -> String? {
+        let usual = [
+            DataDirectory.defaultPath(environment: environmentValue), ControlClient.service.path,
+        ]
+        return OwnerToken.find(for: address, in: settings.string("data").map { [$0] } ?? usual)
     }
 
     /// The address at which a browser reaches the API server: the first of `--listen` or the

@@ -1,3 +1,4 @@
+import Discovery
 import Gateway
 import HTTP
 import JSON
@@ -6,6 +7,7 @@ import Primitives
 import Runtime
 import Sensors
 import Service
+import Store
 
 /// `bored serve`: runs the gateway, which exposes the mesh through standard LLM HTTP APIs.
 enum ServeCommand: Command {
@@ -51,8 +53,18 @@ enum ServeCommand: Command {
         gateway.findEnergy = {
             data.askCounters().map { EnergyCounters(in: $0, watts: watts) }
         }
+        gateway.commandOptions = commandOptions(settings, data: data.path)
+        let token = OwnerToken()
+        gateway.access.ownerToken = token.text
         let server = try open(gateway, isChosen: !settings.list("listen").isEmpty)
-        for address in server.addresses {
+        let bound = server.addresses
+        do {
+            try token.publish(in: data.path, for: bound, isForGroup: gateway.service.isInstalled)
+        } catch {
+            Console.note("(the web UI cannot manage models: \(error))")
+        }
+        defer { token.withdraw(in: data.path, for: bound) }
+        for address in bound {
             if settings.wantsJSON {
                 var line = JSONLine()
                 line.add("listening", "http://\(address)")
@@ -63,6 +75,20 @@ enum ServeCommand: Command {
         }
         server.run()
         return 0
+    }
+
+    /// The server's data directory and swarm options, as environment variables for the `bored
+    /// model` commands that it runs. Unlike arguments, these keep an invite code out of process
+    /// lists, and a command ignores those that it has no use for.
+    private static func commandOptions(_ settings: Settings, data: String) -> [String] {
+        // A command finds the invite code's peers in the code itself.
+        let invited = settings.invitation()?.addresses.map(\.description) ?? []
+        let options = OptionSpecification.ways + [.swarm, .data]
+        return options.filter { settings.isSet($0.name) }.map { option in
+            let values = settings.list(option.name).filter { !invited.contains($0) }
+            return option.environmentName + "="
+                + (option == .data ? data : values.joined(separator: ","))
+        }
     }
 
     /// Starts the API server. If the default IPv6 address can't be bound, it listens only on the
