@@ -5,9 +5,9 @@ import Testing
 private let sources =
     "/\(#filePath.split(separator: "/").dropLast().joined(separator: "/"))/../../Sources"
 
-/// Runs `Tests/Clients/use_page.py` and returns its output by subject.
-private func usePage() throws -> [String: String] {
-    let client = "\(sources)/../Tests/Clients/use_page.py"
+/// Runs a script in `Tests/Clients` that drives the web UI, and returns its output by subject.
+func usePage(_ script: String = "use_page.py") throws -> [String: String] {
+    let client = "\(sources)/../Tests/Clients/\(script)"
     // The command contains no outside input.
     let command = "python3 '\(client)' '\(sources)/Frontends/WebUI/page' 2>&1"
     guard let program = unsafe popen(command, "r") else { return [:] }
@@ -23,7 +23,7 @@ private func usePage() throws -> [String: String] {
 }
 
 // The shell command is a constant.
-private let hasBrowser = unsafe system("command -v chromium python3 > /dev/null") == 0
+let hasBrowser = unsafe system("command -v chromium python3 > /dev/null") == 0
 
 /// Tests the web UI's files, and its behavior in a headless browser.
 @Suite struct PageTests {
@@ -45,7 +45,7 @@ private let hasBrowser = unsafe system("command -v chromium python3 > /dev/null"
                 String($0.split(separator: "\"")[1].dropFirst(2))
             }
         }
-        #expect(seen.count == 19)
+        #expect(seen.count == 21)
         for path in ["/page", "/page/", "/page/page.html", "/page/../page.js", "/other"] {
             #expect(Gateway.page(at: path) == nil, "\(path)")
         }

@@ -24,6 +24,9 @@ static const unsigned char answering_js[] = {
 static const unsigned char chats_js[] = {
 #embed "page/chats.js"
 };
+static const unsigned char circle_js[] = {
+#embed "page/circle.js"
+};
 static const unsigned char composer_js[] = {
 #embed "page/composer.js"
 };
@@ -47,6 +50,9 @@ static const unsigned char memory_js[] = {
 };
 static const unsigned char mesh_js[] = {
 #embed "page/mesh.js"
+};
+static const unsigned char models_js[] = {
+#embed "page/models.js"
 };
 static const unsigned char nodes_js[] = {
 #embed "page/nodes.js"
@@ -84,6 +90,7 @@ static const struct bored_page_part parts[] = {
     SCRIPT("page.js", page_js),
     SCRIPT("answering.js", answering_js),
     SCRIPT("chats.js", chats_js),
+    SCRIPT("circle.js", circle_js),
     SCRIPT("composer.js", composer_js),
     SCRIPT("conversation.js", conversation_js),
     SCRIPT("files.js", files_js),
@@ -92,6 +99,7 @@ static const struct bored_page_part parts[] = {
     SCRIPT("markdown.js", markdown_js),
     SCRIPT("memory.js", memory_js),
     SCRIPT("mesh.js", mesh_js),
+    SCRIPT("models.js", models_js),
     SCRIPT("nodes.js", nodes_js),
     SCRIPT("remember.js", remember_js),
     SCRIPT("store.js", store_js),

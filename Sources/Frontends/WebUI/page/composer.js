@@ -27,6 +27,12 @@ export function followChat(name) {
   drawModels();
 }
 
+/// Selects an available model, as if the user had picked it.
+export function choose(name) {
+  $("model").value = name;
+  $("model").onchange();
+}
+
 export const chosenModel = () => models?.find(({ id }) => id === $("model").value) || null;
 
 export function settings() {

@@ -161,6 +161,9 @@ function markTask(node) {
   node.closest("li").classList.add("has-task");
 }
 
+/// Turns `<br>` in a table cell's text into line breaks, which Markdown has no way to write there.
+const withBreaks = text => text.split(/<br\s*\/?>/i).flatMap((part, index) => index ? [make("br"), part] : [part]);
+
 function build(tokens, into) {
   const open = [into];
   for (const token of tokens) {
@@ -174,6 +177,7 @@ function build(tokens, into) {
       if (!token.hidden) top.append(node);
       open.push(node);
     } else if (token.nesting === -1) open.pop();
+    else if (token.type === "text" && into.matches?.("td, th")) top.append(...withBreaks(token.content));
     else top.append(leaves[token.type]?.(token) ?? token.content);
   }
   return into;

@@ -1,7 +1,8 @@
 // The mesh's status: the available models, and a map of which nodes hold which layers.
 
 import { call } from "./gateway.js";
-import { $, copyButton, make, many, size } from "./nodes.js";
+import { absentees, nameOf, note } from "./circle.js";
+import { $, make, many } from "./nodes.js";
 
 /// The response to `GET /mesh`.
 export let mesh = {};
@@ -50,7 +51,7 @@ async function lookNow() {
     const isNew = list !== listed || map !== mapped || !isConnected;
     if (list !== listed) models = JSON.parse(list).data;
     // Redraw only on a change, to preserve scroll position and focus.
-    if (map !== mapped) { mesh = JSON.parse(map); draw(); }
+    if (map !== mapped) { mesh = JSON.parse(map); note(mesh); draw(); }
     [listed, mapped, isConnected] = [list, map, true];
     if (isNew) for (const end of [...waiting]) end();
   } catch (error) {
@@ -69,6 +70,11 @@ export function obstacle(name, error) {
   if (isHere(name)) return `Loading ${name} on this computer…`;
   const model = (mesh.models || []).find(each => each.name === name);
   const missing = model ? model.holders.flatMap((count, layer) => count === 0 ? [layer] : []) : [];
+  const absent = absentees(name, model && missing);
+  if (absent) {
+    const part = missing.length < model?.holders.length ? `${layers(missing).toLowerCase()} of ` : "";
+    return `${absent} Waiting for a computer with ${part}${name}.`;
+  }
   if (model && missing.length === model.holders.length) {
     const isInUse = (mesh.nodes || []).some(node => holdings(node, model).length);
     return isInUse ? `Waiting: the computers that have ${name} are in use by their owners.`
@@ -83,7 +89,7 @@ export function obstacle(name, error) {
 /// Explains why a response that has begun is not growing.
 export function stall(name) {
   const model = (mesh.models || []).find(each => each.name === name);
-  return model?.holders.includes(0) && !isHere(name) ? obstacle(name) : "Waiting for the next token…";
+  return (model ? model.holders.includes(0) : absentees(name)) && !isHere(name) ? obstacle(name) : "Waiting for the next token…";
 }
 
 /// Whether this computer can run the model when no other can.
@@ -111,7 +117,10 @@ function layers(numbers) {
 function verdict({ name, holders }) {
   const with_ = wanted => holders.flatMap((count, layer) => count === wanted ? [layer] : []);
   const missing = with_(0), thin = with_(1), are = list => list.length === 1 ? "is" : "are";
-  if (missing.length && isHere(name)) return ["thin", "Available. This computer runs the missing layers."];
+  if (missing.length && isHere(name)) {
+    return ["here", missing.length === holders.length ? "Answered by this computer."
+      : "Available. This computer runs the missing layers."];
+  }
   if (missing.length === holders.length) return ["none", "Unavailable: no computer has it loaded."];
   if (missing.length) return ["none", `Unavailable: ${layers(missing).toLowerCase()} ${are(missing)} missing.`];
   if (thin.length === holders.length) return ["thin", "Available. Each layer is on only one computer."];
@@ -121,10 +130,11 @@ function verdict({ name, holders }) {
 
 // The map
 
-function strip(counts) {
+/// `isLocal` says that this computer runs the layers that no node holds.
+function strip(counts, isLocal) {
   const node = make("div", counts.length > 48 ? "strip many" : "strip", ...counts.map((count, layer) => {
-    const cell = make("i", ["none", "thin", ""][Math.min(2, count)]);
-    cell.title = `Layer ${layer}: ${many(count, "computer")}`;
+    const cell = make("i", [isLocal ? "here" : "none", "thin", ""][Math.min(2, count)]);
+    cell.title = `Layer ${layer}: ${isLocal && !count ? "this computer" : many(count, "computer")}`;
     return cell;
   }));
   node.setAttribute("role", "img");
@@ -135,9 +145,12 @@ function strip(counts) {
 const opened = new Set();
 
 function modelCard(model) {
-  const [state, sentence] = verdict(model), count = model.holders.length, map = strip(model.holders);
+  const [state, sentence] = verdict(model), count = model.holders.length, map = strip(model.holders, state === "here");
+  const missing = model.holders.flatMap((holders, layer) => holders ? [] : [layer]);
+  const absent = absentees(model.name, missing);
   map.setAttribute("aria-label", `${many(count, "layer")}. ${sentence}`);
-  const card = make("div", "card", make("h3", "", model.name), make("p", `verdict ${state}`, sentence), map,
+  const card = make("div", "card", make("h3", "", model.name), make("p", `verdict ${state}`, sentence),
+    absent ? make("p", "absent hush", absent) : null, map,
     make("div", "scale", make("span", "", "layer 0"), make("span", "", `layer ${count - 1}`)));
   const parts = (mesh.nodes || []).flatMap(node =>
     holdings(node, model).map(({ layers: [from, to] }) => ({ node, from, to })));
@@ -150,7 +163,7 @@ function modelCard(model) {
     bar.style.left = `${100 * from / count}%`;
     bar.style.width = `${100 * (to - from) / count}%`;
     const row = make("div", isAway ? "holder away" : "holder",
-      make("span", "", node.id.slice(0, 8)), make("div", "track", bar));
+      make("span", "", nameOf(node)), make("div", "track", bar));
     row.title = `Layers ${from}–${to - 1}${isAway ? `, unavailable (${node.presence})` : ""}`;
     row.append(make("span", "unseen", row.title));
     details.append(row);
@@ -159,29 +172,15 @@ function modelCard(model) {
   return card;
 }
 
-function legend() {
-  const entry = (count, text) => {
-    const sample = strip([count]);
+function legend(known) {
+  const entry = (count, text, isLocal) => {
+    const sample = strip([count], isLocal);
     sample.setAttribute("aria-hidden", "true");
     return make("span", "", sample, text);
   };
-  return make("div", "legend", entry(2, "2+ copies"), entry(1, "1 copy"), entry(0, "missing"));
-}
-
-/// Suggests models that fit this machine, each with its download command.
-function fitting() {
-  const list = mesh.suggestions || [], memory = (mesh.memoryMebibytes || 0) * 1048576 / 2;
-  if (!list.length && !memory) return null;
-  const card = make("div", "card");
-  for (const { name, byteCount, about, command } of list) {
-    const copy = copyButton(() => command, `Copy the command for ${name}`);
-    card.append(make("div", "fit", make("b", "", name),
-      make("span", "hush", [about, size(byteCount)].filter(Boolean).join(", ")),
-      command ? make("div", "command", make("code", "", command), copy) : null));
-  }
-  card.append(make("p", "hush", list.length ? "Run one of these commands on the computer that hosts this server."
-    : `Models up to ${size(memory)} fit in half of its memory.`));
-  return make("section", "", make("h2", "", "Models that fit this computer"), card);
+  const states = known.map(model => verdict(model)[0]);
+  return make("div", "legend", entry(2, "2+ copies"), entry(1, "1 copy"),
+    states.includes("here") ? entry(0, "this computer", true) : null, states.includes("none") ? entry(0, "missing") : null);
 }
 
 function cost() {
@@ -195,13 +194,16 @@ function cost() {
 function draw() {
   const known = mesh.models || [], away = (mesh.nodeCount || 0) - (mesh.idleCount || 0);
   const count = `${many(mesh.idleCount || 0, "computer")} available${away > 0 ? `, ${away} unavailable` : ""}`;
-  const section = make("section", "", make("h2", "", mesh.isAlone ? "Models" : count));
+  const isSingle = !mesh.idleCount && away <= 1 && mesh.ownModels?.length;
+  const section = make("section", "", make("h2", "", mesh.isAlone ? "Models" : isSingle ? "This computer" : count));
   for (const model of known) section.append(modelCard(model));
-  if (known.length) section.append(legend());
+  if (known.length) section.append(legend(known));
+  else if (isSingle && away) section.append(make("div", "card", make("p", "verdict here", "Answered by this computer.")));
   else {
     section.append(make("div", "card",
       make("p", "", mesh.isAlone ? "This computer runs without a mesh." : "No computer has loaded a model yet."),
       mesh.isAlone ? null : make("p", "hush", "Add a computer with ", make("code", "", "bored node"), ".")));
   }
-  $("map").replaceChildren(...[section, fitting(), cost()].filter(Boolean));
+  $("map").replaceChildren(section);
+  $("cost").replaceChildren(cost() || "");
 }

@@ -9,6 +9,7 @@ import * as chats from "./chats.js";
 import * as composer from "./composer.js";
 import * as log from "./log.js";
 import * as mesh from "./mesh.js";
+import * as models from "./models.js";
 import * as store from "./store.js";
 import { recall, remember } from "./remember.js";
 
@@ -213,6 +214,7 @@ const toPrompt = () => (matchMedia("(hover: none) and (pointer: coarse)").matche
 
 /// Opens the chat named in the URL, so that reloading and history navigation work.
 async function openAddress() {
+  models.takeToken();
   const id = location.hash.slice(1), chat = (await store.chats()).find(chat => chat.id === id);
   const isOpen = id === (opened.has(open.chat.id) ? open.chat.id : "");
   // The user may have sent a message in the meantime.
@@ -278,6 +280,18 @@ function showMesh(isShown, focus) {
   showPanel("mesh", isShown, isMedium.matches, focus);
   $("state").setAttribute("aria-expanded", String(isShown));
   if (!isMedium.matches) remember("mesh", isShown ? "shown" : "hidden");
+}
+
+function showModels() {
+  if (isNarrow.matches) showChats(false);
+  showMesh(true, "#models");
+  $("models").scrollIntoView();
+}
+
+function useModel(name) {
+  composer.choose(name);
+  closeDrawers();
+  toPrompt();
 }
 
 function arrange() {
@@ -346,6 +360,7 @@ function drawState() {
 function meshChanged(error) {
   meshError = error;
   composer.drawModels();
+  if (!error) models.update();
   drawState();
   if (error?.status === 401) askForKey(error);
 }
@@ -361,6 +376,9 @@ async function begin() {
     renamed: chat => { const known = opened.get(chat.id); if (known) Object.assign(known.chat, chat); draw(); },
     removed: ({ id }) => forgetChat(id),
   });
+  models.begin({ choose: useModel });
+  models.takeToken();
+  $("show-models").onclick = showModels;
   $("new").onclick = () => openChat();
   $("show-chats").onclick = () => showChats(true, "#new");
   $("hide-chats").onclick = () => showChats(false, "button");
