@@ -25,6 +25,9 @@ public struct SpeedForecast: Hashable, Sendable {
     /// The round trips that a hop needs before it carries a prompt at full speed: the handshake,
     /// opening the request, and slow start.
     private static let setupRoundTripCount = 4.0
+    /// The ratios of a node's generation speed to this computer's that count as equal for prompts.
+    /// A node's figure is no more precise, and the slowest stage would pass its error on in full.
+    private static let similarSpeeds = (2.0 / 3)...1.5
     /// The longest round trip that counts as a local network.
     private static let localRoundTripSeconds = 0.01
     /// The assumed rates of an unmeasured link: 1 Gbit/s on a local network, 20 Mbit/s beyond it.
@@ -42,7 +45,9 @@ public struct SpeedForecast: Hashable, Sendable {
         var pipeline: [Double] = []
         for stage in stages {
             let bandwidth = stage.node.bytesPerSecond ?? here.bytesPerSecond
-            let compute = here.multipliesPerSecond * bandwidth / here.bytesPerSecond
+            let ratio = bandwidth / here.bytesPerSecond
+            let compute =
+                here.multipliesPerSecond * (Self.similarSpeeds.contains(ratio) ? 1 : ratio)
             let layers = model.layers[stage.layers]
             token += layers.reduce(0) { $0 + $1.decodeByteCount } / bandwidth
             pipeline.append(

@@ -76,7 +76,7 @@ final class SpeedProbe {
             bytesPerSecond: Double(single.byteCount * layers.count)
                 / seconds(layers, whole, rowCount: 1, runCount: 9),
             multipliesPerSecond: Double(multiplyCount)
-                / seconds(layers, whole, rowCount: batchSize, runCount: 3))
+                / seconds(layers, whole, rowCount: batchSize, runCount: 7))
     }
 
     /// The median time of a forward pass of `rowCount` tokens through the layers.
