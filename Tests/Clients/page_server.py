@@ -81,7 +81,7 @@ def mesh(is_whole: bool) -> JSON:
     first = [(0, 0, 36), (1, 0, 20), (2, 18, 36)] if is_whole else [(0, 0, 20), (1, 0, 20)]
     shares: dict[str, tuple[int, list[tuple[int, int, int]]]] = {
         "qwen3-4b": (36, first),
-        "boredling": (12, [(0, 0, 12), (1, 0, 9), (3, 0, 12)]),
+        "boredling": (6, [(0, 0, 6), (1, 0, 4), (3, 0, 6)]),
         "llama-70b": (80, [(1, 0, 61), (2, 66, 80)]),
     }
     for index, (name, (layer_count, held)) in enumerate(shares.items()):

@@ -316,6 +316,7 @@ def waiting(tab: Tab, server: Server, pictures: str | None) -> Server:
     Handler.is_stalled = False
     server.stop()
     tab.wait("document.querySelector('.state').textContent === 'No connection'")
+    tab.wait("!document.querySelector('.answer.last .status').textContent.startsWith('Resuming')")
     say("without a server", tab.value(texts(".answer.last .status")))
     Handler.is_cut = False
     server = Server(server.server_port)

@@ -88,7 +88,7 @@ extension PageTests {
     /// The expected results that don't depend on the theme or window size.
     private static let everywhere = [
         "mesh": "Available, even if any one computer leaves. | "
-            + "Available. Layers 9–11 are on only one computer. | "
+            + "Available. Layers 4–5 are on only one computer. | "
             + "Unavailable: layers 61–65 are missing.",
         "blocks": "P H4 OL DIV DIV BLOCKQUOTE P",
         "nested list": "at mountains, | where the ground is warm.",
