@@ -45,7 +45,7 @@ import Testing
         notesLeftOut
         """,
         "sent": """
-        kademlia gossip shards pipelines reachability
+        kademlia gossip shards pipelines reachability circle
         """,
         "engine": """
         batchesRun rowsRun rowsShared batchesHeld stepsGivenUp

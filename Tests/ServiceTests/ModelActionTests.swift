@@ -79,7 +79,7 @@ private final class ScriptedActions {
         #expect(
             runner.calls == [
                 "home model get --json --progress -- hf://a/b:Q8_0",
-                "home model load --json -- small", "home model unload --json -- small",
+                "home model load --json --no-pin -- small", "home model unload --json -- small",
             ])
     }
 

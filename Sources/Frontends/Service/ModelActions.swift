@@ -92,7 +92,7 @@ public final class ModelActions: Sendable {
                 !store.models(matching: stored).contains(where: \.isEncoder)
             else { break }
             shared.withLock { $0.progress?.step = .load }
-            guard run("load", [], stored) else { return }
+            guard run("load", ["--no-pin"], stored) else { return }
         case .load(let model): guard run("load", [], model) else { return }
         case .unload(let model): guard run("unload", [], model) else { return }
         }

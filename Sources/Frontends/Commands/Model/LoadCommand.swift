@@ -14,7 +14,9 @@ import Wire
 enum LoadCommand: Command {
     static let specification = CommandSpecification(
         "model load", "load a model on your computers, and keep it loaded", operands: "NAME",
-        operandCount: 1...1, options: CircleVisit.options,
+        operandCount: 1...1,
+        options: [.init("no-pin", .flag, "let other models replace it, as after a prompt")]
+            + CircleVisit.options,
         notes: [
             "NAME is a model on this computer or another in your circle: your fleet, or the "
                 + "computers linked by bored invite. Their nodes download their layers, "
@@ -37,7 +39,7 @@ enum LoadCommand: Command {
                 FailureText.sentence(for: .modelTooLarge(shortage), model: model.name, names: names)
             )
         }
-        try visit.decide(about: model.digest, isPinned: true)
+        if !settings.flag("no-pin") { try visit.decide(about: model.digest, isPinned: true) }
         var progress = LoadProgress(model, settings)
         let chain = try openChain(for: model, &visit, &progress)
         let names = visit.loop.node.names
@@ -66,9 +68,12 @@ enum LoadCommand: Command {
                     return chain
                 case .requestFailed(request, let end):
                     let names = visit.loop.node.names
+                    let isPinned = visit.loop.node.pins.contains {
+                        $0.model == model.digest && $0.isPinned
+                    }
                     throw CommandError(
                         FailureText.sentence(for: end, model: model.name, names: names)
-                            + " The model stays pinned until bored model unload.")
+                            + (isPinned ? " It stays pinned until bored model unload." : ""))
                 default: break
                 }
             }
