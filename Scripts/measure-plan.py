@@ -4,6 +4,7 @@
 Each model is split over two nodes with one thread each: first on loopback, then over emulated cable
 links. The plan is made twice: "before", while the nodes hold only the built-in model, and "after",
 when they hold the model and report its timings. Exits with 1 if a prediction is off by over 25 %.
+Every figure is a median, because the speed of a virtual CPU varies from second to second.
 Use a release build on an otherwise idle machine with at least two cores.
 """
 
@@ -75,11 +76,14 @@ class Mesh:
         data = ["--data", str(self.work / "client")]
         return last_object([*inside, self.bored, *words, *options, *data], check)
 
-    def predicted(self) -> tuple[float, float]:
-        plan = self.client("model", "plan", "measured", "--threads", "1")
-        if len(plan["stages"]) != 2:
-            sys.exit(f"the plan does not use both nodes: {plan}")
-        return plan["promptTokensPerSecond"], plan["tokensPerSecond"]
+    def predicted(self, rounds: int) -> tuple[float, float]:
+        plans = [self.client("model", "plan", "measured", "--threads", "1") for _ in range(rounds)]
+        if any(len(plan["stages"]) != 2 for plan in plans):
+            sys.exit(f"the plan does not use both nodes: {plans}")
+        return (
+            statistics.median(plan["promptTokensPerSecond"] for plan in plans),
+            statistics.median(plan["tokensPerSecond"] for plan in plans),
+        )
 
     def prompt(self, text: str, token_count: int) -> dict[str, Any]:
         options = f"--model measured --raw --seed 7 --max-tokens {token_count} --threads 1"
@@ -121,9 +125,9 @@ def compare(bored: str, model: str, work: Path, links: list[str], rounds: int) -
         with Lab(CABLE, 1 if link == "loopback" else 3) as lab:
             mesh = Mesh(bored, lab, store, memory)
             mesh.start("boredling")
-            before = mesh.predicted()
+            before = mesh.predicted(2 * rounds + 1)
             mesh.start("measured")
-            actual, after = mesh.measured(rounds), mesh.predicted()
+            actual, after = mesh.measured(rounds), mesh.predicted(2 * rounds + 1)
         for index, phase in enumerate(("prompt", "generation")):
             errors = [plan[index] / actual[index] - 1 for plan in (before, after)]
             agrees = agrees and all(abs(error) <= TOLERANCE for error in errors)
