@@ -164,7 +164,7 @@ let package = Package(
             "Frontends/Service",
             [
                 "Primitives", "Identity", "Wire", "JSON", "Presence", "Pieces", "Pipelines",
-                "Trust", "MeshNode", "Tensors", "Templates", "Tokenizers", "Grammars",
+                "Trust", "Circle", "MeshNode", "Tensors", "Templates", "Tokenizers", "Grammars",
                 "Transformers", "Mailboxes", "Platform", "Store", "Sensors", "Engine", "Runtime",
                 "TextGeneration", "Gateway", "HTTP",
             ]),

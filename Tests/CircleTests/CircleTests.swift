@@ -32,9 +32,11 @@ private func digest(_ number: Int) -> Digest { Digest.of([UInt8(number)], for: .
         models.request(digest(2), isServed: true)
         #expect(models.entries.map(\.model) == [digest(1), digest(2)])
         _ = models.merge([models.decision(about: digest(1), isPinned: false)])
-        #expect(models.entries.map(\.isServed) == [false, true])
+        #expect(models.entries.filter { !$0.isServed }.map(\.model) == [digest(1)])
         models.request(digest(1), isServed: true)
         #expect(models.entries.map(\.isServed) == [true, true])
+        for number in 3..<30 { models.request(digest(number), isServed: false) }
+        #expect(models.entries.filter(\.isServed).count == 2)
     }
 }
 

@@ -54,6 +54,12 @@ import Testing
         #expect(stranger.code == 0, "\(stranger.output)")
         #expect(!(try mesh.health(of: first).output + stranger.output).contains("laptop"))
         #expect(try run(on: 0, "health").output.contains("laptop"))
+
+        // Another swarm must not get the circle's models.
+        mesh.kill(1)
+        try mesh.start(1, swarm: mesh.swarm + "-elsewhere")
+        let elsewhere = try mesh.health(of: mesh.address(1), swarm: mesh.swarm + "-elsewhere")
+        #expect(elsewhere.output.contains("boredling") && !elsewhere.output.contains("wide"))
     }
 
     @Test func `load and unload act on both computers, and errors name the one that is away`()

@@ -15,7 +15,7 @@ import Wire
     static let other = PieceModel(name: "other", layerCount: 6, wholeChunkCount: 4)
     let large = Self.large
     let other = Self.other
-    let network = DiskNetwork([Self.large, Self.other])
+    var network = DiskNetwork([Self.large, Self.other])
     let key = CircleKey.secret(Array(repeating: 7, count: 16))
 
     /// Adds a node with memory for `layerCount` layers. One without a name is a stranger.
@@ -255,6 +255,29 @@ import Wire
         }
         network.run(for: .seconds(3))
         #expect(network.nodes[user].disk == [large.pieces[0].root])
+    }
+
+    @Test func `a name disappears with the node that brought it`() {
+        for _ in 0..<2 { network.give(large, to: node(nil)) }
+        let (visitor, renamed) = (node(nil), PieceModel(large, renamed: "planted"))
+        network.give(renamed, to: visitor)
+        func listerCount() -> Int {
+            (0..<2).count { network.nodes[$0].node.ownState.holding(of: renamed.digest) != nil }
+        }
+        network.run(for: .seconds(10))
+        #expect(listerCount() == 2)
+        network.act(visitor) { node, now, outbox in node.leave(at: now, into: &outbox) }
+        network.run(for: .minutes(3))
+        #expect(listerCount() == 0)
+    }
+
+    @Test func `a model may need more members than are asked at once`() {
+        let long = PieceModel(name: "long", layerCount: 18, wholeChunkCount: 4)
+        let fleet = CircleTests(network: DiskNetwork([long]))
+        for number in 0..<18 { fleet.node("car \(number)", layerCount: 1) }
+        fleet.store(long, at: 0)
+        fleet.network.run(for: .seconds(20))
+        #expect(fleet.prompt(long, from: fleet.client(), patience: .seconds(60)).chain.count == 18)
     }
 
     @Test func `the same weights complete each other under three names`() {

@@ -1,4 +1,5 @@
 import Checkpoints
+import Glibc
 import Identity
 import Platform
 import Primitives
@@ -36,6 +37,31 @@ struct HandOffTests {
         #expect(first.isComplete == first.isComplete.indices.map { $0 <= 1 } && !first.isKept)
         let second = try add("two") { _, _ in true }
         #expect(second.hasAllPieces && !second.isKept)
+    }
+
+    @Test func `eviction and the sweep of abandoned pieces spare an imported model`() throws {
+        let (store, model) = (store, try add("one", nil))
+        try store.evict(model.manifest.pieces[1])
+        try store.removeUnused(olderThan: .zero)
+        #expect(store.model(model.manifest.digest)?.hasAllPieces == true)
+        let abandoned = scratch.path + "/pieces/" + Digest.of([1], for: .token).description
+        var past = utimbuf(actime: 0, modtime: time(nil) - 7_200)
+        try Files.write([1], to: abandoned)
+        // `past` outlives the call.
+        #expect(unsafe utime(abandoned, &past) == 0)
+        try store.removeUnused(olderThan: .hours(3))
+        #expect(Files.byteCount(abandoned) == 1)
+        try store.removeUnused(olderThan: .hours(1))
+        #expect(Files.byteCount(abandoned) == nil)
+    }
+
+    @Test func `a namesake from the mesh leaves a name to the imported model`() throws {
+        let own = try add("one", nil).manifest
+        let other = ModelManifest(
+            version: own.version, name: "one", license: "other", layerCount: own.layerCount,
+            hiddenSize: own.hiddenSize, shape: own.shape, pieces: own.pieces)
+        try store.add(SignedManifest(other, keys: .seeded(2)))
+        #expect(store.models(matching: "one").map(\.manifest) == [own])
     }
 
     @Test func `a resumable import keeps its pieces and leaves the store unlocked`() throws {

@@ -1,3 +1,4 @@
+import Circle
 import Engine
 import Gateway
 import Mailboxes
@@ -151,10 +152,11 @@ struct AnswerLoop: ~Copyable {
         nextPeerLook = now + ServiceSettings.peerLookInterval * min(1 + peerLookCount, 10)
         guard loop.node.peerCount == 0 else { return }
         peerLookCount += 1
-        models.reader.submit { [messages, find = settings.findContacts] in
-            let contacts = find()
+        models.reader.submit { [messages, settings] in
+            let (contacts, key) = (settings.findContacts(), settings.findCircleKey())
             messages.require { answers in
                 answers.loop.with { node, now, outbox in
+                    if let key { node.setCircleKey(key) }
                     node.meet(contacts, at: now, into: &outbox)
                 }
             }

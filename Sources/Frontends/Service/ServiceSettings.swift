@@ -1,3 +1,4 @@
+public import Circle
 public import Identity
 import MeshNode
 import Platform
@@ -25,6 +26,8 @@ public struct ServiceSettings: Sendable {
     /// Finds bootstrap peers for a client. It is called repeatedly while no peer responds, on a
     /// thread that may block on DNS.
     public var findContacts: @Sendable () -> [PeerAddress] = { [] }
+    /// Reads the current key of the user's circle, after each search for bootstrap peers.
+    public var findCircleKey: @Sendable () -> CircleKey? = { nil }
     /// The model for requests that name none. If nil, the client picks one from the local node's,
     /// the store's or the mesh's models.
     public var modelName: String?

@@ -390,8 +390,8 @@ extension NodeLoop {
                 answers.post(.disk(.pieceStored(model, index, isWhole: isWhole)))
             }
         case .removePiece(let piece):
-            let isTaken = disk.submit { [store] in try? store?.remove(piece) }
-            if !isTaken { try? store?.remove(piece) }
+            let isTaken = disk.submit { [store] in try? store?.evict(piece) }
+            if !isTaken { try? store?.evict(piece) }
         // Write these synchronously: a client process may exit right afterwards.
         case .keepReputation(let reputation): try? directory?.keep(reputation)
         case .keepRevocations(let list): try? directory?.keep(list)

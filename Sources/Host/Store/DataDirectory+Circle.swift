@@ -1,4 +1,5 @@
 public import Circle
+import Identity
 public import Platform
 import Primitives
 
@@ -36,6 +37,13 @@ extension DataDirectory {
     public func sharedModels() -> SharedModels {
         let bytes = try? Files.read(file("shared-models"), limit: 4_096)
         return (try? SharedModels(decoding: bytes ?? [])) ?? SharedModels()
+    }
+
+    /// The saved shared models if they are those of the given circle, and otherwise an empty list.
+    public func sharedModels(inSwarm swarm: String, key: CircleKey?) -> SharedModels {
+        let secret: [UInt8] = if case .secret(let secret) = key { secret } else { [] }
+        let (circle, saved) = (Digest.of(secret + swarm.utf8, for: .token), sharedModels())
+        return saved.circle == circle ? saved : SharedModels(circle: circle)
     }
 
     public func keep(_ models: SharedModels) throws(SystemError) {

@@ -178,6 +178,24 @@ public final class ModelStore: Sendable {
         }
     }
 
+    /// Removes the old pieces that no stored model lists, which an abandoned import has left.
+    public func removeUnused(olderThan age: Interval) throws(DataError) {
+        let limit = time(nil) - Int(age.seconds)
+        let old = files.roots().filter { Files.stamp(files.complete($0))?.seconds ?? .max < limit }
+        // A manifest that this version can't read may still list them.
+        let digests = Files.list(manifestsPath).compactMap { Bytes32(hexadecimal: $0) }
+        guard !old.isEmpty, digests.allSatisfy({ ownModel(Digest($0)) != nil }) else { return }
+        try removeUnused(among: old)
+    }
+
+    /// Removes a downloaded piece to free space, unless an imported model has the same piece.
+    public func evict(_ entry: PieceEntry) throws(DataError) {
+        guard !models().contains(where: { $0.isKept && $0.manifest.pieces.contains(entry) }) else {
+            return
+        }
+        try remove(entry)
+    }
+
     /// Marks a stored model as manually imported, so that its pieces are never evicted.
     func markKept(_ digest: Digest) throws(DataError) {
         try attempt { () throws(SystemError) in

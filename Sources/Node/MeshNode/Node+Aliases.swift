@@ -12,7 +12,9 @@ extension Node {
         guard !isTransient else { return }
         let found = ModelAliases(
             of: catalog.servedEntries.map(\.manifest.manifest), among: nearbyModels())
-        if found != aliases { (aliases, stateChanged) = (found, true) }
+        guard found != aliases else { return }
+        (aliases, stateChanged) = (found, true)
+        tellPins()
     }
 
     /// The number of requests that are running on a model's layers, under any of its names.
@@ -20,15 +22,11 @@ extension Node {
         aliases.digests(of: model).reduce(0) { $0 + pipelines.server.stageCount(of: $1) }
     }
 
-    /// A model with the same weights as a request's, for which a whole chain exists. Nil if any
-    /// node knows the request's own model, because it would then announce both names.
+    /// A model with the same weights as a request's, for which a whole chain exists, if any.
     func servedTwin(of manifest: ModelManifest, for request: RoutedRequest, at now: Instant)
         -> Digest?
     {
-        let states = gossip.known.values
-        guard !request.isLocal, !request.isAuxiliary,
-            !states.contains(where: { $0.signed.state.holding(of: request.model) != nil })
-        else { return nil }
+        guard !request.isLocal, !request.isAuxiliary else { return nil }
         return nearbyModels().first { other in
             guard other.digest != request.model, other.hasSameWeights(as: manifest) else {
                 return false
@@ -40,14 +38,22 @@ extension Node {
         }?.digest
     }
 
-    /// The manifests of this node's models and of those that its neighbors announce.
+    /// The manifests of this node's models and of those that its neighbors announce. A neighbor's
+    /// own aliases are left out, or two nodes would keep a name alive forever.
     private func nearbyModels() -> [ModelManifest] {
-        var digests = catalog.digests
+        var models = catalog.entries.map(\.manifest.manifest)
         let known = gossip.known.values
         for index in known.indices {
-            for holding in known[index].signed.state.holdings
-            where !digests.contains(holding.model) { digests.append(holding.model) }
+            let holdings = known[index].signed.state.holdings
+            for (position, holding) in holdings.enumerated()
+            where !models.contains(where: { $0.digest == holding.model }) {
+                guard let model = pieceCore.manifest(holding.model)?.manifest else { continue }
+                let isAlias = holdings[..<position].contains {
+                    pieceCore.manifest($0.model)?.manifest.hasSameWeights(as: model) == true
+                }
+                if !isAlias { models.append(model) }
+            }
         }
-        return digests.compactMap { pieceCore.manifest($0)?.manifest }
+        return models
     }
 }

@@ -25,6 +25,15 @@ extension Node {
             presences: isComplete ? presences : nil)
     }
 
+    /// Moves a client to the circle of another key, if that differs from its own. The local node
+    /// may create or change the key after the client has started.
+    public mutating func setCircleKey(_ key: CircleKey?) {
+        guard isTransient, key != circle.settings.key else { return }
+        var changed = circle.settings
+        changed.key = key
+        circle = CircleCore(own: id, isClient: true, settings: changed)
+    }
+
     /// Whether a node belongs to this node's circle, and serves the models that it asks for.
     public func takesModels(_ node: NodeID) -> Bool { circle.member(node)?.takesModels == true }
 

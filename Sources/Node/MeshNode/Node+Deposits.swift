@@ -56,7 +56,7 @@ extension Node {
         if let known = deposits[piece.root], known.importer == importer, known.phase != .stored {
             return
         }
-        let isCounted = deposits[piece.root] != nil || catalog.piece(withRoot: piece.root) != nil
+        let isCounted = deposits[piece.root] != nil || catalog.takesSpace(root: piece.root)
         let used = catalog.downloadedByteCount
         let hasRoom = isCounted || used + piece.byteCount <= settings.diskByteLimit ?? .max
         // A download takes little CPU time, so someone who uses the computer won't notice it.

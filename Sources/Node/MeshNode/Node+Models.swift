@@ -58,6 +58,11 @@ extension Node {
     ) {
         if let manifest = pieceCore.manifest(model) {
             let shared = sharedModels.first { $0.model == model }
+            // A shared model can be displaced while the driver is still looking at its pieces.
+            guard
+                isTransient || shared != nil || catalog[model] != nil
+                    || catalog.searches.awaits(manifest.manifest)
+            else { return }
             if shared?.isServed == true, catalog[model]?.isServed != true {
                 note(.shared(model: manifest.manifest.name))
             }
@@ -140,6 +145,7 @@ extension Node {
             placement.unwant(model)
             placement.want(WantedModel(entry.manifest.manifest), at: now)
             apply(catalog.diskReport(of: model), at: now)
+            tellPins()
         }
         stateChanged = true
         settle(at: now, into: &outbox)

@@ -32,6 +32,7 @@ extension Node {
             neighbors.append(neighbor)
         }
         updateAliases()
+        adoptMissingModels(at: now)
         // Which pieces may be evicted depends on the neighbors that hold them.
         tellDiskRooms(at: now)
         placement.neighborsChanged(neighbors, at: now)

@@ -1,3 +1,4 @@
+internal import Circle
 internal import Gossip
 internal import Identity
 internal import Kademlia
@@ -203,6 +204,9 @@ extension Node {
         case .openCache(let offer):
             note(ofPeer: .stageOpened(offer.layers), at: now)
             catalog.noteUse(of: offer.model)
+            if let entry = catalog[offer.model], entry.isShared, entry.isServed {
+                circle.request(offer.model, isServed: true)
+            }
             tellStageCounts(at: now)
         case .closeCache:
             tellStageCounts(at: now)

@@ -41,11 +41,15 @@ extension Node {
         at now: Instant, into outbox: inout Outbox
     ) {
         if let (manifest, pieces, isKept) = found {
-            circle.request(manifest.manifest.digest, isServed: false)
+            let model = manifest.manifest.digest
+            pieceCore.keepHeard(manifest)
+            circle.request(model, isServed: false)
             dropUnwantedModels(at: now)
-            let events = catalog.add(
-                manifest, pieces: pieces, isServed: false, isKept: isKept, isShared: true)
-            apply(events, at: now)
+            if sharedModels.contains(where: { $0.model == model }) {
+                let events = catalog.add(
+                    manifest, pieces: pieces, isServed: false, isKept: isKept, isShared: true)
+                apply(events, at: now)
+            }
         }
         pieceCore.receive(query.message, from: query.asker, at: now, into: &outgoing)
         settle(at: now, into: &outbox)
@@ -66,7 +70,7 @@ extension Node {
             entry.isServed = entry.isServed && settings.circle.takesModels
             return entry
         }
-        let room = Limits.modelsPerNode - configured.count
+        let room = max(0, Limits.modelsPerNode - configured.count - catalog.searches.servedCount)
         return wanted.filter { configured.contains($0.model) }
             + wanted.filter { !configured.contains($0.model) }.prefix(room)
     }
@@ -108,6 +112,14 @@ extension Node {
         tellPins()
     }
 
+    /// Tries again to get the manifests of shared models that this node should serve but lacks.
+    mutating func adoptMissingModels(at now: Instant) {
+        guard !isTransient, !circle.models.entries.isEmpty else { return }
+        for entry in sharedModels where entry.isServed && catalog[entry.model] == nil {
+            adopt(entry.model, from: nil, at: now)
+        }
+    }
+
     mutating func stopServing(_ model: Digest, at now: Instant) {
         guard catalog[model]?.isServed == true else { return }
         placement.unwant(model)
@@ -123,7 +135,7 @@ extension Node {
     /// Holds back a circle member's request for a manifest by a name that this node doesn't know,
     /// until the driver has looked in the store. Returns whether it did.
     mutating func asksStore(for message: [UInt8], from peer: NodeID) -> Bool {
-        guard !isTransient, !isCrowded, circle.contains(peer),
+        guard !isTransient, !isCrowded, settings.circle.takesModels, circle.contains(peer),
             case .name(let name) = ManifestQuery(askedIn: message),
             !catalog.entries.contains(where: { $0.name == name })
         else { return false }

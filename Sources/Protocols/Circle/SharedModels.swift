@@ -50,10 +50,14 @@ public struct SharedModels: Hashable, Sendable {
     /// The circle's decisions to pin or release models, latest first. All members converge on the
     /// same list.
     public private(set) var pins: [ModelPin] = []
-    /// The models that this node was asked for, most recent first.
+    /// The models that this node was asked for or has run, most recent first. One that is only
+    /// offered never displaces one that is served.
     private var recent: [Entry] = []
 
-    public init() {}
+    /// Identifies the swarm and circle that the list belongs to, so that no other inherits it.
+    public let circle: Digest
+
+    public init(circle: Digest = Digest(.zero)) { self.circle = circle }
 
     /// The models that the node should have, most important first: the pinned ones, then the most
     /// recently requested.
@@ -70,7 +74,9 @@ public struct SharedModels: Hashable, Sendable {
     public mutating func request(_ model: Digest, isServed: Bool) {
         let wasServed = recent.contains { $0.model == model && $0.isServed }
         let entry = Entry(model: model, isServed: isServed || wasServed)
-        recent = Array(([entry] + recent.filter { $0.model != model }).prefix(Limits.modelsPerNode))
+        let all = [entry] + recent.filter { $0.model != model }
+        recent = Array(
+            (all.filter(\.isServed) + all.filter { !$0.isServed }).prefix(Limits.modelsPerNode))
     }
 
     /// Adopts the decisions that are later than the known ones, and returns them.
@@ -106,6 +112,7 @@ public struct SharedModels: Hashable, Sendable {
     public var encoded: [UInt8] {
         var writer = ByteWriter()
         writer.write(Self.format)
+        writer.write(circle)
         ModelPin.write(pins, into: &writer)
         writer.writeVarint(recent.count)
         for entry in recent {
@@ -118,6 +125,7 @@ public struct SharedModels: Hashable, Sendable {
     public init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = ByteReader(bytes)
         guard try reader.readUInt8() == Self.format else { throw .invalid }
+        circle = try reader.read32(Digest.self)
         pins = try ModelPin.read(from: &reader)
         for _ in 0..<(try reader.readCount(limit: Limits.modelsPerNode)) {
             let model = try reader.read32(Digest.self)

@@ -20,13 +20,14 @@ extension Settings {
         return try circleSecret().map(CircleKey.secret)
     }
 
-    /// The secret in the invite code that was used, or else that of the local node.
+    /// The secret in the code from `--join`, or else that of the local node.
     func circleSecret() throws -> [UInt8]? {
-        if let secret = joined()?.circleSecret { return secret }
+        if let secret = invitation()?.circleSecret { return secret }
         guard let directory = try? dataDirectory() else { return nil }
-        let followsService = string("data") == nil && directory.runningNode() == nil
-        return (followsService ? DataDirectory.circleSecret(in: ControlClient.service.path) : nil)
-            ?? DataDirectory.circleSecret(in: directory.path)
+        let own = DataDirectory.circleSecret(in: directory.path)
+        let saved = joined()?.circleSecret
+        guard string("data") == nil, directory.runningNode() == nil else { return own ?? saved }
+        return saved ?? DataDirectory.circleSecret(in: ControlClient.service.path) ?? own
     }
 
     /// Gives the settings of `bored node` its circle, its name, and what it does for that circle.

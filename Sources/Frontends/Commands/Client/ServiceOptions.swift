@@ -48,6 +48,7 @@ enum ServiceOptions {
         let needsNobody = try service.store.answers(word ?? settings.string("model"))
         let search =
             settings.looksAround && !needsNobody ? LocalSearch(for: SwarmKey(name: swarm)) : nil
+        service.findCircleKey = { try? settings.circleKey() }
         service.findContacts = {
             guard names.isEmpty else { return names.flatMap { (try? $0.addresses()) ?? [] } }
             if let own = ClientNode.ownNode(directory, swarm: swarm) { return [own] }

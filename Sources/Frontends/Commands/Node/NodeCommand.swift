@@ -83,6 +83,7 @@ enum NodeCommand: Command {
             try? PublicKeys(keys).save(in: directory)
         }
         let store = ModelStore(in: directory)
+        try? store.removeUnused(olderThan: Limits.depositLifetime)
         let log = NodeLog(isJSON: settings.wantsJSON, swarm: try settings.swarmName())
         let (startedAt, first) = (
             SystemClock.now(), directory.firstSequence(wallMilliseconds: wallMilliseconds())
@@ -113,7 +114,8 @@ enum NodeCommand: Command {
         try directory.announce(running, holding: lock)
         loop.with { node, now, outbox in
             node.restore(
-                directory.sharedModels(), stored: { store.model($0)?.signed }, at: now,
+                directory.sharedModels(inSwarm: swarm, key: given.node.circle.key),
+                stored: { store.model($0)?.signed }, at: now,
                 into: &outbox)
             node.meet(directory.keptPeers(), at: now, into: &outbox)
         }

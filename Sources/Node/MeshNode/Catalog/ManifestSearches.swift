@@ -32,6 +32,13 @@ struct ManifestSearches: Sendable {
 
     var nextDeadline: Instant { searches.reduce(.never) { min($0, $1.nextTry) } }
 
+    /// The number of models that the node is to serve, but has not found yet.
+    var servedCount: Int { searches.count(where: \.isServed) }
+
+    func awaits(_ manifest: ModelManifest) -> Bool {
+        searches.contains { $0.target.matches(manifest) }
+    }
+
     /// Settles every search that matches a manifest on that model, and returns whether there was
     /// one. Those searches then ignore other models of the same name, so only one is stored.
     mutating func accept(_ manifest: ModelManifest) -> Bool {

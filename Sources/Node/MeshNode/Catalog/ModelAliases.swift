@@ -45,21 +45,22 @@ struct ModelAliases: Hashable, Sendable {
         [model] + pairs.filter { $0.model == model }.map(\.alias)
     }
 
-    /// Repeats a node's holdings under their aliases, as far as its gossiped state has room.
+    /// Repeats a node's holdings under their aliases, after the real ones and as far as its
+    /// gossiped state has room.
     func announce(in state: inout NodeState) {
         for pair in pairs {
-            guard let index = state.holdings.firstIndex(where: { $0.model == pair.model }) else {
-                continue
+            // The alias may be listed already, as a model that is only on disk.
+            if let own = state.holdings.firstIndex(where: { $0.model == pair.alias }) {
+                state.holdings.remove(at: own)
+                state.demands.remove(at: own)
             }
+            guard state.holdings.count < Limits.modelsPerNode,
+                let index = state.holdings.firstIndex(where: { $0.model == pair.model })
+            else { continue }
             var holding = state.holdings[index]
             holding.model = pair.alias
-            if let own = state.holdings.firstIndex(where: { $0.model == pair.alias }) {
-                state.holdings[own] = holding
-            } else {
-                guard state.holdings.count < Limits.modelsPerNode else { continue }
-                state.holdings.append(holding)
-                state.demands.append(state.demands[index])
-            }
+            state.holdings.append(holding)
+            state.demands.append(state.demands[index])
             guard var pending = state.pending.first(where: { $0.model == pair.model }) else {
                 continue
             }

@@ -17,6 +17,8 @@ package struct ModelCatalog: Sendable {
     /// The bytes of pieces that the node stores for an import, which belong to no model yet.
     var depositedByteCount: UInt64 = 0
     private var models = OrderedTable<Digest, ModelEntry>()
+    /// The bytes that each discarded model has left on disk.
+    private var discarded = OrderedTable<Digest, UInt64>()
     private var adSequence: UInt64
     private let diskByteLimit: UInt64?
 
@@ -61,6 +63,11 @@ package struct ModelCatalog: Sendable {
         return awaited
     }
 
+    /// Whether a piece is at least partly on disk, and so counts toward the disk quota already.
+    func takesSpace(root: Digest) -> Bool {
+        places(of: root).contains { models[$0.model]?.takesSpace(piece: $0.index) == true }
+    }
+
     func piece(withRoot root: Digest) -> PieceEntry? {
         places(of: root).first.flatMap { models[$0.model]?.piece($0.index) }
     }
@@ -101,6 +108,7 @@ package struct ModelCatalog: Sendable {
         for (piece, status) in zip(manifest.manifest.pieces, pieces) where status == .complete {
             events.append(.offerPiece(piece))
         }
+        discarded[digest] = nil
         let wasServed = models[digest]?.isServed ?? false
         if models[digest] == nil {
             models[digest] = ModelEntry(
@@ -109,6 +117,8 @@ package struct ModelCatalog: Sendable {
         }
         models.update(digest) { entry in
             entry.isServed = entry.isServed || isServed
+            entry.isKept = entry.isKept || isKept
+            entry.isShared = entry.isShared && (isShared || !isServed)
             // Another process may have stored pieces in the meantime.
             for index in entry.pieces.indices where entry.pieces[index] != .complete {
                 entry.pieces[index] = pieces[index]
@@ -140,18 +150,18 @@ package struct ModelCatalog: Sendable {
 
     /// The bytes of downloaded pieces that count toward the disk quota.
     var downloadedByteCount: UInt64 {
-        models.values.reduce(depositedByteCount) { $0 + $1.downloadedByteCount }
+        models.values.reduce(discarded.values.reduce(depositedByteCount, +)) {
+            $0 + $1.downloadedByteCount
+        }
     }
 
-    /// Forgets a model that is not served. Under a disk quota its downloaded pieces are deleted,
-    /// because they would no longer be counted.
+    /// Forgets a model that is not served. Its pieces stay on disk, where they may be the only
+    /// copy, and keep counting toward the quota.
     mutating func discard(_ model: Digest) -> [CatalogEvent] {
         guard let entry = models.remove(model) else { return [] }
-        let own = entry.pieces.indices.filter { entry.pieces[$0] != .absent }.map(entry.piece)
-            .filter { places(of: $0.root).isEmpty }
-        let isDeleted = diskByteLimit != nil && !entry.isKept
-        return own.map(CatalogEvent.withdrawPiece)
-            + (isDeleted ? own.map(CatalogEvent.removePiece) : []) + [.changed]
+        if discarded.count < Limits.circlePinCount { discarded[model] = entry.downloadedByteCount }
+        return entry.manifest.manifest.pieces.filter { places(of: $0.root).isEmpty }
+            .map(CatalogEvent.withdrawPiece) + [.changed]
     }
 
     mutating func remove(_ model: Digest) -> [CatalogEvent] {

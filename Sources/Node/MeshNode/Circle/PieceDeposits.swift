@@ -1,3 +1,4 @@
+internal import Circle
 internal import Primitives
 internal import Wire
 
@@ -22,9 +23,6 @@ struct PieceDeposits: Sendable {
         var expiry: Instant
     }
 
-    /// How long a node keeps a piece whose manifest never arrives. The largest models take more
-    /// than a day to download.
-    static let lifetime = Interval.hours(72)
     private static let countLimit = 2 * Limits.layerCount
 
     private var deposits = OrderedTable<Digest, Deposit>()
@@ -41,7 +39,7 @@ struct PieceDeposits: Sendable {
             return false
         }
         deposits[piece.root] = Deposit(
-            piece: piece, importer: importer, phase: phase, expiry: now + Self.lifetime)
+            piece: piece, importer: importer, phase: phase, expiry: now + Limits.depositLifetime)
         return true
     }
 

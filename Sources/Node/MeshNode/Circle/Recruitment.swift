@@ -27,9 +27,7 @@ struct Recruitment {
         guard !others.isEmpty else { return nil }
         self.model = model
         servers = present.filter(isServer)
-        candidates = Array(
-            (others.filter { $0.presence == .idle } + others.filter { $0.presence != .idle })
-                .prefix(NodeSettings.circleAskCount))
+        candidates = others.filter { $0.presence == .idle } + others.filter { $0.presence != .idle }
     }
 
     /// How much memory is missing even if every node of the circle helps, or nil if the model fits.
@@ -47,7 +45,8 @@ struct Recruitment {
         model.room(at: Array(candidates.prefix(1))).missingByteCount == 0
     }
 
-    /// The nodes to ask. If free memory does not suffice, all are asked, and other models give way.
+    /// The nodes to ask next. If free memory does not suffice, all are asked, and other models give
+    /// way.
     ///
     /// - Parameter asksAll: Whether to disregard memory, because those asked so far have not loaded
     ///   the layers. Their disks may be full.
@@ -55,8 +54,9 @@ struct Recruitment {
         guard shortage == nil else { return [] }
         var nodes = servers.filter { $0.presence == .idle }
         var recruits: [NodeID] = []
-        for candidate in candidates {
-            guard asksAll || model.room(at: nodes, besideOthers: true).missingByteCount > 0 else {
+        for candidate in candidates.prefix(NodeSettings.circleAskCount) {
+            let isSpare = asksAll && nodes.count < NodeSettings.circleAskCount
+            guard isSpare || model.room(at: nodes, besideOthers: true).missingByteCount > 0 else {
                 break
             }
             if candidate.presence == .idle { nodes.append(candidate) }
