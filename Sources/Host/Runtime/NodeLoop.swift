@@ -471,7 +471,8 @@ extension NodeLoop {
         let none = Array(repeating: PieceStatus.absent, count: manifest.pieces.count)
         let failure = DiskAnswer.manifestStored(manifest.digest, none, isKept: false)
         submit(disk, otherwise: .disk(failure)) { [store] answers in
-            let known = store?.model(manifest.digest)
+            // The installed service's manifest of a partial model can't be opened by name.
+            let known = store?.models().first { $0.manifest.digest == manifest.digest }
             if known == nil { try? store?.add(signed) }
             let pieces = store?.statuses(of: manifest) ?? none
             answers.post(
