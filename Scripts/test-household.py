@@ -137,6 +137,8 @@ class Household:
     def chat(self) -> None:
         self.compare("large", self.laptop.run(f"echo '{QUESTION}' | bored chat large {SAMPLING}"))
         self.check_the_split()
+        # The server's node may have part of the model by now, but its user has nothing yet.
+        self.compare("large", self.server.run(f"timeout 60 {prompt('large')}"))
         for computer in (self.laptop, self.server):
             fetched = self.mirror.bytes_requested_by(computer.address)
             expect(fetched < 30e6, f"{computer.name} downloaded {fetched} bytes from the hub")
@@ -212,6 +214,9 @@ class Household:
         shown = last_json(self.desktop.run("bored service show --json"))
         expect(shown == {"memory": "360M", "threads": "1", "run": "always"}, f"set are {shown}")
         self.compare("large", self.laptop.run(prompt("large")))
+        # Restarts must not make the desktop's sequence numbers look like a fast clock.
+        ahead = int(self.desktop.run("sudo cat /var/lib/bored/sequence")) / 1e3 - time.time()
+        expect(ahead < 180, f"the desktop's sequence numbers are {ahead:.0f} s ahead")
         until(
             "the desktop lends 360 MiB",
             lambda: any(node["memoryMebibytes"] == 360 for node in nodes(self.laptop)),

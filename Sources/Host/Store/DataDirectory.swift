@@ -269,8 +269,11 @@ extension DataDirectory {
 
     /// Saves on disk that the node's signed records have used sequence numbers up to this one, plus
     /// a margin, so that a restarted node continues above them.
-    public func noteSequence(_ sequence: UInt64) throws(DataError) {
-        let text = String(sequence + Self.marginMilliseconds)
+    ///
+    /// - Parameter isLast: Whether the node has stopped signing, and needs no margin. Quick
+    ///   restarts would otherwise add up, and peers would take their own clocks for slow.
+    public func noteSequence(_ sequence: UInt64, isLast: Bool = false) throws(DataError) {
+        let text = String(sequence + (isLast ? 0 : Self.marginMilliseconds))
         do {
             try Files.write(Array(text.utf8), to: file("sequence"), mode: 0o600, isDurable: false)
         } catch {

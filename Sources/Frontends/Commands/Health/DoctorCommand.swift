@@ -46,7 +46,8 @@ enum DoctorCommand: Command {
         var findings = folder(here, lag: mesh.clockLagMilliseconds)
         let running = here.node.flatMap { $0.askPresence() }
         let report = try running ?? measured(settings, here)
-        if let report { findings += Diagnosis.presence(report, isRunning: mesh.place != .none) }
+        let isRunning = fleet?.isShutOut == true ? here.running != nil : mesh.place != .none
+        if let report { findings += Diagnosis.presence(report, isRunning: isRunning) }
         if let running {
             mesh.isHeld = running.presence != Presence.idle.word
             mesh.isCutOff = running.signals.contains(PresenceReport.cutOffSignal)

@@ -105,10 +105,7 @@ enum NodeCommand: Command {
         if loop.address.isIPv4, try settings.address("listen")?.isIPv4 == false {
             log.write("listening", "on IPv4 only: this machine has no IPv6")
         }
-        if let metrics {
-            log.write("metrics", "at http://\(metrics.address)/metrics")
-            if let warning = metrics.warning { log.write("metrics", warning) }
-        }
+        if let metrics { announce(metrics, in: log) }
         running.models = try addModels(
             settings, keys: keys, store: store, log: log, loop: &loop)
         try directory.announce(running, holding: lock)
@@ -132,9 +129,16 @@ enum NodeCommand: Command {
         try loop.leave { event in
             if case .note(let note) = event { log.write(note, names: names) }
         }
+        let last = first + SystemClock.now().since(startedAt).milliseconds
+        try? directory.noteSequence(last, isLast: true)
         directory.withdraw(holding: lock)
         loop.finish()
         return 0
+    }
+
+    private static func announce(_ metrics: MetricsServer, in log: NodeLog) {
+        log.write("metrics", "at http://\(metrics.address)/metrics")
+        if let warning = metrics.warning { log.write("metrics", warning) }
     }
 
     /// Creates a node's event loop. If its port is taken, the error says by what, and what to do.
