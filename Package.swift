@@ -147,7 +147,7 @@ let package = Package(
         module(
             "Host/Devices",
             ["Primitives", "Tensors", "Transformers", "Platform", "Sensors", "CDevice"]),
-        module("Host/Downloads", ["Primitives", "JSON", "Checkpoints", "CCurl", "CLinux"]),
+        module("Host/Downloads", ["Primitives", "JSON", "Checkpoints", "CCurl"]),
 
         // MARK: Frontends: the HTTP APIs, the web UI and the CLI
         module(

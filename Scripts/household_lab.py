@@ -147,8 +147,8 @@ class Computer:
         return [
             "nsenter", "--target", self.pid, "--all", *CONFINED,
             "--reuid", "owner", "--regid", "owner", "--init-groups",
-            "env", "-i", "--chdir", "/home/owner", "HOME=/home/owner", "USER=owner",
-            f"PATH={PATH}", f"HF_ENDPOINT={self.hub}", "bash", "-c", command,
+            "env", "-i", "USER=owner", f"PATH={PATH}", f"HF_ENDPOINT={self.hub}",
+            "bash", "-c", f"export HOME=~owner; cd\n{command}",
         ]  # fmt: skip
 
     def attempt(self, command: str, seconds: float = 120) -> subprocess.CompletedProcess[str]:

@@ -82,4 +82,11 @@ void bored_hash_close(bored_hash *hash, uint8_t *digest);
 int bored_sha256_continue(
     uint32_t *words, int64_t done, const uint8_t *bytes, int64_t count, int is_last);
 
+// Frees the disk space of a byte range of a download, which then reads as zeros. Returns 0 or a
+// negated errno.
+int bored_file_punch_hole(int fd, int64_t offset, int64_t count);
+// Starts writing a byte range of a download to disk without waiting, so that a later fsync is
+// short. Returns 0 or a negated errno.
+int bored_file_start_writeback(int fd, int64_t offset, int64_t count);
+
 #endif

@@ -102,10 +102,6 @@ int bored_local_accept(int fd);
 // Sets or clears O_DIRECT (open(2)), which bypasses the page cache. Returns 0, or a negated errno
 // if the file system does not support it.
 int bored_file_bypass_cache(int fd, int bypasses);
-// Frees the disk space of a byte range of a file, which then reads as zeros.
-int bored_file_punch_hole(int fd, int64_t offset, int64_t count);
-// Starts writing a byte range of a file to disk without waiting, so that a later fsync is short.
-int bored_file_start_writeback(int fd, int64_t offset, int64_t count);
 
 // MARK: threads
 

@@ -1,4 +1,4 @@
-internal import CLinux
+internal import CCurl
 import Glibc
 import Primitives
 

@@ -1,7 +1,9 @@
-#include "CLinux.h"
+#define _GNU_SOURCE
 
 #include <errno.h>
 #include <fcntl.h>
+
+#include "CCurl.h"
 
 int bored_file_punch_hole(int fd, int64_t offset, int64_t count) {
     int mode = FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE;
