@@ -218,7 +218,7 @@ extension HealthReport {
         let coming = state.pending.filter { !$0.layers.isEmpty }.map { name($0) + " loading" }
         let layers = (ready + coming).joined(separator: ", ")
         return [
-            [line.name ?? "", state.id.short, line.region].filter { !$0.isEmpty }
+            [state.id.short, line.region, line.name ?? ""].filter { !$0.isEmpty }
                 .joined(separator: " "),
             state.presence.word, layers.isEmpty ? "-" : layers, "\(state.activeRequestCount)",
             memory(used: state.memoryUsedMebibytes, of: state.memoryMebibytes),
