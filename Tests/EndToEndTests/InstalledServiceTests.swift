@@ -55,7 +55,7 @@ struct InstalledServiceTests {
         #expect(run.output.contains("it is served"), "\(run.output)")
         #expect(run.output.contains("try-restart bored-node.service\n"))
         #expect(run.output.contains("bored model list --service\nrefused: 1\n"))
-        #expect(run.output.contains("Add 'mine' there"), "\(run.output)")
+        #expect(run.output.contains("bored service unset model"), "\(run.output)")
     }
 
     @Test func `the service's models come from a hub in the name of whoever asks for them`() throws
