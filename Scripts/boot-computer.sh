@@ -17,9 +17,9 @@ chmod 1777 tmp var/tmp
 ln -s ../run var/run
 for folder in bin sbin lib lib64; do ln -s "usr/$folder" "$folder"; done
 for folder in usr etc var/lib/dpkg; do
-    mkdir -p "$folder" "$place"/{upper,work}/"$folder"
+    mkdir -p "$folder" "$place"/{upper,overlay}/"$folder"
     mount -t overlay overlay "$folder" \
-        -o "lowerdir=/$folder,upperdir=$place/upper/$folder,workdir=$place/work/$folder"
+        -o "lowerdir=/$folder,upperdir=$place/upper/$folder,workdir=$place/overlay/$folder"
 done
 for folder in "$@"; do
     mkdir -p "./$folder"
