@@ -9,7 +9,7 @@ public protocol GPUSensor: Sendable {
 }
 
 /// A combined reading of this machine's GPUs: the highest load and temperature of any, and the
-/// memory of the largest.
+/// memory of the largest. An integrated GPU's memory counts only if there is no discrete GPU.
 public struct GPUReading: Hashable, Sendable {
     public var source: String
     public var loadPercent: Int?
@@ -19,6 +19,8 @@ public struct GPUReading: Hashable, Sendable {
     /// The total GPU memory; 0 if unknown.
     public var byteCount = 0
     public var freeByteCount = 0
+    /// Whether a reading's memory figures are those of a GPU that uses main memory.
+    public var isIntegrated = false
 
     public init(source: String) { self.source = source }
 
@@ -43,8 +45,17 @@ public struct GPUReading: Hashable, Sendable {
             card.celsius = Files.list(device + "/hwmon").compactMap {
                 number("hwmon/\($0)/temp1_input", upTo: 150_000).map { $0 / 1_000 }
             }.max()
-            if let all = number("mem_info_vram_total"), let used = number("mem_info_vram_used") {
-                (card.byteCount, card.freeByteCount) = (all, max(0, all - used))
+            // Only AMD's integrated GPUs have a northbridge voltage. Their VRAM is a small reserve,
+            // beyond which they allocate from main memory (GTT).
+            card.isIntegrated = Files.list(device + "/hwmon").contains {
+                Files.text("\(device)/hwmon/\($0)/in1_label") == "vddnb"
+            }
+            for pool in card.isIntegrated ? ["vram", "gtt"] : ["vram"] {
+                guard let all = number("mem_info_\(pool)_total", upTo: .max / 2),
+                    let used = number("mem_info_\(pool)_used")
+                else { continue }
+                card.byteCount += all
+                card.freeByteCount += max(0, all - used)
             }
             self = merging(card)
         }
@@ -52,7 +63,10 @@ public struct GPUReading: Hashable, Sendable {
     }
 
     public func merging(_ other: GPUReading) -> GPUReading {
-        var both = other.byteCount > byteCount ? other : self
+        func rank(_ reading: GPUReading) -> (Int, Int) {
+            (reading.isIntegrated ? 0 : reading.byteCount, reading.byteCount)
+        }
+        var both = rank(other) > rank(self) ? other : self
         both.loadPercent = greater(loadPercent, other.loadPercent)
         both.videoPercent = greater(videoPercent, other.videoPercent)
         both.celsius = greater(celsius, other.celsius)
