@@ -7,7 +7,7 @@ import TestModels
 import Testing
 
 private let firstDevice = (try? BuiltProgram("bored").path).flatMap {
-    DeviceDescription.all(program: $0).first
+    DeviceListing(program: $0).devices.first
 }
 
 /// Checks that an OpenCL device's results are bit-identical to the CPU's, even if the device fails.

@@ -4,31 +4,58 @@
 #define CL_TARGET_OPENCL_VERSION 120
 #include <CL/cl.h>
 #include <dlfcn.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <pthread.h>
 #include <stdio.h>
+#include <string.h>
 #include <sys/mman.h>
 #include <sys/resource.h>
 #include <sys/socket.h>
+#include <unistd.h>
 
 #pragma clang diagnostic ignored "-Wc23-extensions"
-static const char source[] = {
+static const char shared_source[] = {
 #embed "kernels/arithmetic.h"
-    ,
+    , 0};
+static const char layer_source[] = {
 #embed "kernels/rows.h"
-    ,
-#embed "kernels/products.h"
     ,
 #embed "kernels/attention.h"
     ,
 #embed "kernels/probes.h"
     , 0};
+static const char product_source[] = {
+#embed "kernels/formats.h"
+    ,
+#embed "kernels/products.h"
+    , 0};
 
-enum { format_count = 7, rows_together = 8, listed_count = 32 };
-enum { verb_count = bored_device_multiply + 2 * format_count };
+// The integer dot product instructions that the matmuls can use, each with an extension that
+// identifies drivers which may have it. The first that compiles is used.
+static const struct {
+    const char *extension, *options;
+} dot_products[] = {
+    {"cl_nv_device_attribute_query", "-cl-std=CL1.2 -DDOT_NVIDIA"},
+    // In this order, because clang 15 crashes on the older instruction when it compiles for RDNA 3.
+    {"cl_amd_device_attribute_query", "-cl-std=CL1.2 -DDOT_AMD_RDNA3"},
+    {"cl_amd_device_attribute_query", "-cl-std=CL1.2 -DDOT_AMD"},
+    {"cl_khr_integer_dot_product", "-cl-std=CL3.0 -DDOT_KHRONOS"},
+    {"", "-cl-std=CL1.2"},
+};
+
+// A weight format's code is one byte.
+enum { format_limit = 256, rows_together = 8, listed_count = 32, text_size = 1 << 16 };
+enum { verb_count = bored_device_multiply + 2 * format_limit };
+// The ICD loader's status if no driver is installed.
+enum { no_platform = -1001 };
+_Static_assert(bored_device_not_found == CL_DEVICE_NOT_FOUND, "replies carry OpenCL's statuses");
 
 #define NAME(name) [bored_device_##name] = #name
-static const char *const names[verb_count] = {
+static const char *const names[bored_device_multiply] = {
     NAME(quantize), NAME(norm), NAME(add), NAME(scale), NAME(activate), NAME(turn), NAME(remember),
-    NAME(attend), NAME(probe_reading), NAME(probe_multiplying),
+    NAME(score), NAME(attend), NAME(probe_reading), NAME(probe_multiplying),
 };
 
 #define FUNCTIONS(EACH)                                                                           \
@@ -38,7 +65,7 @@ static const char *const names[verb_count] = {
     EACH(ReleaseMemObject) EACH(EnqueueWriteBuffer) EACH(EnqueueReadBuffer)                       \
     EACH(EnqueueNDRangeKernel) EACH(Finish)
 #define FIELD(name) __typeof__(cl##name) *name;
-#define LOAD(name) if (!(cl.name = (__typeof__(cl.name))dlsym(library, "cl" #name))) return NULL;
+#define LOAD(name) if (!(cl.name = (__typeof__(cl.name))dlsym(library, "cl" #name))) return 0;
 static struct { FUNCTIONS(FIELD) } cl;
 
 static cl_device_id device;
@@ -48,52 +75,94 @@ static cl_kernel kernels[verb_count];
 static cl_mem slots[bored_device_slot_count];
 static uint8_t *area;
 
-// Returns device `number`. Devices are numbered consecutively across all platforms.
-static cl_device_id find(cl_uint number) {
+static int load_library(void) {
     void *library = dlopen("libOpenCL.so.1", RTLD_NOW);
-    if (!library) return NULL;
+    if (!library) return 0;
     FUNCTIONS(LOAD)
-    cl_platform_id platforms[listed_count];
+    return 1;
+}
+
+// Selects device `number`. Devices are numbered consecutively across all platforms. If it does not
+// exist, returns the error of any driver that failed to list its devices.
+static cl_int find(cl_uint number) {
+    if (!load_library()) return CL_DEVICE_NOT_FOUND;
+    cl_platform_id platforms[listed_count] = {0};
     cl_uint platform_count = 0;
-    if (cl.GetPlatformIDs(listed_count, platforms, &platform_count) != CL_SUCCESS) return NULL;
+    cl_int status = cl.GetPlatformIDs(listed_count, platforms, &platform_count);
+    if (status) return status == no_platform ? CL_DEVICE_NOT_FOUND : status;
+    cl_int failure = CL_DEVICE_NOT_FOUND;
     for (cl_uint index = 0; index < platform_count && index < listed_count; index++) {
-        cl_device_id devices[listed_count];
+        cl_device_id devices[listed_count] = {0};
         cl_uint count = 0;
-        if (cl.GetDeviceIDs(platforms[index], CL_DEVICE_TYPE_ALL, listed_count, devices, &count))
-            continue;
+        status =
+            cl.GetDeviceIDs(platforms[index], CL_DEVICE_TYPE_ALL, listed_count, devices, &count);
+        if (status && status != CL_DEVICE_NOT_FOUND) failure = status;
+        if (status) continue;
         if (count > listed_count) count = listed_count;
-        if (number < count) return devices[number];
+        if (number < count) return (device = devices[number]) ? CL_SUCCESS : CL_INVALID_DEVICE;
         number -= count;
     }
-    return NULL;
+    return failure;
 }
 
-static cl_int describe(bored_device_reply *reply) {
+#define ASK(property, value) cl.GetDeviceInfo(device, property, sizeof value, &value, NULL)
+
+// A property that the driver does not report stays zero or empty.
+static cl_int describe(cl_uint number, bored_device_reply *reply) {
+    cl_int status = find(number);
+    if (status) return status;
     cl_device_type type = 0;
-    cl.GetDeviceInfo(device, CL_DEVICE_TYPE, sizeof type, &type, NULL);
+    ASK(CL_DEVICE_TYPE, type);
     reply->is_graphics_card = (type & CL_DEVICE_TYPE_GPU) != 0;
-    cl.GetDeviceInfo(
-        device, CL_DEVICE_GLOBAL_MEM_SIZE, sizeof reply->memory_size, &reply->memory_size, NULL);
-    return cl.GetDeviceInfo(device, CL_DEVICE_NAME, bored_device_area_size, area, NULL);
+    ASK(CL_DEVICE_HOST_UNIFIED_MEMORY, reply->shares_main_memory);
+    ASK(CL_DEVICE_GLOBAL_MEM_SIZE, reply->memory_size);
+    ASK(CL_DEVICE_MAX_MEM_ALLOC_SIZE, reply->buffer_size_limit);
+    area[0] = 0;
+    cl.GetDeviceInfo(device, CL_DEVICE_NAME, text_size, area, NULL);
+    return CL_SUCCESS;
 }
 
-static cl_int prepare(void) {
-    cl_int status;
-    const char *text = source;
+// Compiles a program. If that fails, leaves the compiler's log in the staging area.
+static cl_int compile(const char *source, const char *options, cl_program *program) {
+    cl_int status = CL_SUCCESS;
+    const char *texts[] = {shared_source, source};
     area[0] = 0;
-    context = cl.CreateContext(NULL, 1, &device, NULL, NULL, &status);
+    *program = cl.CreateProgramWithSource(context, 2, texts, NULL, &status);
+    if (status) return status;
+    status = cl.BuildProgram(*program, 1, &device, options, NULL, NULL);
+    if (!status) return CL_SUCCESS;
+    cl.GetProgramBuildInfo(
+        *program, device, CL_PROGRAM_BUILD_LOG, bored_device_area_size, area, NULL);
+    return status;
+}
+
+static cl_int prepare(cl_uint number) {
+    cl_program program = NULL;
+    cl_int status = find(number);
+    if (!status) context = cl.CreateContext(NULL, 1, &device, NULL, NULL, &status);
     if (!status) queue = cl.CreateCommandQueue(context, device, 0, &status);
-    if (status) return status;
-    cl_program program = cl.CreateProgramWithSource(context, 1, &text, NULL, &status);
-    if (status) return status;
-    status = cl.BuildProgram(program, 1, &device, "-cl-std=CL1.2", NULL, NULL);
-    size_t size = bored_device_area_size;
-    if (status) cl.GetProgramBuildInfo(program, device, CL_PROGRAM_BUILD_LOG, size, area, NULL);
-    for (int verb = bored_device_quantize; verb < verb_count && !status; verb++) {
-        char name[32];
-        int product = verb - bored_device_multiply;
-        snprintf(name, sizeof name, "multiply_%d_%d", product / 2, product % 2 ? rows_together : 1);
-        kernels[verb] = cl.CreateKernel(program, names[verb] ? names[verb] : name, &status);
+    if (!status) status = compile(layer_source, "-cl-std=CL1.2", &program);
+    for (int verb = bored_device_quantize; verb < bored_device_multiply && !status; verb++)
+        kernels[verb] = cl.CreateKernel(program, names[verb], &status);
+    return status;
+}
+
+static cl_int build(unsigned format) {
+    if (format >= format_limit) return CL_INVALID_VALUE;
+    static char extensions[text_size];
+    cl.GetDeviceInfo(device, CL_DEVICE_EXTENSIONS, sizeof extensions - 1, extensions, NULL);
+    cl_program program = NULL;
+    cl_int status = CL_BUILD_PROGRAM_FAILURE;
+    char text[128];
+    for (size_t index = 0; index < sizeof dot_products / sizeof *dot_products && status; index++) {
+        if (!strstr(extensions, dot_products[index].extension)) continue;
+        snprintf(text, sizeof text, "%s -DFORMAT=%u", dot_products[index].options, format);
+        status = compile(product_source, text, &program);
+    }
+    cl_kernel *pair = kernels + bored_device_multiply + 2 * format;
+    for (int index = 0; index < 2 && !status; index++) {
+        snprintf(text, sizeof text, "multiply_%u_%d", format, index ? rows_together : 1);
+        pair[index] = cl.CreateKernel(program, text, &status);
     }
     return status;
 }
@@ -136,16 +205,24 @@ static cl_int run(uint64_t count) {
 }
 
 static cl_int obey(const bored_device_order *order, cl_uint number, bored_device_reply *reply) {
-    if (order->verb == bored_device_sense)
-        return bored_device_sense_nvidia(reply) ? CL_SUCCESS : CL_DEVICE_NOT_FOUND;
-    if (!device && !(device = find(number))) return CL_DEVICE_NOT_FOUND;
     switch (order->verb) {
-    case bored_device_describe: return describe(reply);
-    case bored_device_prepare: return prepare();
+    case bored_device_describe: return describe(order->slot, reply);
+    case bored_device_prepare: return prepare(number);
+    case bored_device_build: return build(order->slot);
     case bored_device_allocate: return allocate(order);
     case bored_device_run: return run(order->size);
+    case bored_device_sense:
+        return bored_device_sense_nvidia(reply) ? CL_SUCCESS : CL_DEVICE_NOT_FOUND;
     default: return CL_INVALID_OPERATION;
     }
+}
+
+// Ends the worker when its parent is gone, even while the main thread is stuck in a driver.
+static void *exit_with_parent(void *unused) {
+    (void)unused;
+    struct pollfd parent = {socket_descriptor, POLLRDHUP, 0};
+    while (poll(&parent, 1, -1) < 0 && errno == EINTR) {}
+    _exit(0);
 }
 
 int bored_device_serve(int number) {
@@ -154,6 +231,10 @@ int bored_device_serve(int number) {
     // Idle detection ignores niced processes, so the worker is not mistaken for the user's own
     // load.
     setpriority(PRIO_PROCESS, 0, 1);
+    // A program that a driver starts must not keep the socket open, which would hide a crash.
+    fcntl(socket_descriptor, F_SETFD, FD_CLOEXEC);
+    pthread_t watcher;
+    if (pthread_create(&watcher, NULL, exit_with_parent, NULL) != 0) return 1;
     bored_device_order order;
     while (recv(socket_descriptor, &order, sizeof order, 0) == sizeof order) {
         bored_device_reply reply = {0};

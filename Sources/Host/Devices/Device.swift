@@ -1,6 +1,6 @@
 import CDevice
 import Platform
-import Primitives
+public import Primitives
 import Synchronization
 public import Tensors
 
@@ -20,10 +20,12 @@ public final class Device: ComputeDevice {
         /// restarted.
         var process: DeviceProcess?
         var isPrepared = false
-        var memory = DeviceMemory(byteLimit: .max)
+        var memory: DeviceMemory
         var byteLimit = Int.max
         var restartAt = Instant.origin
         var pause = DeviceSettings.restartPauses.lowerBound
+        /// The failure that last took the GPU offline.
+        var fault: DeviceError?
     }
 
     /// The GPU's status and counters, which other threads read and write without waiting for the
@@ -35,45 +37,71 @@ public final class Device: ComputeDevice {
         var productCount = 0
         var blockCount = 0
         var wantedByteLimit: Int?
+        /// The weight formats that stay on the CPU because their GPU kernels failed to compile or
+        /// failed their self-test, each with the reason.
+        var refusals: [WeightFormat: DeviceError] = [:]
     }
 
     public let description: DeviceDescription
-    private let state = Mutex(State())
+    private let state: Mutex<State>
     private let shared = Mutex(Shared())
     /// The results of the GPU's startup self-test; nil while the test runs.
     private let trial = Mutex<DeviceSelfTest?>(nil)
     private let takesAll: Bool
     private let level: KernelLevel
+    private let buildPatience: Interval
     private let warn: @Sendable (String) -> Void
 
     /// Starts a device. Throws unless the self-test shows its results to be bit-identical to the
     /// CPU's.
     ///
-    /// - Parameter takesAll: also offloads work at which the CPU is faster.
+    /// - Parameters:
+    ///   - takesAll: also offloads work at which the CPU is faster.
+    ///   - patience: how long the driver may take for one step of compiling or testing kernels; nil
+    ///     for the default.
     public init(
         _ description: DeviceDescription, byteLimit: Int, takesAll: Bool, beside level: KernelLevel,
-        pool: some ParallelFor, warn: @escaping @Sendable (String) -> Void
+        pool: some ParallelFor, patience: Interval? = nil,
+        warn: @escaping @Sendable (String) -> Void
     ) throws(DeviceError) {
         (self.description, self.takesAll, self.warn) = (description, takesAll, warn)
-        self.level = level
-        try state.withLock { state throws(DeviceError) in
-            let process = try DeviceProcess(
-                program: description.program, number: description.number)
-            do throws(DeviceError) { try process.run(.init(bored_device_prepare)) } catch {
-                throw DeviceError(
-                    "\(error) during startup \(process.text)".trimmingSpaces.description)
-            }
-            (state.process, state.isPrepared) = (process, true)
+        (self.level, buildPatience) = (level, patience ?? DeviceSettings.buildPatience)
+        guard description.memoryByteCount > 0 else { throw DeviceError("reports no memory") }
+        let process = try DeviceProcess(program: description.program, number: description.number)
+        process.patience = buildPatience
+        process.deadline = SystemClock.now() + DeviceSettings.startTime
+        try process.compile(.init(bored_device_prepare))
+        var memory = description.emptyMemory(byteLimit: .max)
+        let proof = MatmulProof(
+            work: DeviceWork(process: process, pool: pool, trial: nil), level: level)
+        for format in DeviceSelfTest.formats + [DeviceProof.format] {
+            try proof.check(format, &memory)
+            process.provenFormats.insert(format)
         }
-        let passed = try DeviceSelfTest(of: self, beside: level, pool: pool)
-        trial.withLock { $0 = passed }
+        let passed = try DeviceSelfTest(proof, isGraphicsCard: description.isGraphicsCard, &memory)
+        state = Mutex(State(process: process, isPrepared: true, memory: memory))
+        let outcome = Result { () throws(DeviceError) in
+            try DeviceProof(device: self, level: level, pool: pool).check()
+        }
         sweep()
+        if let fault = state.withLock({ $0.fault }) { throw fault.adding("during its self-test") }
+        try outcome.get()
+        trial.withLock { $0 = passed }
         shared.withLock { ($0.productCount, $0.blockCount) = (0, 0) }
+        (process.patience, process.deadline) = (DeviceSettings.workPatience, .never)
         state.withLock { state in
-            state.process?.patience = DeviceSettings.workPatience
             state.byteLimit = byteLimit
-            state.memory = DeviceMemory(byteLimit: byteLimit)
+            state.memory = description.emptyMemory(byteLimit: byteLimit)
         }
+    }
+
+    /// Compiles and tests the GPU's matmul kernels for every weight format ahead of their first
+    /// use. Stops at the first failure and returns it.
+    public func testAllFormats() -> DeviceError? {
+        _ = work(SerialFor()) { state, work throws(DeviceError) in
+            try prove(WeightFormat.allCases, work, &state.memory) ? 1 : 0
+        }
+        return shared.withLock { $0.refusals.values.first }
     }
 
     public var speeds: [DeviceSpeed] { trial.withLock { $0?.speeds ?? [] } }
@@ -102,12 +130,44 @@ public final class Device: ComputeDevice {
     }
 
     private func wants(_ matrices: [PanelMatrix], rowCount: Int) -> Bool {
-        takesAll || trial.withLock { $0?.isQuicker(at: matrices, rowCount: rowCount) ?? true }
+        guard
+            shared.withLock({ shared in matrices.allSatisfy { shared.refusals[$0.format] == nil } })
+        else { return false }
+        return takesAll
+            || trial.withLock { $0?.isQuicker(at: matrices, rowCount: rowCount) ?? true }
+    }
+
+    /// Whether the GPU may multiply by weights of these formats. Compiles and tests the kernels of
+    /// those that are new. A format that fails stays on the CPU from then on.
+    private func prove(
+        _ formats: [WeightFormat], _ work: DeviceWork, _ memory: inout DeviceMemory
+    ) throws(DeviceError) -> Bool {
+        let process = work.process
+        for format in formats where !process.provenFormats.contains(format) {
+            guard shared.withLock({ $0.refusals[format] == nil }) else { return false }
+            process.patience = buildPatience
+            defer { process.patience = DeviceSettings.workPatience }
+            do throws(DeviceError) {
+                try MatmulProof(work: work, level: level).check(format, &memory)
+                process.provenFormats.insert(format)
+            } catch {
+                // A step that was cut short for the owner says nothing about the kernels.
+                guard !work.pool.isAbandoned else { throw error }
+                shared.withLock { $0.refusals[format] = error }
+                warn("\(format.name) weights stay on the CPU: \(description.name) \(error)")
+                guard process.isAnswering else { throw error }
+                try memory.sweep(in: process)
+                return false
+            }
+        }
+        return true
     }
 
     public func multiply(_ product: DeviceProduct, pool: any ParallelFor) -> Bool {
         work(pool) { state, work throws(DeviceError) in
-            guard try work.run(product, &state.memory) else { return 0 }
+            guard try prove([product.matrix.format], work, &state.memory),
+                try work.run(product, &state.memory)
+            else { return 0 }
             shared.withLock { $0.productCount += 1 }
             return 1
         } > 0
@@ -119,6 +179,7 @@ public final class Device: ComputeDevice {
         work(pool) { state, work throws(DeviceError) in
             var blocks = DeviceBlocks(step, work, level: level)
             while let block = next(), wants(block.flatMap(\.matrices), rowCount: step.rowCount),
+                try prove(block.flatMap(\.matrices).map(\.format), work, &state.memory),
                 try blocks.add(block, &state.memory)
             {}
             if blocks.count > 0 { try blocks.run(&state.memory) }
@@ -209,24 +270,38 @@ public final class Device: ComputeDevice {
         if state.process == nil, state.restartAt <= SystemClock.now() {
             state.process = try DeviceProcess(
                 program: description.program, number: description.number)
-            state.process?.patience = DeviceSettings.workPatience
+            state.restartAt = SystemClock.now()
             try state.process?.send(.init(bored_device_prepare))
         }
-        if !state.isPrepared {
-            state.isPrepared = try state.process?.reply(withinMilliseconds: 0) != nil
+        if let process = state.process, !state.isPrepared {
+            state.isPrepared = try process.reply(withinMilliseconds: 0) != nil
+            guard state.isPrepared || SystemClock.now() < state.restartAt + buildPatience else {
+                throw DeviceError.silent.adding("after a restart")
+            }
         }
         return state.isPrepared ? state.process : nil
     }
 
     private func rest(_ state: inout State, after error: DeviceError) {
+        (state.process, state.isPrepared, state.fault) = (nil, false, error)
+        state.memory = description.emptyMemory(byteLimit: state.byteLimit)
+        // A failure during startup is final, and the initializer reports it.
+        guard trial.withLock({ $0 != nil }) else {
+            state.restartAt = .never
+            return
+        }
         warn(
             "\(description.name) \(error): falling back to the CPU for "
                 + "\(Int(state.pause.seconds)) s"
         )
-        (state.process, state.isPrepared) = (nil, false)
-        state.memory = DeviceMemory(byteLimit: state.byteLimit)
         state.restartAt = SystemClock.now() + state.pause
         state.pause = min(state.pause * 2, DeviceSettings.restartPauses.upperBound)
+    }
+}
+
+extension DeviceDescription {
+    fileprivate func emptyMemory(byteLimit: Int) -> DeviceMemory {
+        DeviceMemory(byteLimit: byteLimit, bufferByteLimit: bufferByteLimit)
     }
 }
 

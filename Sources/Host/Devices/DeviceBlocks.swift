@@ -276,8 +276,8 @@ struct DeviceBlocks {
             width: heads.count * heads.keySize, height: positions.count)
     }
 
-    /// Launches the GPU attention kernel in batches of heads, small enough that their scores fit in
-    /// the scratch space and each command stays short.
+    /// Launches the GPU attention kernels in batches of heads, small enough that their scores fit
+    /// in the scratch space and each command stays short.
     private func attend(
         _ attention: DeviceAttention, _ part: DeviceAttention.Part, slots: (Int, Int),
         _ capacity: Int, _ commands: inout CommandList
@@ -287,7 +287,8 @@ struct DeviceBlocks {
         let seenCount = min(part.cache.count + part.rows.count, rule.window ?? .max)
         let seconds = work.trial?.attentionSeconds(work: 2 * size * seenCount) ?? 0
         let quickCount = Int(min(DeviceSettings.commandSeconds / seconds, 1e9))
-        let step = max(1, min(DeviceSettings.attentionScratchCount / seenCount, quickCount))
+        let roomCount = DeviceSettings.attentionScratchCount / seenCount
+        let step = max(1, min(roomCount, quickCount, DeviceSettings.attentionHeadCount))
         var own = numbers(attention.queries, from: part.rows.lowerBound)
         own += numbers(attention.results, from: part.rows.lowerBound)
         own += [headCount, headCount / part.cache.heads.count, size, capacity, part.cache.count]
@@ -295,9 +296,15 @@ struct DeviceBlocks {
         own += [attention.sinks == nil ? 0 : 1, places[Self.scratch], seenCount]
         for first in stride(from: 0, to: part.rows.count * headCount, by: step) {
             let count = min(step, part.rows.count * headCount - first)
-            try commands.launch(
-                bored_device_attend, slots: slots, own + [first], width: 128 * count, together: 128,
-                seconds: seconds * Double(count))
+            let together = DeviceSettings.slicedItemCount
+            let panelCount = (size + PanelMatrix.panelWidth - 1) / PanelMatrix.panelWidth
+            for (kernel, width) in [
+                (bored_device_score, seenCount), (bored_device_attend, panelCount * together),
+            ] {
+                try commands.launch(
+                    kernel, slots: slots, own + [first], width: width, height: count,
+                    together: together, seconds: seconds * Double(count) / 2)
+            }
         }
     }
 }

@@ -22,6 +22,8 @@ struct DeviceMemory {
     }
 
     private(set) var byteLimit: Int
+    /// The size in bytes of the largest single buffer that the GPU can allocate.
+    private let bufferByteLimit: Int
     private(set) var byteCount = 0
     private var weightByteCount = 0
     /// The size in bytes of the GPU buffer for activations and scratch space (slot 0). Like the
@@ -33,7 +35,20 @@ struct DeviceMemory {
     /// avoids repeating that costly sweep.
     private var isCrowded = false
 
-    init(byteLimit: Int) { self.byteLimit = byteLimit }
+    init(byteLimit: Int, bufferByteLimit: Int) {
+        (self.byteLimit, self.bufferByteLimit) = (byteLimit, bufferByteLimit)
+    }
+
+    /// Runs a self-test with the GPU memory limit lifted, and then frees the weights that it used.
+    mutating func withoutLimit(
+        in process: DeviceProcess, _ test: (inout DeviceMemory) throws(DeviceError) -> Void
+    ) throws(DeviceError) {
+        let limit = byteLimit
+        byteLimit = .max
+        defer { byteLimit = min(byteLimit, limit) }
+        try test(&self)
+        try sweep(in: process)
+    }
 
     /// The number of the GPU buffer that holds a weight matrix, which is uploaded if needed; nil if
     /// there is no room.
@@ -130,6 +145,8 @@ struct DeviceMemory {
         _ process: DeviceProcess
     ) throws(DeviceError) -> Int? {
         try remove(place, in: process)
+        // The driver would refuse this buffer, which would be mistaken for a full GPU.
+        guard size <= bufferByteLimit else { return nil }
         if !hasRoom(for: place, size), !isCrowded { try sweep(in: process) }
         guard hasRoom(for: place, size) else {
             isCrowded = true

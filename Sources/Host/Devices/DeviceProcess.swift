@@ -2,6 +2,7 @@ import CDevice
 import Glibc
 import Platform
 import Primitives
+import Tensors
 
 /// The reason that a GPU is unusable, phrased to follow the GPU's name in a sentence.
 public struct DeviceError: Error, Hashable, Sendable, CustomStringConvertible {
@@ -12,44 +13,17 @@ public struct DeviceError: Error, Hashable, Sendable, CustomStringConvertible {
     /// The GPU's work was abandoned because the machine's owner is using it again. This is not a
     /// GPU failure.
     static let abandoned = DeviceError("was told to stop")
+    static let silent = DeviceError("is not responding")
 
     init(_ description: String, status: Int32? = nil) {
         self.description = description
         self.status = status
     }
-}
 
-/// The name and properties of one of this machine's OpenCL devices.
-public struct DeviceDescription: Hashable, Sendable {
-    /// The path of the `bored` executable, which is launched as the child process that drives the
-    /// OpenCL device.
-    let program: String
-    public let number: Int
-    public let name: String
-    public let memoryByteCount: Int
-    /// Whether the OpenCL device is a GPU, as opposed to a CPU or another accelerator.
-    public let isGraphicsCard: Bool
-
-    /// Enumerates this machine's OpenCL devices; empty if libOpenCL is missing or no driver
-    /// responds.
-    public static func all(program: String) -> [DeviceDescription] {
-        var found: [DeviceDescription] = []
-        while found.count < DeviceSettings.deviceCount,
-            let process = try? DeviceProcess(program: program, number: found.count),
-            let reply = try? process.run(bored_device_order(bored_device_describe))
-        {
-            found.append(
-                DeviceDescription(
-                    program: program, number: found.count, name: process.text,
-                    memoryByteCount: Int(clamping: reply.memory_size),
-                    isGraphicsCard: reply.is_graphics_card != 0))
-        }
-        return found
+    /// This GPU failure with the step at which it happened, such as "during its self-test".
+    func adding(_ step: String) -> DeviceError {
+        self == .abandoned ? self : DeviceError("\(description) \(step)", status: status)
     }
-
-    /// The main function of the child process that drives an OpenCL device. Returns the process's
-    /// exit code.
-    public static func serve(number: Int) -> Int32 { bored_device_serve(Int32(number)) }
 }
 
 /// The child process that drives one OpenCL device. It exits when this object is released. Callers
@@ -58,7 +32,16 @@ public struct DeviceDescription: Hashable, Sendable {
     static let areaByteCount = Int(bored_device_area_size)
 
     private var device: bored_device
-    var patience = DeviceSettings.startPatience
+    /// How long the GPU's child process may take to reply to one request before it counts as hung.
+    var patience = DeviceSettings.workPatience
+    /// The time by which the GPU's child process must have replied to every request. It limits the
+    /// startup of a driver that always replies, but slowly.
+    var deadline = Instant.never
+    /// The weight formats whose matmul kernels the GPU's child process has compiled, and that have
+    /// passed their self-test.
+    var provenFormats: Set<WeightFormat> = []
+    /// Whether the GPU's child process has replied to the last request and can take another.
+    private(set) var isAnswering = true
 
     init(program: String, number: Int) throws(DeviceError) {
         var started = unsafe bored_device()
@@ -85,6 +68,7 @@ public struct DeviceDescription: Hashable, Sendable {
     }
 
     func send(_ order: bored_device_order) throws(DeviceError) {
+        isAnswering = false
         guard unsafe bored_device_send(&device, order) == 0 else {
             throw DeviceError("crashed")
         }
@@ -96,6 +80,7 @@ public struct DeviceDescription: Hashable, Sendable {
         var reply = bored_device_reply()
         let count = unsafe bored_device_wait(&device, time, &reply)
         guard count >= 0 else { throw DeviceError("crashed") }
+        if count > 0 { isAnswering = true }
         guard reply.status == 0 else {
             throw DeviceError("returned OpenCL error \(reply.status)", status: reply.status)
         }
@@ -106,14 +91,26 @@ public struct DeviceDescription: Hashable, Sendable {
     func run(
         _ order: bored_device_order, isAbandoned: () -> Bool = { false }
     ) throws(DeviceError) -> bored_device_reply {
+        guard SystemClock.now() < deadline else { throw DeviceError("is too slow") }
         try send(order)
-        let end = SystemClock.now() + patience
+        let end = min(SystemClock.now() + patience, deadline)
         repeat {
             if let reply = try reply(withinMilliseconds: DeviceSettings.lookMilliseconds) {
                 return reply
             }
         } while SystemClock.now() < end && !isAbandoned()
-        throw DeviceError("is not responding")
+        throw .silent
+    }
+
+    /// Has the GPU's child process compile kernels. An error includes the first line of the
+    /// compiler's log.
+    func compile(
+        _ order: bored_device_order, isAbandoned: () -> Bool = { false }
+    ) throws(DeviceError) {
+        do throws(DeviceError) { try run(order, isAbandoned: isAbandoned) } catch {
+            let log = error.status == nil || text.isEmpty ? "" : " (\(text))"
+            throw error.adding("while compiling its kernels" + log)
+        }
     }
 }
 

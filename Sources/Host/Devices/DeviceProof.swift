@@ -8,6 +8,8 @@ struct DeviceProof {
     let device: Device
     let level: KernelLevel
     let pool: any ParallelFor
+    /// The weight format of the small model with which the GPU's self-test checks whole layers.
+    static let format = WeightFormat.q8
 
     func check() throws(DeviceError) {
         try checkFunctions()
@@ -62,7 +64,8 @@ struct DeviceProof {
                 contextLength: 256, norms: .init(epsilon: 1e-5), attention: attention,
                 rotation: .init(base: 10_000), feedForward: .init(size: 96)))
         guard let shape else { preconditionFailure("the shape is a constant") }
-        let model = RandomModel.make(shape: shape, seed: 3, formats: WeightFormats(all: .q8))
+        let model = RandomModel.make(
+            shape: shape, seed: 3, formats: WeightFormats(all: Self.format))
         let before = device.blockCount
         let rows = [device, nil].map { device in
             var run = LocalRun(

@@ -1,4 +1,3 @@
-import Platform
 import Primitives
 public import Tensors
 
@@ -11,8 +10,7 @@ public struct DeviceSpeed: Hashable, Sendable {
     public let processor: Double
 }
 
-/// A GPU's startup test. It checks that every kernel's results are bit-identical to the CPU's, and
-/// measures speeds to decide which work to offload.
+/// The part of a GPU's startup self-test that measures speeds, to decide which work to offload.
 struct DeviceSelfTest: Sendable {
     /// The GPU's and the CPU's measured matmul speeds for Float16 and then 4-bit weights, each for
     /// a single token and then for a prompt.
@@ -21,55 +19,28 @@ struct DeviceSelfTest: Sendable {
     /// offloading work to the GPU.
     private var overheadSeconds = Double.infinity
 
-    init(of device: Device, beside level: KernelLevel, pool: some ParallelFor) throws(DeviceError) {
-        var random = SeededRandom(seed: 1)
-        /// Runs a matmul on both the GPU and the CPU and throws if the results differ. Returns the
-        /// best time of each in seconds, the GPU's first.
-        func compare(
-            _ matrix: PanelMatrix, rowCount: Int, scale: Float = 1
-        ) throws(DeviceError) -> [Double] {
-            var x = FloatBuffer(count: rowCount * matrix.inputCount)
-            x.write((0..<x.count).map { _ in (Float(random.below(1 << 24)) * 0x1p-23 - 1) * scale })
-            var scratch = ProductScratch(rowCount: rowCount, inputCount: matrix.inputCount)
-            let before = device.productCount
-            var (seconds, results) = ([Double.infinity, .infinity], Set<[UInt32]>())
-            for side in [0, 0, 1, 1] {
-                var y = FloatBuffer(count: rowCount * matrix.outputCount)
-                let start = SystemClock.now()
-                Kernels(level: level, device: side == 0 ? device : nil).multiply(
-                    matrix, by: x, rowCount: rowCount, into: &y, scratch: &scratch, pool: pool)
-                seconds[side] = min(seconds[side], SystemClock.now().since(start).seconds)
-                results.insert(y.array().map(\.bitPattern))
-            }
-            guard device.productCount == before + 2 else {
-                throw DeviceError("failed its self-test")
-            }
-            guard results.count == 1 else {
-                let what = scale < 1 ? "very small numbers" : "\(matrix.format.name) weights"
-                throw DeviceError("is not bit-identical to the CPU with \(what)")
-            }
-            return seconds
-        }
-        for format in WeightFormat.allCases {
-            let matrix = PanelMatrix.random(format, outputCount: 70, inputCount: 768)
-            // Some GPUs flush subnormal numbers to zero.
-            for (rowCount, scale): (Int, Float) in [(1, 1), (11, 1), (1, 0x1p-99), (3, 0x1p-130)] {
-                overheadSeconds = min(
-                    overheadSeconds, try compare(matrix, rowCount: rowCount, scale: scale)[0])
-            }
-        }
-        try DeviceProof(device: device, level: level, pool: pool).check()
+    /// The weight formats whose matmul speeds on the GPU stand for all: one without quantization
+    /// and one with.
+    static let formats = [WeightFormat.float16, .q4K]
+
+    /// Measures the GPU's and the CPU's matmul speeds. The kernels for `formats` must be compiled.
+    init(_ proof: MatmulProof, isGraphicsCard: Bool, _ memory: inout DeviceMemory)
+        throws(DeviceError)
+    {
         // It takes thousands of outputs to saturate a GPU.
-        let outputCount = device.description.isGraphicsCard ? 8_192 : 512
-        for format in [WeightFormat.float16, .q4K] {
+        let outputCount = isGraphicsCard ? 8_192 : 512
+        for format in Self.formats {
+            let small = PanelMatrix.random(format, outputCount: 70, inputCount: 768)
+            overheadSeconds = min(
+                overheadSeconds, try proof.compare(small, rowCount: 1, &memory).device)
             let matrix = PanelMatrix.random(format, outputCount: outputCount, inputCount: 4_096)
             for rowCount in [1, DeviceSettings.promptRowCount] {
-                let seconds = try compare(matrix, rowCount: rowCount)
+                let seconds = try proof.compare(matrix, rowCount: rowCount, &memory)
                 let work = Double(rowCount * matrix.outputCount * matrix.inputCount)
                 speeds.append(
                     DeviceSpeed(
-                        format: format, rowCount: rowCount, device: work / seconds[0],
-                        processor: work / seconds[1]))
+                        format: format, rowCount: rowCount, device: work / seconds.device,
+                        processor: work / seconds.processor))
             }
         }
     }

@@ -15,6 +15,12 @@ enum DeviceSettings {
     /// The size in floats of the GPU's scratch space for attention scores and for uploading keys
     /// and values.
     static let attentionScratchCount = 1 << 21
+    /// The number of work-items per work-group in the GPU kernels that share each output among
+    /// four work-items: the single-token matmuls and attention.
+    static let slicedItemCount = 128
+    /// The largest number of query heads in one launch of the GPU's attention kernels. GPUs limit
+    /// the second dimension of a launch to 16 bits.
+    static let attentionHeadCount = 1 << 15
     /// How often a GPU's sensors are read.
     static let sensorInterval = Interval.milliseconds(200)
     /// The timing for measuring other programs' GPU load. A GPU reports its load averaged over up
@@ -25,10 +31,13 @@ enum DeviceSettings {
     static let quietInterval = Interval.seconds(20)
     /// How long to wait before reclaiming GPU memory that was released for the owner.
     static let yieldTime = Interval.minutes(1)
-    /// How long a GPU may fail to reply before it counts as hung: during kernel compilation and the
-    /// self-test, and during normal work.
-    static let startPatience = Interval.seconds(120)
+    /// How long a GPU's driver may fail to reply before it counts as hung: while it lists its
+    /// devices, during kernel compilation and self-tests, and during normal work.
+    static let listingPatience = Interval.seconds(15)
+    static let buildPatience = Interval.seconds(30)
     static let workPatience = Interval.seconds(5)
+    /// The time limit for a GPU's whole startup, including its self-test.
+    static let startTime = Interval.seconds(120)
     /// How often a thread that waits for the GPU checks whether the machine's owner is back. If so,
     /// the process driving a GPU that is still busy is killed.
     static let lookMilliseconds: Int32 = 50

@@ -31,7 +31,8 @@ struct DeviceWork {
         let seconds = trial?.seconds(\.device, matrix, rowCount: rowCount) ?? 0
         let commandCount = Int(seconds / DeviceSettings.commandSeconds) + 1
         let step = (matrix.panelCount + commandCount - 1) / commandCount
-        let kernel = bored_device_multiply + 2 * Int(matrix.format.rawValue - 1)
+        let kernel = bored_device_multiply + 2 * matrix.format.deviceCode
+        let together = rowCount > 1 ? width : DeviceSettings.slicedItemCount
         for panel in stride(from: 0, to: matrix.panelCount, by: step) {
             let count = min(step, matrix.panelCount - panel)
             try commands.launch(
@@ -40,7 +41,7 @@ struct DeviceWork {
                     panel, matrix.panelByteCount, matrix.inputCount, rows.place, rowCount,
                     rows.stride, results.place + panel * width, matrix.outputCount - panel * width,
                     results.stride,
-                ], width: count * width, height: (rowCount + 7) / 8, together: width,
+                ], width: count * together, height: (rowCount + 7) / 8, together: together,
                 seconds: seconds * Double(count) / Double(matrix.panelCount))
         }
     }
@@ -78,4 +79,9 @@ struct DeviceWork {
         try commands.flush()
         return true
     }
+}
+
+extension WeightFormat {
+    /// The number that identifies a weight format in the GPU's kernels.
+    var deviceCode: Int { Int(rawValue) - 1 }
 }

@@ -15,7 +15,9 @@ public final class GPUMonitor: GPUSensor {
         /// The process that queries NVML, which can hang like any driver; nil if NVML is
         /// unavailable.
         var process: DeviceProcess?
+        /// NVML's latest reading of the NVIDIA GPUs, and when it arrived.
         var nvidia: GPUReading?
+        var nvidiaAt = Instant.origin
         /// The last GPU load known to come from other programs alone, without the node's work, and
         /// when it was read.
         var ownerPercent: Int?
@@ -48,7 +50,7 @@ public final class GPUMonitor: GPUSensor {
         state.withLock { state in
             guard now >= state.readAt + DeviceSettings.sensorInterval else { return state.reading }
             state.readAt = now
-            askNVIDIA(&state)
+            askNVIDIA(&state, at: now)
             var reading = GPUReading(root: root)
             if let nvidia = state.nvidia { reading = reading.map { $0.merging(nvidia) } ?? nvidia }
             if reading?.loadPercent == nil { (device.isPaused, state.ownerPercent) = (false, nil) }
@@ -58,17 +60,21 @@ public final class GPUMonitor: GPUSensor {
     }
 
     /// Collects the reply to the previous NVML query, if it has arrived, and sends the next query.
-    private func askNVIDIA(_ state: inout State) {
+    private func askNVIDIA(_ state: inout State, at now: Instant) {
         do throws(DeviceError) {
-            guard let reply = try state.process?.reply(withinMilliseconds: 0) else { return }
+            guard let reply = try state.process?.reply(withinMilliseconds: 0) else {
+                // A library that hangs must not leave the node resting on an old reading.
+                if now.since(state.nvidiaAt) > DeviceSettings.workPatience { state.nvidia = nil }
+                return
+            }
             var reading = GPUReading(source: "NVML")
             func known(_ value: Int32) -> Int? { value < 0 ? nil : Int(value) }
             reading.loadPercent = known(reply.busy_percent)
             reading.videoPercent = known(reply.video_percent)
             reading.celsius = known(reply.celsius)
             reading.byteCount = Int(clamping: reply.memory_size)
-            reading.freeByteCount = Int(clamping: reply.free_size)
-            state.nvidia = reading
+            reading.freeByteCount = min(Int(clamping: reply.free_size), reading.byteCount)
+            (state.nvidia, state.nvidiaAt) = (reading, now)
             try state.process?.send(.init(bored_device_sense))
         } catch {
             (state.process, state.nvidia) = (nil, nil)
@@ -94,6 +100,8 @@ public final class GPUMonitor: GPUSensor {
     /// Keeps GPU memory free for the owner's programs: when less than a sixteenth is free, the node
     /// releases memory until an eighth is.
     private func yieldMemory(_ reading: GPUReading, _ state: inout State, at now: Instant) {
+        // Releasing an integrated GPU's memory would free nothing on a discrete GPU.
+        guard reading.isIntegrated || !device.description.isIntegrated else { return }
         let (whole, free) = (reading.byteCount, reading.freeByteCount)
         let waited = now.since(state.yieldedAt ?? .origin)
         if free < whole / 16, waited >= DeviceSettings.quietTime {

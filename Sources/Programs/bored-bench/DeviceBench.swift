@@ -11,7 +11,9 @@ enum DeviceBench {
     private static let promptRowCount = 96
 
     static func run() throws {
-        let found = DeviceDescription.all(program: ChildProcess.ownPath)
+        let listing = DeviceListing(program: ChildProcess.ownPath)
+        let found = listing.devices
+        if let fault = listing.fault { report("driver", fault.description) }
         if found.isEmpty { report("devices", "none") }
         let pool = try ThreadPool(threadCount: MachineCPUs.count)
         for description in found {

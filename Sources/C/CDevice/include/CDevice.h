@@ -12,13 +12,18 @@ enum {
     bored_device_command_count = 2048,
     // Maximum number of buffers per device. Slot 0 is the kernels' work buffer for activations.
     bored_device_slot_count = 1 << 16,
+    // The status of a request for a device that does not exist.
+    bored_device_not_found = -1,
 };
 
 enum {
-    // Returns the device's name and memory size. Fails if the device does not exist.
+    // Returns the name and properties of the device numbered `slot`. Fails with
+    // `bored_device_not_found` if all drivers work and none has that device.
     bored_device_describe,
-    // Compiles the kernels.
+    // Compiles all kernels but the matmuls.
     bored_device_prepare,
+    // Compiles the matmul kernels of the weight format whose code is `slot`.
+    bored_device_build,
     // Replaces the buffer in `slot` with a new one of `size` bytes. A size of 0 frees it.
     bored_device_allocate,
     // Runs the first `size` commands in order.
@@ -44,6 +49,7 @@ enum {
     bored_device_activate,
     bored_device_turn,
     bored_device_remember,
+    bored_device_score,
     bored_device_attend,
     bored_device_probe_reading,
     bored_device_probe_multiplying,
@@ -61,7 +67,9 @@ typedef struct {
 typedef struct {
     // 0 or an OpenCL error code. The device name or the build log is in the staging area.
     int32_t status;
-    uint32_t is_graphics_card;
+    uint32_t is_graphics_card, shares_main_memory;
+    // The size limit of a single buffer, or 0 if unknown.
+    uint64_t buffer_size_limit;
     // Sensor readings: the memory of the largest GPU, then the maxima over all GPUs (-1 if
     // unknown).
     uint64_t memory_size, free_size;

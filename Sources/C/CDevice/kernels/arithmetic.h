@@ -106,3 +106,39 @@ INLINE float sum_of_lanes(__local const float *lanes) {
     float2 two = four.lo + four.hi;
     return two.x + two.y;
 }
+
+// 32 quantized activations, in the layout of `bored_input_group`. Each word holds four quants.
+enum { GROUP = 32, QUADS = 8 };
+typedef struct {
+    uint quants[QUADS];
+    float scale, weighted;
+    int minus_all, minus_first;
+} input_group;
+
+// Outputs are computed in panels of 32 lanes. Where a work-group has several work-items per lane,
+// it consists of SLICES slices of 32, and each work-item holds a run of at most RUN_TERMS terms.
+enum { LANES = 32, SLICES = 4, RUN_TERMS = 32 };
+
+INLINE float half_at(bytes place, int index, int lane) {
+    return vload_half(0, (__global const half *)place + (long)index * LANES + lane);
+}
+
+// Continues a chain of fused multiply-adds. `count` is a compile-time constant.
+INLINE float chain(const float2 *terms, int count, float sum) {
+#pragma unroll
+    for (int k = 0; k < RUN_TERMS; k++)
+        if (k < count) sum = fma(terms[k].x, terms[k].y, sum);
+    return sum;
+}
+
+// Continues each lane's chain in `sums` with one run of terms per slice, but at most `run_count`.
+// Slices take turns, because exact-1 fixes a chain's order. The whole work-group must call this.
+INLINE void chain_slices(const float2 *terms, int count, uint run_count, __local float *sums) {
+    uint lane = get_local_id(0) % LANES, slice = get_local_id(0) / LANES;
+    // A variable number of barriers would triple PoCL's compile time.
+#pragma unroll 1
+    for (uint turn = 0; turn < SLICES; turn++) {
+        if (turn == slice && turn < run_count) sums[lane] = chain(terms, count, sums[lane]);
+        barrier(CLK_LOCAL_MEM_FENCE);
+    }
+}

@@ -2,7 +2,7 @@
 // [capacity / 32][size][32], followed by its values as [capacity][size], so that reads of both are
 // coalesced.
 
-enum { KEY_BLOCK = 32, ATTENTION_ITEMS = 128 };
+enum { KEY_BLOCK = 32, TILE = SLICES * RUN_TERMS };
 
 INLINE __global half *keys_of(__global uchar *cache, uint head, uint size, uint capacity) {
     return (__global half *)cache + 2 * (size_t)head * size * capacity;
@@ -24,48 +24,92 @@ KERNEL(remember) {
     vstore_half_rte(key[n.s2 * size], ((size_t)n.s4 + position) * size + i, keys);
 }
 
-// Computes attention, with one work-group per head and row. Arguments: query offset and stride,
-// output offset and stride, query head count, query heads per KV head, head size, cache capacity,
-// first row's position, sliding window or 0, scale, soft cap or 0, whether `a` holds attention
-// sinks, score offset and stride, index of the first (row, head) pair.
-KERNEL(attend) {
-    __local float tops[ATTENTION_ITEMS], lanes[SUM_LANES];
-    uint item = get_local_id(0), size = n.s6, number = n.sf + get_group_id(0);
-    uint row = number / n.s4, head = number % n.s4, end = n.s8 + row + 1;
-    uint begin = n.s9 && end > n.s9 ? end - n.s9 : 0;
-    __global const float *query = work + n.s0 + row * n.s1 + head * size;
-    __global float *scores = work + n.sd + get_group_id(0) * n.se;
-    __global const half *keys = keys_of(b, head / n.s5, size, n.s7);
-    float highest = -INFINITY;
-    for (uint j = begin + item; j < end; j += ATTENTION_ITEMS) {
-        float score = 0;
-        for (uint i = 0; i < size; i++)
-            score = fma(query[i], vload_half(key_place(j, size) + i * KEY_BLOCK, keys), score);
-        score = score * as_float(n.sa);
-        if (n.sb) score = soft_cap(score, as_float(n.sb));
-        scores[j - begin] = score;
-        if (score > highest) highest = score;
-    }
-    tops[item] = highest;
-    barrier(CLK_LOCAL_MEM_FENCE);
+// Attention takes two kernels, `score` and then `attend`. The second dimension of both is a (row,
+// head) pair. Their arguments: query offset and stride, output offset and stride, query head count,
+// query heads per KV head, head size, cache capacity, first row's position, sliding window or 0,
+// scale, soft cap or 0, whether `a` holds attention sinks, score offset and stride, index of the
+// first pair.
+
+// One query head of one row, and the positions from `begin` up to `end` that it attends to.
+typedef struct {
+    uint row, head, begin, end;
+} query_span;
+
+INLINE query_span span_of(uint16 n) {
+    uint number = n.sf + get_global_id(1), row = number / n.s4, end = n.s8 + row + 1;
+    return (query_span){row, number % n.s4, n.s9 && end > n.s9 ? end - n.s9 : 0, end};
+}
+
+// Computes attention scores, one position per work-item.
+KERNEL(score) {
+    query_span span = span_of(n);
+    uint size = n.s6, j = span.begin + get_global_id(0);
+    if (j >= span.end) return;
+    __global const float *query = work + n.s0 + span.row * n.s1 + span.head * size;
+    __global const half *key = keys_of(b, span.head / n.s5, size, n.s7) + key_place(j, size);
+    float sum = 0;
+#pragma unroll 16
+    for (size_t i = 0; i < size; i++) sum = fma(query[i], vload_half(i * KEY_BLOCK, key), sum);
+    sum = sum * as_float(n.sa);
+    if (n.sb) sum = soft_cap(sum, as_float(n.sb));
+    work[n.sd + get_global_id(1) * n.se + get_global_id(0)] = sum;
+}
+
+// Returns the largest of `count` scores. The whole work-group must call this.
+INLINE float highest_score(__global const float *scores, uint count, __local float *tops) {
     float top = -INFINITY;
-    for (int other = 0; other < ATTENTION_ITEMS; other++)
-        if (tops[other] > top) top = tops[other];
-    for (uint j = item; j < end - begin; j += ATTENTION_ITEMS)
-        scores[j] = exponential(scores[j] - top);
-    barrier(CLK_GLOBAL_MEM_FENCE);
-    if (item < SUM_LANES) {
-        float sum = 0;
-        for (uint j = begin + item; j < end; j += SUM_LANES) sum = sum + scores[j - begin];
-        lanes[(begin + item) % SUM_LANES] = sum;
-    }
+#pragma unroll 4
+    for (uint j = get_local_id(0); j < count; j += TILE) top = scores[j] > top ? scores[j] : top;
+    tops[get_local_id(0)] = top;
     barrier(CLK_LOCAL_MEM_FENCE);
-    float total = sum_of_lanes(lanes);
-    if (n.sc) total = total + exponential(((__global const float *)a)[head] - top);
-    for (uint i = item; i < size; i += ATTENTION_ITEMS) {
-        float sum = 0;
-        for (uint j = begin; j < end; j++)
-            sum = fma(scores[j - begin], vload_half(((size_t)n.s7 + j) * size + i, keys), sum);
-        work[n.s2 + row * n.s3 + head * size + i] = divide(sum, total);
+    top = -INFINITY;
+    for (uint other = 0; other < min(count, (uint)TILE); other++)
+        top = tops[other] > top ? tops[other] : top;
+    return top;
+}
+
+// Sums the values, weighted by the softmax of the scores. A work-group computes 32 elements of one
+// head's output. It loads and weighs a tile of positions at once, and adds them in order: partial
+// sums over ranges of positions would round differently from exact-1's single chain.
+KERNEL(attend) {
+    __local float tops[TILE], weights[TILE], sums[LANES], totals[SUM_LANES];
+    query_span span = span_of(n);
+    uint item = get_local_id(0), lane = item % LANES, slice = item / LANES;
+    uint size = n.s6, i = get_group_id(0) * LANES + lane, count = span.end - span.begin;
+    __global const float *scores = work + n.sd + get_global_id(1) * n.se;
+    __global const half *values =
+        keys_of(b, span.head / n.s5, size, n.s7) + (size_t)n.s7 * size + min(i, size - 1);
+    if (slice == 0) sums[lane] = 0;
+    if (item < SUM_LANES) totals[item] = 0;
+    float top = highest_score(scores, count, tops);
+    // Runs of positions are aligned to 32, like the cache's capacity, so each lies within it.
+    uint last_run = (span.end - 1) / RUN_TERMS;
+    for (uint first = span.begin / RUN_TERMS; first <= last_run; first += SLICES) {
+        uint start = min(first + slice, last_run) * RUN_TERMS;
+        uint own = first * RUN_TERMS + item - span.begin;
+        __global const half *run = values + (size_t)start * size;
+        float2 terms[RUN_TERMS];
+        float score = scores[min(own, count - 1)];
+#pragma unroll
+        for (int k = 0; k < RUN_TERMS; k++) terms[k].y = vload_half(k * size, run);
+        weights[item] = own < count ? exponential(score - top) : 0.0f;
+        barrier(CLK_LOCAL_MEM_FENCE);
+        if (item < SUM_LANES) {
+            float total = totals[item];
+#pragma unroll
+            for (int k = 0; k < TILE; k += SUM_LANES) total = total + weights[k + item];
+            totals[item] = total;
+        }
+        // A position outside the span adds +0 times -0, which changes no sum, not even -0.
+#pragma unroll
+        for (int k = 0; k < RUN_TERMS; k++) {
+            terms[k].x = weights[slice * RUN_TERMS + k];
+            if (start + k - span.begin >= count) terms[k].y = -0.0f;
+        }
+        chain_slices(terms, RUN_TERMS, last_run + 1 - first, sums);
     }
+    if (slice > 0 || i >= size) return;
+    float total = sum_of_lanes(totals);
+    if (n.sc) total = total + exponential(((__global const float *)a)[span.head] - top);
+    work[n.s2 + span.row * n.s3 + span.head * size + i] = divide(sums[lane], total);
 }

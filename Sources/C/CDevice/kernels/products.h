@@ -1,121 +1,172 @@
-// Matmuls over weights packed in panels.
+// Matmuls over weights packed in panels. They are compiled once for each weight format in use, with
+// its code in the macro FORMAT. One work-group covers one panel, so its reads are coalesced.
 //
-// Each work-item accumulates one output in input order, for either one row or eight. The 32
-// work-items of a work-group cover one panel, so their reads are coalesced.
+// Every output is one chain of fused multiply-adds in input order. A step of the chain is one input
+// for Float16 weights, and a group of 32 inputs otherwise.
 
-enum { FLOAT16, Q8_0, Q4_0, Q4_K, Q5_K, Q6_K, MXFP4 };
-enum { LANES = 32, MOST_ROWS = 8 };
-enum { HALVES = 2 * LANES, WORDS = 4 * LANES, NIBBLES = 4 * WORDS };
+enum { MOST_ROWS = 8, STEP_INPUTS = FORMAT == FLOAT16 ? 1 : GROUP, MOST_STEP_TERMS = 3 };
+// The number of steps that a work-item of the single-row kernel loads at once.
+enum { RUN_STEPS = FORMAT == FLOAT16 ? RUN_TERMS : 4 };
 
-// Panel layout by format: groups per block, bytes per block header, and bytes per group.
-__constant int group_counts[] = {0, 1, 1, 8, 8, 8, 2};
-__constant int head_sizes[] = {
-    0, HALVES, HALVES, 2 * HALVES + 3 * WORDS, 2 * HALVES + 3 * WORDS, HALVES + 4 * WORDS, HALVES};
-__constant int group_sizes[] = {
-    0, 8 * WORDS, NIBBLES, NIBBLES, NIBBLES + WORDS, NIBBLES + 2 * WORDS, NIBBLES};
-__constant char mxfp4_values[] = {0, 1, 2, 3, 4, 6, 8, 12, 0, -1, -2, -3, -4, -6, -8, -12};
-
-INLINE uint word(bytes place, int index, int lane) {
-    return ((__global const uint *)place)[index * LANES + lane];
-}
-
-INLINE float half_at(bytes place, int index, int lane) {
-    return vload_half(index * LANES + lane, (__global const half *)place);
-}
-
-// Returns the quants of four inputs, with the format's zero point subtracted.
-INLINE int4 quad(int format, bytes group, int t, int lane) {
-    if (format == Q8_0) return convert_int4(as_char4(word(group, t, lane)));
-    uint q = word(group, t / 2, lane) >> 4 * (t % 2) & 0x0F0F0F0Fu;
-    if (format == Q5_K) q |= (word(group, 4, lane) >> t & 0x01010101u) << 4;
-    if (format == Q6_K) q |= (word(group, 4 + t / 4, lane) >> 2 * (t % 4) & 0x03030303u) << 4;
-    int4 n = convert_int4(as_uchar4(q));
-    if (format != MXFP4) return n - (format == Q4_0 ? 8 : format == Q6_K ? 32 : 0);
-    return (int4)(mxfp4_values[n.x], mxfp4_values[n.y], mxfp4_values[n.z], mxfp4_values[n.w]);
-}
-
-// Returns a group's scale and minimum, or for Q6_K the scales of its two halves.
-INLINE float2 factors(int format, bytes head, int g, int lane) {
-    if (format == MXFP4) {
-        uint e = head[g * LANES + lane];
-        return (float2)(as_float(e < 2 ? 0x00200000u << e : (e - 1) << 23), 0);
-    }
-    float d = half_at(head, 0, lane);
-    if (format == Q8_0 || format == Q4_0) return (float2)(d, 0);
-    if (format == Q6_K) {
-        bytes s = head + HALVES + 2 * g * LANES + lane;
-        return (float2)(d * as_char(s[0]), d * as_char(s[LANES]));
-    }
-    bytes b = head + 2 * HALVES + 4 * lane + g % 4;
-    int s = g < 4 ? b[0] % 64 : b[2 * WORDS] % 16 + b[0] / 64 * 16;
-    int m = g < 4 ? b[WORDS] % 64 : b[2 * WORDS] / 16 + b[WORDS] / 64 * 16;
-    return (float2)(d * s, half_at(head, 1, lane) * m);
-}
-
-INLINE float chain_group(
-    int format, const int4 *weights, float2 factor, __global const input_group *x, float sum) {
-    int4 low = 0, high = 0;
+// Adds the dot product of two quadruples of signed bytes to `sum`. serve.c chooses the variant.
+INLINE int add_dot(uint u, uint v, int sum) {
+#if defined(DOT_NVIDIA)
+    __asm__("dp4a.s32.s32 %0, %1, %2, %0;" : "+r"(sum) : "r"(u), "r"(v));
+    return sum;
+#elif defined(DOT_AMD)
+    return __builtin_amdgcn_sdot4(as_int(u), as_int(v), sum, false);
+#elif defined(DOT_AMD_RDNA3)
+    return __builtin_amdgcn_sudot4(true, as_int(u), true, as_int(v), sum, false);
+#elif defined(DOT_KHRONOS)
+    return sum + dot_4x8packed_ss_int(u, v);
+#else
 #pragma unroll
-    for (int t = 0; t < QUADS / 2; t++) {
-        low += weights[t] * convert_int4(x->quants[t]);
-        high += weights[t + QUADS / 2] * convert_int4(x->quants[t + QUADS / 2]);
-    }
-    int first = low.x + low.y + low.z + low.w, second = high.x + high.y + high.z + high.w;
-    if (format == Q6_K) {
-        sum = fma((float)first, factor.x * x->scale, sum);
-        return fma((float)second, factor.y * x->scale, sum);
-    }
-    sum = fma((float)(first + second), factor.x * x->scale, sum);
-    return format == Q4_K || format == Q5_K ? fma(-factor.y, x->weighted, sum) : sum;
+    for (int shift = 0; shift < 32; shift += 8)
+        sum += (as_int(u << shift) >> 24) * (as_int(v << shift) >> 24);
+    return sum;
+#endif
 }
 
-// `format` and `together` are compile-time constants, so the accumulators stay in registers.
-INLINE void multiply(
-    int format, int together, bytes panel, int input_count, bytes rows, int row_count,
-    int row_stride, __global float *results, uint output_count, uint result_stride) {
-    int lane = get_local_id(0), first = get_global_id(1) * together;
+// One output's decoded weights for one step. A Float16 weight is in `scales.x`.
+typedef struct {
+    uint quants[QUADS];
+    float3 scales;
+} step_weights;
+
+INLINE step_weights read_step(bytes panel, uint index, int lane) {
+    step_weights weights = {{0}, (float3)0};
+    if (FORMAT == FLOAT16) {
+        weights.scales.x = half_at(panel, index, lane);
+        return weights;
+    }
+    uint count = groups_per_block(FORMAT);
+    bytes block = panel + (size_t)(index / count) * panel_block_size(FORMAT);
+#pragma unroll
+    for (int t = 0; t < QUADS; t++)
+        weights.quants[t] = read_quad(FORMAT, block, index % count, t, lane);
+    weights.scales = read_scales(FORMAT, block, index % count, lane);
+    return weights;
+}
+
+// Reads a group of activations with three wide loads, where a plain copy may take twelve.
+INLINE input_group read_input_group(bytes row, uint index) {
+    __global const uint4 *words = (__global const uint4 *)(row + index * sizeof(input_group));
+    uint4 p = words[0], q = words[1], r = words[2];
+    return (input_group){
+        {p.x, p.y, p.z, p.w, q.x, q.y, q.z, q.w}, as_float(r.x), as_float(r.y), r.z, r.w};
+}
+
+INLINE int terms_per_step(void) {
+    return FORMAT == FLOAT16 ? 1 : 1 + has_scale_per_half(FORMAT) + has_minimum(FORMAT);
+}
+
+// Writes the pairs of factors that one step adds to an output's chain. They do not depend on the
+// chain's sum, so steps can be prepared in any order.
+INLINE void find_terms(const step_weights *weights, bytes row, uint index, float2 *terms) {
+    if (FORMAT == FLOAT16) {
+        terms[0] = (float2)(((__global const float *)row)[index], weights->scales.x);
+        return;
+    }
+    input_group x = read_input_group(row, index);
+    bool is_halved = has_scale_per_half(FORMAT);
+    int whole = zero_point(FORMAT) * (is_halved ? x.minus_first : x.minus_all);
+#pragma unroll
+    for (int t = 0; t < QUADS / 2; t++) whole = add_dot(weights->quants[t], x.quants[t], whole);
+    if (is_halved) {
+        *terms++ = (float2)((float)whole, weights->scales.x * x.scale);
+        whole = zero_point(FORMAT) * (x.minus_all - x.minus_first);
+    }
+#pragma unroll
+    for (int t = QUADS / 2; t < QUADS; t++) whole = add_dot(weights->quants[t], x.quants[t], whole);
+    float scale = is_halved ? weights->scales.y : weights->scales.x;
+    terms[0] = (float2)((float)whole, scale * x.scale);
+    if (has_minimum(FORMAT)) terms[1] = (float2)(-weights->scales.z, x.weighted);
+}
+
+INLINE float add_step(const step_weights *weights, bytes row, uint index, float sum) {
+    float2 terms[MOST_STEP_TERMS];
+    find_terms(weights, row, index, terms);
+    return chain(terms, terms_per_step(), sum);
+}
+
+// Both kernels' arguments: index of the first panel in `a`, panel size in bytes, input count,
+// activation offset, row count, activation stride, output offset, output count from the first
+// panel, output stride. Their names end in the format's code and their largest row count.
+#define NAMED_PRODUCT(format, row_count) KERNEL(multiply_##format##_##row_count)
+#define PRODUCT(format, row_count) NAMED_PRODUCT(format, row_count)
+
+// A single row is limited by memory latency, so it needs many loads in flight. Each output has
+// SLICES work-items, which prepare consecutive runs of steps at the same time.
+PRODUCT(FORMAT, 1) {
+    __local float sums[LANES];
+    uint lane = get_local_id(0) % LANES, slice = get_local_id(0) / LANES;
+    uint step_count = n.s2 / STEP_INPUTS, run_count = step_count / RUN_STEPS;
+    bytes panel = a + (n.s0 + get_group_id(0)) * n.s1, row = (bytes)(work + n.s3);
+    if (slice == 0) sums[lane] = 0;
+    for (uint first = 0; first < run_count; first += SLICES) {
+        float2 terms[RUN_TERMS];
+        // Slices past the end repeat the last run, and their terms are discarded.
+        uint index = min(first + slice, run_count - 1) * RUN_STEPS;
+#pragma unroll
+        for (int k = 0; k < RUN_STEPS; k++) {
+            step_weights weights = read_step(panel, index + k, lane);
+            find_terms(&weights, row, index + k, terms + k * terms_per_step());
+        }
+        chain_slices(terms, RUN_STEPS * terms_per_step(), run_count - first, sums);
+    }
+    uint output = get_group_id(0) * LANES + lane;
+    if (slice > 0 || output >= n.s7) return;
+    float sum = sums[lane];
+    if (FORMAT == FLOAT16 || groups_per_block(FORMAT) % RUN_STEPS != 0) {
+#pragma unroll 1
+        for (uint index = run_count * RUN_STEPS; index < step_count; index++) {
+            step_weights weights = read_step(panel, index, lane);
+            sum = add_step(&weights, row, index, sum);
+        }
+    }
+    work[n.s6 + output] = sum;
+}
+
+// A batch has one work-item per output and eight rows. It loads the next step's weights while it
+// multiplies by those of the current step.
+PRODUCT(FORMAT, 8) {
+#if defined(DOT_AMD) || defined(DOT_AMD_RDNA3)
+    // The same number as below, but known to be uniform. The activations then go to scalar
+    // registers, of which there are too few to unpack them without a dot product instruction.
+    uint first = get_group_id(1) * MOST_ROWS;
+#else
+    uint first = get_global_id(1) * MOST_ROWS;
+#endif
+    uint lane = get_local_id(0), step_count = n.s2 / STEP_INPUTS;
+    bytes panel = a + (n.s0 + get_group_id(0)) * n.s1, rows[MOST_ROWS];
     float sums[MOST_ROWS];
-    bytes x[MOST_ROWS];
-    for (int r = 0; r < together; r++) {
+#pragma unroll
+    for (int r = 0; r < MOST_ROWS; r++) {
         sums[r] = 0;
         // Rows past the end recompute the last row, and their results are discarded.
-        x[r] = rows + min(first + r, row_count - 1) * row_stride;
+        rows[r] = (bytes)(work + n.s3 + min(first + r, n.s4 - 1) * n.s5);
     }
-    if (format == FLOAT16) {
-        // Unroll to keep many loads in flight, which a single row needs to hide memory latency.
+    if (FORMAT == FLOAT16) {
+        // These steps are so short that unrolling keeps more loads in flight than prefetching.
 #pragma unroll 8
-        for (int i = 0; i < input_count; i++) {
+        for (int i = 0; i < (int)step_count; i++) {
             float weight = half_at(panel, i, lane);
-            for (int r = 0; r < together; r++)
-                sums[r] = fma(((__global const float *)x[r])[i], weight, sums[r]);
+#pragma unroll
+            for (int r = 0; r < MOST_ROWS; r++)
+                sums[r] = fma(((__global const float *)rows[r])[i], weight, sums[r]);
         }
     } else {
-        int count = group_counts[format], size = head_sizes[format] + count * group_sizes[format];
-        for (int g = 0; g < input_count / GROUP; g++) {
-            bytes head = panel + g / count * size;
-            bytes group = head + head_sizes[format] + g % count * group_sizes[format];
-            float2 factor = factors(format, head, g % count, lane);
-            int4 weights[QUADS];
+        step_weights next = read_step(panel, 0, lane);
+        for (uint index = 0; index < step_count; index++) {
+            step_weights weights = next;
+            next = read_step(panel, min(index + 1, step_count - 1), lane);
 #pragma unroll
-            for (int t = 0; t < QUADS; t++) weights[t] = quad(format, group, t, lane);
-            for (int r = 0; r < together; r++)
-                sums[r] = chain_group(
-                    format, weights, factor, (__global const input_group *)x[r] + g, sums[r]);
+            for (int r = 0; r < MOST_ROWS; r++)
+                sums[r] = add_step(&weights, rows[r], index, sums[r]);
         }
     }
-    for (int r = 0; r < together; r++)
-        if (first + r < row_count && get_global_id(0) < output_count)
-            results[(first + r) * result_stride + get_global_id(0)] = sums[r];
+#pragma unroll
+    for (int r = 0; r < MOST_ROWS; r++)
+        if (first + r < n.s4 && get_global_id(0) < n.s7)
+            work[n.s6 + (first + r) * n.s8 + get_global_id(0)] = sums[r];
 }
-
-// Matmul kernels. Arguments: index of the first panel in `a`, panel size in bytes, input count,
-// activation offset, row count, activation stride, output offset, output count from the first
-// panel, output stride.
-#define PRODUCT(format, together)                                                                 \
-    KERNEL(multiply_##format##_##together) {                                                      \
-        multiply(                                                                                 \
-            format, together, a + (n.s0 + get_group_id(0)) * n.s1, n.s2, (bytes)(work + n.s3),    \
-            n.s4, 4 * n.s5, work + n.s6, n.s7, n.s8);                                             \
-    }
-#define KERNELS(format) PRODUCT(format, 1) PRODUCT(format, 8)
-KERNELS(0) KERNELS(1) KERNELS(2) KERNELS(3) KERNELS(4) KERNELS(5) KERNELS(6)

@@ -1,13 +1,5 @@
 // Row-wise operations on activations between matmuls. Every kernel's second dimension is the row.
 
-// Same layout as `bored_input_group`. The GPU matmuls do not read its last two fields.
-enum { GROUP = 32, QUADS = 8 };
-typedef struct {
-    char4 quants[QUADS];
-    float scale, weighted;
-    int unused[2];
-} input_group;
-
 // Quantizes activations to 8 bits, one group per work-item. Arguments: source offset and stride,
 // groups per row, destination offset.
 KERNEL(quantize) {
@@ -23,14 +15,16 @@ KERNEL(quantize) {
     for (int t = 0; t < QUADS; t++) {
         int4 whole = 0;
         if (is_usual) whole = as_int4(vload4(t, x) * factor + 0x1.8p23f) - 0x4B400000;
-        to->quants[t] = convert_char4(whole);
+        to->quants[t] = as_uint(convert_char4(whole));
         sum += whole.x + whole.y + whole.z + whole.w;
+        if (t == QUADS / 2 - 1) to->minus_first = -sum;
     }
     float scale = is_usual ? divide(as_float(largest), 127.0f)
         : largest < INFINITE ? 0.0f
                              : as_float(NO_NUMBER);
     to->scale = scale;
     to->weighted = (float)sum * scale;
+    to->minus_all = -sum;
 }
 
 // RMSNorm or LayerNorm with the weights in `a`, one head per work-group. May run in place.

@@ -19,19 +19,32 @@ enum DevicesCommand: Command {
 
     /// The path of the running executable, which stays valid after an upgrade replaces the file.
     fileprivate static let program = ChildProcess.ownPath
-    fileprivate static let advice = "install your GPU's OpenCL driver and ocl-icd-libopencl1"
+    fileprivate static let advice =
+        "install ocl-icd-libopencl1 and your GPU's OpenCL driver (NVIDIA's driver, AMD's ROCm or "
+        + "Intel's compute runtime)"
+
+    /// Says which OpenCL driver failure hid some devices, and what to do about it.
+    fileprivate static func explain(_ fault: DeviceError) -> String {
+        "OpenCL driver \(fault): reinstall it, or remove its file from /etc/OpenCL/vendors"
+    }
 
     static func run(_ settings: Settings) throws -> Int32 {
         if let number = try settings.integer("serve", in: 0...255) {
             return DeviceDescription.serve(number: number)
         }
-        let found = DeviceDescription.all(program: program)
-        if found.isEmpty { Console.note("No OpenCL device was found: \(advice).") }
-        for description in found {
+        let listing = DeviceListing(program: program)
+        if let fault = listing.fault {
+            Console.note("An \(explain(fault)).")
+        } else if listing.devices.isEmpty {
+            Console.note("No OpenCL device was found: \(advice).")
+        }
+        for description in listing.devices {
             var (speeds, fault) = ([DeviceSpeed](), String?.none)
-            do { speeds = try settings.start(description, takesAll: true).speeds } catch let error
-                as DeviceError
-            {
+            do {
+                let device = try settings.start(description, takesAll: true)
+                speeds = device.speeds
+                fault = device.testAllFormats()?.description
+            } catch let error as DeviceError {
                 fault = error.description
             }
             if settings.wantsJSON {
@@ -44,7 +57,7 @@ enum DevicesCommand: Command {
             )
             Console.sentence(
                 "   "
-                    + (fault.map { "not used: it \($0)" }
+                    + (fault.map { "\(speeds.isEmpty ? "not used" : "partly used"): it \($0)" }
                         ?? "self-test: bit-identical to the CPU"))
             for speed in speeds {
                 Console.line(
@@ -63,6 +76,7 @@ enum DevicesCommand: Command {
         line.add("number", description.number)
         line.add("name", description.name)
         line.add("graphicsCard", description.isGraphicsCard)
+        line.add("integrated", description.isIntegrated)
         line.add("memoryBytes", description.memoryByteCount)
         line.add("fault", raw: fault.map { JSONText.quoted($0) } ?? "null")
         line.add(
@@ -111,22 +125,23 @@ extension Settings {
         return Kernels(level: try kernelLevel(), device: device)
     }
 
-    /// Among the GPUs that match `--device`, picks the one with the most memory that passes the
-    /// self-test for bit-identical results.
+    /// Among the GPUs that match `--device`, picks the best that passes the self-test for
+    /// bit-identical results. If there is none, says why and returns nil.
     private func choose(_ word: String) throws -> Device? {
-        let all = DeviceDescription.all(program: DevicesCommand.program)
-        let meant = all.filter { device in
-            if let number = Int(word), all.indices.contains(number) {
-                return device.number == number
-            }
-            return word == "auto"
-                ? device.isGraphicsCard : word.count > 1 && device.name.lowercased().contains(word)
-        }
-        guard !meant.isEmpty || word == "auto" else {
-            let help = all.isEmpty ? DevicesCommand.advice : "run bored devices to list them"
+        let listing = DeviceListing(program: DevicesCommand.program)
+        let candidates = listing.candidates(for: word)
+        if let fault = listing.fault {
+            let outcome = candidates.isEmpty ? "no GPU is used because " : ""
+            Console.note("(\(outcome)an \(DevicesCommand.explain(fault)))")
+        } else if candidates.isEmpty, word == "auto" {
+            Console.note(
+                "(no GPU is used because none was found: \(DevicesCommand.advice))")
+        } else if candidates.isEmpty {
+            let help =
+                listing.devices.isEmpty ? DevicesCommand.advice : "run bored devices to list them"
             throw CommandError("Device '\(word)' was not found: \(help).")
         }
-        for description in meant.sorted(by: { $0.memoryByteCount > $1.memoryByteCount }) {
+        for description in candidates {
             do {
                 let device = try start(description, takesAll: word != "auto")
                 Console.note("(layers run on \(description.name))")
