@@ -25,7 +25,7 @@ struct HomeTests {
         let homes = try Homes(
             ["anna=\(kinds[0])", "bert=\(kinds[1])"], byIPv6: kinds.contains("ipv6"))
         for name in ["anna", "bert"] { try homes.start(name, Self.half) }
-        try homes.waitForLayers()
+        try homes.waitForAllLayers()
         let alone = try homes.alone(Self.question)
         for name in ["anna", "bert"] {
             #expect(try homes.ask(name, Self.question) == alone, "from \(name)")
@@ -43,7 +43,7 @@ struct HomeTests {
     @Test func `homes that have met need nobody else any more`() throws {
         let homes = try Homes(["anna=cone", "bert=cone"])
         for name in ["anna", "bert"] { try homes.start(name, Self.half) }
-        try homes.waitForLayers()
+        try homes.waitForAllLayers()
         let alone = try homes.alone(Self.question)
         #expect(try homes.ask("anna", Self.question) == alone)
         homes.machines.end(homes.meeting, isPowerCut: true)
@@ -94,7 +94,7 @@ struct HomeTests {
         let homes = try Homes(["anna=cone:2"])
         homes.machines.isSociable = true
         for name in ["anna", "anna2"] { try homes.start(name, Self.half, peers: []) }
-        try homes.waitForLayers()
+        try homes.waitForAllLayers()
         #expect(try homes.ask("anna", Self.question) == homes.alone(Self.question))
     }
 }
@@ -200,6 +200,11 @@ private final class Homes {
 
     func waitForLayers() throws {
         for name in holders { try machines.waitForLayers(on: machines[name]) }
+    }
+
+    /// Waits until each home's node knows a holder of every layer of the model that they share.
+    func waitForAllLayers() throws {
+        for name in holders { try machines.waitForAllLayers(knownTo: machines[name]) }
     }
 
     /// The response that a home gets, through its own node unless `arguments` name another.

@@ -52,7 +52,7 @@ struct LocalNetworkTests {
         let program = try Sociable()
         let machines = try home(["a", "b", "c"], program: program.path)
         for machine in 0...1 { try machines.startNode(on: machine, half) }
-        for machine in 0...1 { try machines.waitForLayers(on: machine) }
+        for machine in 0...1 { try machines.waitForAllLayers(knownTo: machine) }
         let run = try machines.ask(on: 2, "What is a mesh?", ["--wait", "30", "--stats"])
         #expect(run.code == 0 && run.output.contains(answer), "\(run.output)")
         #expect(run.output.contains("found on the local network"), "\(run.output)")
@@ -68,9 +68,10 @@ struct LocalNetworkTests {
         let machines = try home(["a", "b"], program: program.path)
         try machines.ip(1, "link set eth0 down")
         for machine in 0...1 { try machines.startNode(on: machine, half) }
-        usleep(500_000)
-        try machines.ip(1, "link set eth0 up")
+        // Each node chooses its layers before it can know of the other.
         for machine in 0...1 { try machines.waitForLayers(on: machine) }
+        try machines.ip(1, "link set eth0 up")
+        for machine in 0...1 { try machines.waitForAllLayers(knownTo: machine) }
         let run = try machines.ask(on: 1, "What is a mesh?", ["--wait", "30", "--stats"])
         #expect(isShared(run.output) && run.output.contains(answer), "\(run.output)")
     }
@@ -104,7 +105,7 @@ struct LocalNetworkTests {
         #expect(invitation.addresses == [PeerAddress(10, 77, 1, 1, port: 7_777)])
 
         let node = try machines.startNode(on: 1, half + ["--join", String(line)])
-        try machines.waitForLayers(on: 1)
+        try machines.waitForAllLayers(knownTo: 1)
         let health = try machines.run(
             on: 2, ["health", "--data", machines.data(2), "--join", "'\(line)'"])
         #expect(health.code == 0 && health.output.contains("nodes seen: 2"), "\(health.output)")

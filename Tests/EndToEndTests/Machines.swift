@@ -201,6 +201,21 @@ final class Machines {
         }
     }
 
+    /// Waits until a machine's node knows a holder of every layer. Nodes that start apart may load
+    /// the same layers, and a prompt computes missing layers itself instead of waiting for a move.
+    func waitForAllLayers(knownTo machine: Int) throws {
+        try waitForLayers(on: machine)
+        let end = SystemClock.now() + .seconds(60)
+        while true {
+            let health = try run(on: machine, ["health", "--here", "--data", data(machine)])
+            if health.code == 0 { return }
+            guard SystemClock.now() < end else {
+                throw SystemError(code: ETIMEDOUT, call: health.output + text(of: log(machine)))
+            }
+            usleep(100_000)
+        }
+    }
+
     /// A prompt in progress.
     struct Question {
         fileprivate let process: ChildProcess

@@ -13,7 +13,7 @@ struct TwoMachinesTests {
         try machines.connect((0, "eth0", "10.77.1.1/24"), (1, "eth0", "10.77.1.2/24"))
         try machines.startNode(on: 0, half)
         try machines.startNode(on: 1, half + ["--peer", "10.77.1.1:7777"])
-        for machine in 0...1 { try machines.waitForLayers(on: machine) }
+        for machine in 0...1 { try machines.waitForAllLayers(knownTo: machine) }
         for machine in 0...1 {
             let run = try machines.ask(on: machine, "What is a mesh?", ["--wait", "30"])
             #expect(run.code == 0 && run.output.contains(answer), "\(run.output)")
@@ -36,7 +36,7 @@ struct TwoMachinesTests {
         try machines.startNode(on: 2, half + ["--advertise", "10.77.1.1:7777"])
         try machines.startNode(
             on: 3, half + ["--advertise", "10.77.1.2:7777", "--peer", "10.77.1.1:7777"])
-        for guest in 2...3 { try machines.waitForLayers(on: guest) }
+        for guest in 2...3 { try machines.waitForAllLayers(knownTo: guest) }
         for (place, peer) in [(2, []), (3, []), (0, ["--peer", "10.77.1.2:7777"])] {
             let run = try machines.ask(on: place, "What is a mesh?", ["--wait", "30"] + peer)
             #expect(run.code == 0 && run.output.contains(answer), "from \(place): \(run.output)")
