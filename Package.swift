@@ -283,7 +283,10 @@ let package = Package(
         tests("Templates", ["Primitives", "JSON", "Templates"]),
         tests(
             "Tokenizers",
-            ["Primitives", "JSON", "Checkpoints", "Templates", "Tokenizers", "TestModels"]),
+            [
+                "Primitives", "JSON", "Checkpoints", "Templates", "Tokenizers", "ModelFiles",
+                "TestModels",
+            ]),
         tests(
             "Transformers",
             [

@@ -3,6 +3,9 @@
 public enum CheckpointError: Error, Hashable, Sendable, CustomStringConvertible {
     /// A model file violates its format, such as GGUF or JSON, at byte `offset`.
     case malformed(file: String, offset: Int, expected: String, found: String)
+    /// A model's text file, such as a vocabulary, is invalid at a 1-based line, or as a whole if
+    /// `line` is nil.
+    case damaged(file: String, line: Int?, expected: String, found: String)
     /// A metadata key or configuration field is missing or has an invalid value.
     case metadata(file: String, key: String, expected: String, found: String)
     /// A tensor is missing, has the wrong shape or cannot be converted.
@@ -27,6 +30,9 @@ public enum CheckpointError: Error, Hashable, Sendable, CustomStringConvertible 
         switch self {
         case .malformed(let file, let offset, let expected, let found):
             "\(file), byte \(offset): expected \(expected), found \(found)."
+        case .damaged(let file, let line, let expected, let found):
+            "\(file)\(line.map { ", line \($0)" } ?? ""): expected \(expected), found \(found). "
+                + "Download or copy it again."
         case .metadata(let file, let key, let expected, let found):
             "\(file), key '\(key)': expected \(expected), found \(found)."
         case .tensor(let file, let name, let expected, let found):

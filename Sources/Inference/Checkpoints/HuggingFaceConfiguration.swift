@@ -212,27 +212,43 @@ struct HuggingFaceConfiguration {
     }
 
     private mutating func readTemplates(_ tokenizer: JSONValue?) throws(CheckpointError) {
-        let own = files.text("chat_template.jinja")
-        if let text = files.text(SafetensorsDirectory.toolTemplateFile) {
+        let own = try files.text("chat_template.jinja")
+        if let text = try files.text(SafetensorsDirectory.toolTemplateFile) {
             metadata.add(.string(text), for: "tokenizer.chat_template.tool_use")
         }
-        // The field holds either one template or a list of named ones, including `default`. A
-        // separate template file is newer and takes precedence.
-        var template = tokenizer?["chat_template"]?.string
-        for choice in tokenizer?["chat_template"]?.array ?? [] {
-            guard let name = choice["name"]?.string, let text = choice["template"]?.string else {
-                continue
-            }
-            if name == "default" {
-                template = text
-            } else if own == nil {
-                metadata.add(.string(text), for: "tokenizer.chat_template.\(name)")
-            }
-        }
+        // A separate template file is newer than the configuration and takes precedence.
+        var named = own == nil ? try Self.templates(in: tokenizer, of: "tokenizer_config.json") : []
         // Multimodal models may store the template only in their processor's file.
-        let processor = try files.json("chat_template.json")?["chat_template"]?.string
-        if let text = own ?? template ?? processor {
+        let processor = try files.json("chat_template.json")
+        if own == nil, !named.contains(where: { $0.name == "default" }) {
+            named += try Self.templates(in: processor, of: "chat_template.json")
+        }
+        for (name, text) in named where name != "default" {
+            metadata.add(.string(text), for: "tokenizer.chat_template.\(name)")
+        }
+        if let text = own ?? named.last(where: { $0.name == "default" })?.text {
             metadata.add(.string(text), for: "tokenizer.chat_template")
+        }
+    }
+
+    /// Reads the `chat_template` field of a Hugging Face configuration file: one template, which is
+    /// named `default`, a list of named templates, or an object that maps names to templates.
+    private static func templates(in json: JSONValue?, of file: String) throws(CheckpointError)
+        -> [(name: String, text: String)]
+    {
+        guard let field = json?["chat_template"], field != .null else { return [] }
+        let entries: [(name: String?, value: JSONValue?)] =
+            field.array?.map { ($0["name"]?.string, $0["template"]) }
+            ?? field.object.map { zip($0.keys, $0.values).map { ($0, $1) } }
+            ?? [("default", field)]
+        return try entries.map { name, value throws(CheckpointError) in
+            guard let name, let text = value?.string else {
+                throw .metadata(
+                    file: file, key: "chat_template",
+                    expected: "a string, or a list of objects with a name and a template",
+                    found: name == nil ? "an entry without a name" : value?.kind ?? "no template")
+            }
+            return (name, text)
         }
     }
 }

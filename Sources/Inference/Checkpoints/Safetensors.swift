@@ -9,7 +9,7 @@ public enum SafetensorsDirectory {
     public static func isWanted(_ name: String) -> Bool {
         !name.hasPrefix(companionStart)
             && ([".safetensors", ".json", ".model", ".jinja"].contains { name.hasSuffix($0) }
-                || ["vocab.txt", "merges.txt"].contains(name))
+                || ["vocab.txt", "merges.txt"].contains(name) || isTiktoken(name))
     }
 
     /// The name prefix of AppleDouble files, in which macOS stores file metadata on foreign file
@@ -21,7 +21,12 @@ public enum SafetensorsDirectory {
     public static func isVocabulary(_ name: String) -> Bool {
         [
             "tokenizer.json", "tokenizer.model", "tekken.json", "vocab.json", "vocab.txt",
-        ].contains(name)
+        ].contains(name) || isTiktoken(name)
+    }
+
+    /// Whether a file name is one that only vocabularies in tiktoken's format have.
+    public static func isTiktoken(_ name: String) -> Bool {
+        name == "tiktoken.model" || name.hasSuffix(".tiktoken")
     }
 
     /// The path of the chat template for tool calls, which is in a subdirectory.

@@ -114,6 +114,15 @@ enum FallbackTemplates {
                 + "{{ '<|im_start|>' + m.role + '\n' + m.content + '<|im_end|>\n' }}{% endfor %}"
                 + "{% if add_generation_prompt %}{{ '<|im_start|>assistant\n' }}{% endif %}"
         ),
+        // Kimi's vocabulary also has Llama 3's header tokens.
+        (
+            "<|im_middle|>",
+            "{% for m in messages %}"
+                + "{{ '<|im_' + (m.role if m.role in ['user', 'assistant'] else 'system') + '|>' "
+                + "+ m.role + '<|im_middle|>' + m.content + '<|im_end|>' }}{% endfor %}"
+                + "{% if add_generation_prompt %}"
+                + "{{ '<|im_assistant|>assistant<|im_middle|>' }}{% endif %}"
+        ),
         (
             "<|start_header_id|>",
             "{{ bos_token }}{% for m in messages %}{{ '<|start_header_id|>' + m.role + "

@@ -7,6 +7,9 @@ extension Limits {
     /// The maximum length of a token that SentencePiece BPE or a `tekken.json` tokenizer can
     /// produce by merging. Llama's longest has 48 bytes and Mistral's 76.
     public static let mergedTokenByteCount = 256
+    /// The maximum number of tokens in a tiktoken vocabulary that are longer than
+    /// `mergedTokenByteCount`, since deriving their merges is slow. More are rejected.
+    public static let longRankedTokenCount = 256
     /// The maximum size of the character replacement table with which a tokenizer normalizes text,
     /// typically 240,000 bytes. Larger ones are rejected.
     public static let replacementTableByteCount = 1_048_576

@@ -78,30 +78,17 @@ struct TekkenFile {
         }
     }
 
-    /// Derives BPE merges for a Tekken vocabulary, which lists none: every way to split a token
-    /// into two others, in token order. Very long tokens are skipped, because the work is quadratic
-    /// in their length.
+    /// Derives BPE merges for a Tekken vocabulary, which lists none. Very long tokens are skipped.
+    /// Throws if the vocabulary has a token twice.
     func merges() throws(CheckpointError) -> [TokenizerModel.Merge] {
-        var ids: [ArraySlice<UInt8>: Int] = [:]
-        ids.reserveCapacity(tokens.count)
-        for (rank, token) in tokens.enumerated() {
-            guard ids.updateValue(specials.count + rank, forKey: token[...]) == nil else {
-                throw .metadata(
-                    file: Self.name, key: "vocab", expected: "distinct tokens",
-                    found: "a duplicate at rank \(rank)")
-            }
+        var seen = Set<[UInt8]>(minimumCapacity: tokens.count)
+        if let rank = tokens.firstIndex(where: { !seen.insert($0).inserted }) {
+            throw .metadata(
+                file: Self.name, key: "vocab", expected: "distinct tokens",
+                found: "a duplicate at rank \(rank)")
         }
-        var merges: [TokenizerModel.Merge] = []
-        for (rank, token) in tokens.enumerated() where token.count <= Limits.mergedTokenByteCount {
-            for middle in token.indices.dropFirst() {
-                guard let left = ids[token[..<middle]], let right = ids[token[middle...]] else {
-                    continue
-                }
-                merges.append(
-                    TokenizerModel.Merge(left: left, right: right, result: specials.count + rank))
-            }
-        }
-        return merges
+        return TokenizerModel.Merge.all(
+            ofRanked: tokens, firstID: specials.count, byteLimit: Limits.mergedTokenByteCount)
     }
 
     private static func integer(_ key: String, _ range: ClosedRange<Int>, in json: JSONValue)

@@ -145,7 +145,7 @@ struct TokenizerFile {
 
     /// The token IDs, such as BOS and EOS, that the post-processor in `tokenizer.json` adds before
     /// and after every text.
-    func surroundings() -> (prefix: [Int], suffix: [Int]) {
+    func surroundings() throws(CheckpointError) -> (prefix: [Int], suffix: [Int]) {
         var prefix: [Int] = []
         var suffix: [Int] = []
         for step in Self.flat(json["post_processor"], "processors") {
@@ -162,7 +162,11 @@ struct TokenizerFile {
             case "BertProcessing", "RobertaProcessing":
                 prefix += [step["cls"]?.array?.last?.integer].compactMap { $0 }
                 suffix += [step["sep"]?.array?.last?.integer].compactMap { $0 }
-            default: break
+            case "ByteLevel", nil: break
+            default:
+                throw Self.unsupported(
+                    "post-processor", step,
+                    ["TemplateProcessing", "BertProcessing", "RobertaProcessing", "ByteLevel"])
             }
         }
         return (prefix, suffix)
@@ -424,16 +428,26 @@ extension TokenizerFile {
 
 extension TokenizerModel {
     /// Loads the tokenizer of a Hugging Face model directory from `tokenizer.json`, falling back to
-    /// `tokenizer.model`, then `tekken.json`, then `vocab.json` or `vocab.txt`.
+    /// `tokenizer.model`, then `tekken.json`, then `vocab.json` or `vocab.txt`, then a tiktoken
+    /// vocabulary.
     init(huggingFace checkpoint: Checkpoint) throws(CheckpointError) {
         let configuration = try checkpoint.json(named: "tokenizer_config.json")
         if let json = try checkpoint.json(named: TokenizerFile.name) {
             let file = try TokenizerFile(json, configuration: configuration)
             try self.init(file, checkpoint.metadata)
         } else if let region = try checkpoint.content(ofFile: SentencePieceFile.name) {
-            try self.init(sentencePiece: region, checkpoint)
+            if TiktokenFile.isFormat(of: region) {
+                try self.init(tiktoken: region, named: SentencePieceFile.name, checkpoint)
+            } else {
+                try self.init(sentencePiece: region, checkpoint)
+            }
         } else if let json = try checkpoint.json(named: TekkenFile.name) {
             try self.init(tekken: TekkenFile(json), checkpoint.metadata)
+        } else if LegacyVocabulary.family(of: checkpoint, configuration) == nil,
+            let name = TiktokenFile.name(in: checkpoint),
+            let region = try checkpoint.content(ofFile: name)
+        {
+            try self.init(tiktoken: region, named: name, checkpoint)
         } else if let older = try LegacyVocabulary(checkpoint, configuration) {
             try self.init(older.file(checkpoint, configuration), checkpoint.metadata)
         } else {
@@ -447,6 +461,11 @@ extension TokenizerModel {
             checkpoint.file(named: SentencePieceFile.name) == nil,
             checkpoint.file(named: TekkenFile.name) == nil
         else { return false }
+        if let name = TiktokenFile.name(in: checkpoint),
+            (try? TiktokenFamily(of: checkpoint, file: name, tokenCount: nil)) != nil
+        {
+            return false
+        }
         let configuration = try checkpoint.json(named: "tokenizer_config.json")
         return LegacyVocabulary.family(of: checkpoint, configuration) == nil
     }
@@ -541,7 +560,7 @@ extension TokenizerModel {
         let configured = try metadata.integers("tokenizer.ggml.bos_token_id")?.first.map { Int($0) }
         eosIDs = try metadata.integers("tokenizer.ggml.eos_token_id")?.map { Int($0) } ?? []
         // Use only the post-processor, since transformers ignores `add_bos_token` with this file.
-        (prefixIDs, suffixIDs) = file.surroundings()
+        (prefixIDs, suffixIDs) = try file.surroundings()
         try keepEnds(metadata)
         bosID = prefixIDs.first ?? configured.flatMap { tokens.indices.contains($0) ? $0 : nil }
     }

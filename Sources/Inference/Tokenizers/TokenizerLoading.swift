@@ -140,7 +140,8 @@ struct MergePair {
 
 extension TokenizerModel {
     /// Reads a checkpoint's chat template for tool use, and the special token strings that chat
-    /// templates refer to, such as `bos_token`. Templates over the size limit are dropped.
+    /// templates refer to, such as `bos_token`. Templates over the size limit are dropped, which
+    /// `importWarnings` reports.
     mutating func setChat(_ checkpoint: Checkpoint) throws(CheckpointError) {
         func usable(_ text: String?) -> String? {
             text.flatMap { $0.utf8.count > Limits.chatTemplateByteCount ? nil : $0 }
@@ -150,21 +151,28 @@ extension TokenizerModel {
         toolTemplate = usable(
             try checkpoint.metadata.string("tokenizer.chat_template.tool_use"))
         guard checkpoint.format == .safetensors else { return }
+        let texts = try wantedTexts(checkpoint).filter(\.isShort)
+        let usual = textsOfIDs.filter { isInTemplates($0.name) }
+        guard texts != usual, texts.count <= Limits.templateTextCount else { return }
+        templateTexts = texts
+    }
+
+    /// The named strings, such as `bos_token`, that a model's chat templates mention and its files
+    /// define, sorted by name and before any limit applies.
+    func wantedTexts(_ checkpoint: Checkpoint) throws(CheckpointError) -> [TemplateText] {
         let files = [
             try checkpoint.json(named: "tokenizer_config.json"),
             try checkpoint.json(named: "special_tokens_map.json"),
         ].compactMap { $0?.object }
         let said = files.reduce(into: []) { $0 += Self.texts(in: $1) }
         // The first file wins, even if it says that the token is absent.
-        let usual = textsOfIDs.filter { isInTemplates($0.name) }
         var texts: [TemplateText] = []
-        for (name, text) in said + usual.map({ ($0.name, $0.text) }) where isInTemplates(name) {
+        for (name, text) in said + textsOfIDs.map({ ($0.name, $0.text) }) where isInTemplates(name)
+        {
             guard !texts.contains(where: { $0.name == name }) else { continue }
             texts.append(TemplateText(name: name, text: text ?? ""))
         }
-        texts = texts.filter { !$0.text.isEmpty && $0.isShort }.sorted { $0.stands(before: $1) }
-        guard texts != usual, texts.count <= Limits.templateTextCount else { return }
-        templateTexts = texts
+        return texts.filter { !$0.text.isEmpty }.sorted { $0.stands(before: $1) }
     }
 
     private func isInTemplates(_ name: String) -> Bool {

@@ -71,13 +71,7 @@ enum ImportCommand: Command {
         _ manifest: ModelManifest, from checkpoint: Checkpoint, since start: Instant,
         in folder: TargetDirectory, _ settings: Settings, command: String
     ) throws {
-        if let template = try checkpoint.metadata.string("tokenizer.chat_template"),
-            template.utf8.count > Limits.chatTemplateByteCount
-        {
-            Console.note(
-                "(skipping the model's chat template: it has \(template.utf8.count) bytes, and the "
-                    + "limit is \(Limits.chatTemplateByteCount))")
-        }
+        checkpoint.warnAboutTokenizer()
         let conversions = checkpoint.conversions(keepsMXFP4: manifest.version > 1)
         let time = decimal(SystemClock.now().since(start).seconds, 1)
         let byteCount = manifest.pieces.reduce(UInt64(0)) { $0 + $1.byteCount }

@@ -71,7 +71,10 @@ enum ModelSource {
         case .stored(let model, let store):
             return try TextModel.tokenizerModel(of: model.manifest, store: store)
         case .checkpoint(let checkpoint, _):
-            do { return try TokenizerModel(checkpoint) } catch { throw CommandError("\(error)") }
+            let model: TokenizerModel
+            do { model = try TokenizerModel(checkpoint) } catch { throw CommandError("\(error)") }
+            checkpoint.warnAboutTokenizer(model)
+            return model
         }
     }
 
@@ -91,6 +94,17 @@ enum ModelSource {
         case .checkpoint(let checkpoint, _):
             return try ModelStore.localModel(of: checkpoint)
         }
+    }
+}
+
+extension Checkpoint {
+    /// Prints a note for each chat template or tokenizer setting in a model's files that has no
+    /// effect.
+    ///
+    /// - Parameter loaded: the checkpoint's tokenizer, if the caller has already loaded it.
+    func warnAboutTokenizer(_ loaded: TokenizerModel? = nil) {
+        let warnings = try? (loaded ?? TokenizerModel(self)).importWarnings(from: self)
+        for warning in warnings ?? [] { Console.note("(\(warning))") }
     }
 }
 
@@ -123,7 +137,9 @@ extension ModelStore {
             return stored.manifest.digest.description
         }
         if let stored = model(from: source) { return stored.manifest.digest.description }
-        let signed = try importFiles(try ModelFiles.open(word), from: source, keys: keys)
+        let checkpoint = try ModelFiles.open(word)
+        let signed = try importFiles(checkpoint, from: source, keys: keys)
+        checkpoint.warnAboutTokenizer()
         return signed.manifest.digest.description
     }
 }
@@ -143,6 +159,7 @@ struct OfflineModel {
         let source = try ModelSource.open(settings.operands[0], settings)
         name = source.name
         model = try source.localModel()
+        if case .checkpoint(let checkpoint, _) = source { checkpoint.warnAboutTokenizer() }
         kernels = try settings.kernels()
         pool = try ThreadPool(threadCount: try settings.threadCount())
     }

@@ -74,6 +74,9 @@ enum RenderCommand: Command {
                 "\(settings.operands[0]) has no chat template, and its tokens match no known model "
                     + "family.")
         }
+        if template.isUsual {
+            Console.note("(using the built-in chat template for the model's family)")
+        }
         let text: String
         do throws(TemplateError) {
             text = try template.render(
