@@ -14,15 +14,15 @@ public enum ModelFiles {
     ///
     /// - a GGUF file, any part of a split GGUF file, or a directory with a single GGUF model;
     /// - a Hugging Face directory, or one of its safetensors files;
-    /// - a tokenizer alone: a directory without weights, or a `.json` or `.model` file. A file
-    ///   named `tokenizer.json` or `tokenizer.model` is read with the other files in its directory.
+    /// - a tokenizer alone: a directory without weights, or a `.json`, `.model` or `.tiktoken`
+    ///   file. One with its standard name is read with the other files in its directory.
     ///
     /// Files are memory-mapped, not loaded. An error names the file and the position in it.
     public static func open(_ path: String) throws(DataError) -> Checkpoint {
         do {
             if Files.isDirectory(path) { return try openDirectory(path) }
             if path.hasSuffix(".safetensors") { return try openDirectory(Files.parent(of: path)) }
-            if path.hasSuffix(".json") || path.hasSuffix(".model") {
+            if [".json", ".model", ".tiktoken"].contains(where: path.hasSuffix) {
                 return try openTokenizer(path)
             }
             return try openGGUF(path)
@@ -122,7 +122,8 @@ public enum ModelFiles {
 
     private static func openTokenizer(_ path: String) throws -> Checkpoint {
         let name = Files.name(of: path)
-        let usual = path.hasSuffix(".json") ? "tokenizer.json" : "tokenizer.model"
+        let standard = path.hasSuffix(".json") ? "tokenizer.json" : "tokenizer.model"
+        let usual = SafetensorsDirectory.isTiktoken(name) ? name : standard
         var regions = [NamedRegion(name: usual, region: try MappedFile.open(path))]
         if name == usual {
             let folder = path.contains("/") ? String(path.dropLast(name.utf8.count + 1)) : "."
