@@ -102,7 +102,7 @@ let package = Package(
 
         // MARK: Inference: from model files to tokens, without I/O
         module("Inference/Tensors", ["Primitives", "CKernels"]),
-        module("Inference/Checkpoints", ["Primitives", "JSON"]),
+        module("Inference/Checkpoints", ["Primitives", "JSON", "Tensors"]),
         module("Inference/Templates", ["Primitives", "JSON"]),
         module(
             "Inference/Tokenizers",

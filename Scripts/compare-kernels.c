@@ -10,18 +10,15 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <time.h>
 
 enum { OUTPUTS = 8192, INPUTS = 2048, POOL_BYTES = 400 << 20 };
 
-static const struct format {
+struct format {
     const char *name;
     int ours;
     enum ggml_type theirs;
-} formats[] = {
-    {"F16", BORED_FLOAT16, GGML_TYPE_F16}, {"Q8_0", BORED_Q8_0, GGML_TYPE_Q8_0},
-    {"Q4_0", BORED_Q4_0, GGML_TYPE_Q4_0},  {"Q4_K", BORED_Q4_K, GGML_TYPE_Q4_K},
-    {"Q5_K", BORED_Q5_K, GGML_TYPE_Q5_K},  {"Q6_K", BORED_Q6_K, GGML_TYPE_Q6_K},
 };
 
 static double now(void) {
@@ -41,14 +38,18 @@ static uint64_t next(void) {
 
 /// Rows of random blocks with small scales.
 static uint8_t *random_weights(int format) {
-    size_t blocks = (size_t)OUTPUTS * INPUTS / bored_block_inputs(format);
-    size_t size = bored_block_bytes(format);
+    struct bored_format shape = bored_describe_format(format);
+    size_t blocks = (size_t)OUTPUTS * INPUTS / shape.block_inputs, size = shape.block_bytes;
     uint8_t *bytes = malloc(blocks * size);
     for (size_t i = 0; i < blocks * size; i++) bytes[i] = (uint8_t)next();
     for (size_t i = 0; i < blocks; i++) {
-        uint8_t *block = bytes + i * size + (format == BORED_Q6_K ? 208 : 0);
+        uint8_t *block = bytes + i * size + shape.scale_at;
+        if (format == BORED_MXFP4) {
+            block[0] = block[17] = 120;
+            continue;
+        }
         block[1] = 0x20 | (block[1] & 0x81);
-        if (format == BORED_Q4_K || format == BORED_Q5_K) block[3] = 0x20 | (block[3] & 1);
+        if (shape.traits & BORED_MINIMUMS) block[3] = 0x20 | (block[3] & 1);
     }
     return bytes;
 }
@@ -174,6 +175,7 @@ static void compare(int level, const struct format *f, ggml_backend_t backend) {
             median(probes, turns) / mine, away / scale, read == 1 ? " " : "");
         fflush(stdout);
     }
+    ggml_backend_buffer_free(tensors[0]->buffer);
     bored_free(panels, size * count);
     free(bytes);
 }
@@ -183,7 +185,11 @@ int main(int count, char **arguments) {
     if (count > 1 && !strcmp(arguments[1], "avx2")) level = BORED_AVX2;
     ggml_backend_t backend = ggml_backend_cpu_init();
     ggml_backend_cpu_set_n_threads(backend, 1);
-    for (size_t i = 0; i < sizeof formats / sizeof *formats; i++)
-        compare(level, &formats[i], backend);
+    for (int format = 0; format < BORED_FORMAT_COUNT; format++)
+        for (int type = 0; type < GGML_TYPE_COUNT; type++) {
+            const char *name = bored_format_name(format), *theirs = ggml_type_name(type);
+            if (theirs && !strcasecmp(name, theirs))
+                compare(level, &(struct format){name, format, type}, backend);
+        }
     return 0;
 }

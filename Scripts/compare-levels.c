@@ -64,27 +64,31 @@ static void products(int level) {
 }
 
 static void quantized_products(int level) {
-    for (int round = 0; round < 60; round++) {
+    for (int round = 0; round < 10 * (BORED_FORMAT_COUNT - 1); round++) {
         int format = BORED_Q8_0 + round % (BORED_FORMAT_COUNT - 1);
-        size_t blocks = 1 + next() % 4, k = blocks * bored_block_inputs(format);
-        size_t n = 1 + next() % 100, rows = 1 + next() % 15, panels = (n + 31) / 32;
+        struct bored_format shape = bored_describe_format(format);
+        // Every fifth round has more inputs than the kernels unpack at once.
+        size_t blocks = 1 + next() % 4 + (round % 5 ? 0 : 1024 / shape.block_inputs);
+        size_t k = blocks * shape.block_inputs, size = shape.block_bytes;
+        size_t n = 1 + next() % 100, rows = round % 7 ? 1 + next() % 15 : 1;
+        size_t panels = (n + 31) / 32, group_bytes = sizeof(struct bored_input_group);
         size_t count = panels * bored_panel_bytes(format, k), stride = bored_group_stride(k);
-        size_t size = bored_block_bytes(format), group_bytes = sizeof(struct bored_input_group);
         float *x = numbers(rows * k), *y = bored_allocate(rows * n * 4);
         uint8_t *weights = bored_allocate(n * blocks * size), *packed = bored_allocate(count);
         struct bored_input_group *groups = bored_allocate(rows * stride * group_bytes);
         for (size_t i = 0; i < n * blocks * size; i++) weights[i] = (uint8_t)next();
         for (size_t i = 0; i < n * blocks; i++) {
             // Scales of about 1/64, wherever the format has them.
-            uint8_t *block = weights + i * size + (format == BORED_Q6_K ? 208 : 0);
+            uint8_t *block = weights + i * size + shape.scale_at;
             if (format == BORED_MXFP4) {
                 block[0] = 122;
-                block[17] = (uint8_t)(round % 3 ? 122 : round % 2);
+                block[17] = (uint8_t)(round % 5 < 3 ? 122 : round % 2);
                 continue;
             }
             block[1] = 0x24;
-            if (format == BORED_Q4_K || format == BORED_Q5_K) block[3] = 0x23;
+            if (shape.traits & BORED_MINIMUMS) block[3] = 0x23;
         }
+        bored_gathers_quickly = (int)(next() % 2);
         bored_pack(format, weights, 0, n, k, packed);
         for (size_t r = 0; r < rows; r++)
             bored_quantize(level, x + r * k, k, groups + r * stride);

@@ -19,8 +19,10 @@ from pathlib import Path
 from typing import NamedTuple
 
 ROOT = Path(__file__).resolve().parent.parent
-FOLDER = "Sources/C/CDevice/kernels"
-FILES = ["arithmetic.h", "rows.h", "formats.h", "products.h", "attention.h"]
+GPU, CPU = "Sources/C/CDevice/kernels/", "Sources/C/CKernels/"
+FILES = [GPU + "arithmetic.h", GPU + "rows.h", CPU + "include/weight_formats.h", GPU + "formats.h"]
+FILES += [CPU + "panels.h", CPU + "codebooks.h", CPU + "decoders.h"]
+FILES += [GPU + "products.h", GPU + "attention.h"]
 # libclc emulates fma in software, where the vendors' libraries use the instruction.
 PRELUDE = "#define fma __builtin_fmaf\n"
 FMA = r"fma\.rn\.f32|v_fma(c|_mix)?_f32"
@@ -65,10 +67,10 @@ LOOPS = [
 def read_source(revision: str | None) -> str:
     """Returns the kernels' source. An older revision may lack some of the files."""
     if revision is None:
-        return "".join((ROOT / FOLDER / name).read_text() for name in FILES)
+        return "".join((ROOT / name).read_text() for name in FILES)
     git = ["git", "-C", str(ROOT)]
-    names = subprocess.check_output([*git, "ls-tree", "--name-only", f"{revision}:{FOLDER}"])
-    paths = [f"{revision}:{FOLDER}/{name}" for name in FILES if name in names.decode().split()]
+    names = subprocess.check_output([*git, "ls-tree", "-r", "--name-only", revision, GPU, CPU])
+    paths = [f"{revision}:{name}" for name in FILES if name in names.decode().split()]
     return subprocess.check_output([*git, "show", *paths], text=True)
 
 

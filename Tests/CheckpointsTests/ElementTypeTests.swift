@@ -74,19 +74,28 @@ import Testing
     @Test func `are all decodable, but for one that is never stored and the newest`() throws {
         let named = Set(try rows().map(\.type))
         let quantised = ElementType.allCases.filter { $0.block.elementCount > 1 }
-        let newer: [ElementType] = [.nvfp4, .q1_0, .q2_0]
-        #expect(quantised.filter { !ElementType.decodable.contains($0) } == [.q8_1] + newer)
-        #expect(quantised.filter { !named.contains($0) } == [.q8_1, .q8_K] + newer)
+        #expect(quantised.filter { !ElementType.decodable.contains($0) } == [.q8_1, .nvfp4])
+        #expect(quantised.filter { !named.contains($0) } == [.q8_1, .q8_K, .nvfp4, .q1_0, .q2_0])
+    }
+
+    @Test func `are stored unchanged by default`() throws {
+        for row in try rows() {
+            let stored = try checkpoint(row).storedBytes("made", rows: 0..<2)
+            #expect(stored == row.bytes, "\(row.type)")
+        }
     }
 
     /// Re-encoding to any storage type other than Float16 is lossless.
     @Test func `keep their numbers in the blocks that stand for them`() throws {
         let kept: [ElementType: UInt32] = [.q4_0: 2, .q8_0: 8, .q4_K: 12, .q5_K: 13, .q6_K: 14]
         var exact: [String] = []
-        for row in try rows() where row.type.storage != .f16 {
-            let stored = try checkpoint(row).storedBytes("made", rows: 0..<2)
-            let number = try #require(kept[row.type.storage])
-            let other = Row(type: row.type.storage, number: number, bytes: stored, digest: "")
+        for row in try rows() where row.type.compatibleStorage != .f16 {
+            var source = try checkpoint(row)
+            source.storagePolicy = .compatible
+            let stored = try source.storedBytes("made", rows: 0..<2)
+            let number = try #require(kept[row.type.compatibleStorage])
+            let other = Row(
+                type: row.type.compatibleStorage, number: number, bytes: stored, digest: "")
             #expect(digest(try checkpoint(other).floats("made")) == row.digest, "\(row.type)")
             exact.append(row.type.rawValue)
         }

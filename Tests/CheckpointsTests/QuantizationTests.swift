@@ -61,12 +61,13 @@ struct `a quantised tensor` {
         var exact: [ElementType] = []
         for vector in try vectors() {
             let count = vector.values.count
-            let first = try checkpoint(vector.number, vector.raw, count: count)
+            var first = try checkpoint(vector.number, vector.raw, count: count)
+            first.storagePolicy = .compatible
             let stored = try first.storedBytes("made", rows: 0..<2)
-            let number = try #require(kept[vector.type.storage])
+            let number = try #require(kept[vector.type.compatibleStorage])
             let second = try checkpoint(number, stored, count: count)
             let numbers = try second.floats("made")
-            if vector.type.storage == .f16 {
+            if vector.type.compatibleStorage == .f16 {
                 for (number, value) in zip(numbers, vector.values) {
                     #expect(abs(number - value) <= abs(value) * 0x1p-11 + 0x1p-25)
                 }

@@ -69,7 +69,8 @@ extension DeviceTests {
                 == story(model, seed: 1, stepCount: 4) { _ in .best() }
             #expect(isSame, "\(format), seed 1")
         }
-        #expect(device.blockCount == 7 * 4 * 6 && device.productCount == 0)
+        #expect(
+            device.blockCount == WeightFormat.allCases.count * 4 * 6 && device.productCount == 0)
         device.sweep()
         #expect(device.byteCount == 0, "weights and caches are gone with their owners")
     }

@@ -1,6 +1,7 @@
 import Glibc
 import Primitives
 import Store
+import Tensors
 
 /// Builds a GGUF file for a tiny random-weight model, optionally with experts, quantized matrices
 /// or separate RoPE divisors for long contexts, or for an encoder.
@@ -8,6 +9,8 @@ struct TinyModelFile {
     var layerCount = 4
     var expertCount = 0
     var usesQ8 = false
+    /// A format for all matrices, whose blocks are then random bits, and its GGML type number.
+    var blocks: (format: WeightFormat, number: UInt32)?
     var isEncoder = false
     var innerSize = 96
     /// Longer sequences use different RoPE divisors; 0 disables this.
@@ -23,7 +26,7 @@ struct TinyModelFile {
             return "<0x" + (digits.utf8.count < 2 ? "0" : "") + digits + ">"
         }
 
-    private var hiddenSize: Int { 64 }
+    private var hiddenSize: Int { blocks == nil ? 64 : 256 }
 
     private var architecture: String { namedArchitecture ?? (isEncoder ? "bert" : "llama") }
 
@@ -39,8 +42,10 @@ struct TinyModelFile {
         for layer in 0..<layerCount {
             var own = [
                 ("attn_norm.weight", [hiddenSize]), ("ffn_norm.weight", [hiddenSize]),
-                ("attn_q.weight", [64, hiddenSize]), ("attn_k.weight", [32, hiddenSize]),
-                ("attn_v.weight", [32, hiddenSize]), ("attn_output.weight", [hiddenSize, 64]),
+                ("attn_q.weight", [hiddenSize, hiddenSize]),
+                ("attn_k.weight", [hiddenSize / 2, hiddenSize]),
+                ("attn_v.weight", [hiddenSize / 2, hiddenSize]),
+                ("attn_output.weight", [hiddenSize, hiddenSize]),
             ]
             if expertCount > 0 {
                 own += [
@@ -111,9 +116,12 @@ struct TinyModelFile {
             head.write(Self.string(name))
             head.write(UInt32(shape.count))
             for size in shape.reversed() { head.write(UInt64(size)) }
-            head.write(UInt32(isQ8 ? 8 : 0))
+            let blocks = shape.count > 1 ? blocks : nil
+            head.write(blocks?.number ?? (isQ8 ? 8 : 0))
             head.write(UInt64(data.count))
-            for index in 0..<shape.reduce(1, *) {
+            let count = shape.reduce(1, *)
+            if let blocks { data.write(Self.randomBlocks(blocks.format, count, &random)) }
+            for index in 0..<count where blocks == nil {
                 let whole = random.below(255) - 127
                 if isQ8 {
                     // A scale of 2^-9 for each block of 32.
@@ -128,6 +136,19 @@ struct TinyModelFile {
         }
         head.write([UInt8](repeating: 0, count: (32 - head.count % 32) % 32))
         return head.bytes + data.bytes
+    }
+
+    /// Returns `count` weights in blocks of random bits, with block scales of about 2^-11.
+    private static func randomBlocks(
+        _ format: WeightFormat, _ count: Int, _ random: inout SeededRandom
+    ) -> [UInt8] {
+        let byteCount = format.rowByteCount(inputCount: count)
+        var bytes = (0..<byteCount).map { _ in UInt8(random.below(256)) }
+        for start in stride(from: 0, to: byteCount, by: format.blockByteCount) {
+            for offset in format.factorOffsets { bytes[start + offset + 1] = 0x10 }
+            if format == .mxfp4 { (bytes[start], bytes[start + 17]) = (120, 121) }
+        }
+        return bytes
     }
 
     private var keys: [[UInt8]] {

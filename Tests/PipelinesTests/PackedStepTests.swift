@@ -118,6 +118,14 @@ private struct Stage: ~Copyable {
         }
     }
 
+    @Test func `a group may have a minimum for each half`() throws {
+        let (row, packed) = (try vector("twoMinimumsRow"), try vector("twoMinimumsPacked"))
+        #expect(try PackedRow(unchecked: packed).unpack(width: 32) == row)
+        let embedding = StoredEmbedding.quantized(
+            quants: (0..<32).map { Int8($0 / 3 % 4) }, scales: [0.5, 3], minimums: [0.1, -7])
+        #expect(PackedRow(row.span, embedding: embedding, scale: 1).bytes == packed)
+    }
+
     @Test(arguments: ActivationFormat.allCases)
     func `packing changes no bit of any row, rounded or not`(format: ActivationFormat) throws {
         var random = SeededRandom(seed: 1)

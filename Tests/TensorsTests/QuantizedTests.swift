@@ -59,6 +59,17 @@ private struct Block {
                     values[Int(code)],
                     Float(sign: .plus, exponent: Int(bytes[start]) - 128, significand: 1))
             }
+        default:
+            // The vectors check these formats' decoders, so take the block from the scalar one.
+            let count = format.blockInputCount
+            let panels = PanelMatrix.pack(
+                bytes: bytes, outputCount: 1, inputCount: count, format: format)
+            let row = PanelMatrix(
+                bytes: WeightBytes(copying: panels), byteOffset: 0, outputCount: 1,
+                inputCount: count, format: format
+            ).storedRow(0)
+            guard case .quantized(let own, let scales, let minimums) = row else { return }
+            for i in 0..<count { add(Int(own[i]), scales[i / 16], minimums[i / 16]) }
         }
     }
 
@@ -103,13 +114,6 @@ private struct Scene {
         inputs = blocks * format.blockInputCount
         let size = format.blockByteCount
         var bytes = (0..<outputs * blocks * size).map { _ in byte ?? UInt8(random.below(256)) }
-        let halves: [Int] =
-            switch format {
-            case .q6K: [208]
-            case .q4K, .q5K: [0, 2]
-            case .mxfp4: []
-            default: [0]
-            }
         if format == .mxfp4 {
             // Scales between 1/2048 and 1/16, and occasionally the smallest possible ones.
             for start in stride(from: 0, to: bytes.count, by: 17) {
@@ -118,7 +122,7 @@ private struct Scene {
             }
         }
         for block in 0..<outputs * blocks {
-            for at in halves {
+            for at in format.factorOffsets {
                 let half = Kernels.halfBits(random.even() / 64)
                 bytes[block * size + at] = UInt8(truncatingIfNeeded: half)
                 bytes[block * size + at + 1] = UInt8(half >> 8)
@@ -147,7 +151,7 @@ private struct Scene {
     /// Computes the matmul for one row in the order that exact-1 specifies.
     func product(_ x: [Float]) -> [Float] {
         let rounded = RoundedRow(x)
-        let half = format == .q6K ? 16 : 32
+        let half = format.scaleInputCount
         return (0..<outputs).map { output in
             let blocks = row(output)
             let quants = blocks.flatMap(\.quants)
@@ -159,7 +163,7 @@ private struct Scene {
                 let dot = range.reduce(0) { $0 + quants[$1] * rounded.quants[$1] }
                 let scale = rounded.scales[start / 32]
                 sum.addProduct(Float(dot), scales[start] * scale)
-                guard format == .q4K || format == .q5K else { continue }
+                guard format.hasMinimums else { continue }
                 let total = range.reduce(0) { $0 + rounded.quants[$1] }
                 sum.addProduct(-minima[start], Float(total) * scale)
             }
@@ -184,7 +188,7 @@ private let quantized: [WeightFormat] = WeightFormat.allCases.filter { $0 != .fl
     func `every level gives the bits of the scalar one on random shapes`(format: WeightFormat) {
         var random = SeededRandom(seed: 52)
         for _ in 0..<25 {
-            let blocks = 1 + random.below(format.blockInputCount < 256 ? 25 : 4)
+            let blocks = 1 + random.below(1_280 / format.blockInputCount)
             let scene = Scene(format, outputs: 1 + random.below(200), blocks: blocks, &random)
             let rows = 1 + random.below(random.below(4) == 0 ? 40 : 9)
             var x = random.numbers(rows * scene.inputs)
@@ -316,7 +320,7 @@ private let quantized: [WeightFormat] = WeightFormat.allCases.filter { $0 != .fl
                 seen += 1
             }
         }
-        #expect(seen == WeightFormat.allCases.filter { $0 != .mxfp4 }.count)
+        #expect(seen == vectors.count { $0.type != "BF16" })
     }
 
     /// The expected values come from gguf-py.

@@ -13,6 +13,7 @@ private struct Vectors: Decodable {
     struct Quantized: Decodable {
         let format: String, outputs: Int, inputs: Int, rows: Int
         let weights: String, x: String, y: String, twoTerms: String, first: String
+        let panel: String?
     }
     struct Norm: Decodable { let x: String, weight: String, epsilon: String, y: String }
     struct Gelu: Decodable { let x: String, tanh: String, erf: String }
@@ -48,10 +49,23 @@ private struct Vectors: Decodable {
     let layerNorm: LayerNorm
     let rotary: Rotary
 
-    static func load() throws -> Vectors {
-        let file = URL(filePath: #filePath).deletingLastPathComponent()
-            .appending(path: "../Vectors/exact-1.json")
-        return try JSONDecoder().decode(Vectors.self, from: Data(contentsOf: file))
+}
+
+/// The contents of Tests/Vectors/weight-formats.json, for the interleaved weight formats.
+private struct InterleavedVectors: Decodable {
+    let quantized: [Vectors.Quantized]
+}
+
+private func load<Contents: Decodable>(_ name: String) throws -> Contents {
+    let file = URL(filePath: #filePath).deletingLastPathComponent()
+        .appending(path: "../Vectors/" + name)
+    return try JSONDecoder().decode(Contents.self, from: Data(contentsOf: file))
+}
+
+private func bytes(_ hexadecimal: String) -> [UInt8] {
+    let digits = Array(hexadecimal.utf8)
+    return stride(from: 0, to: digits.count, by: 2).compactMap { index in
+        UInt8(String(decoding: digits[index..<index + 2], as: UTF8.self), radix: 16)
     }
 }
 
@@ -65,7 +79,7 @@ private func floats(_ text: String) -> [Float] { words(text).map { Float(bitPatt
     private let vectors: Vectors
     private let levels = fastLevels + [.scalar]
 
-    init() throws { vectors = try Vectors.load() }
+    init() throws { vectors = try load("exact-1.json") }
 
     @Test func `functions and conversions give its bits`() {
         for level in levels {
@@ -115,16 +129,16 @@ private func floats(_ text: String) -> [Float] { words(text).map { Float(bitPatt
     }
 
     @Test func `products with quantised weights give its bits`() throws {
-        #expect(vectors.quantized.count == WeightFormat.allCases.count - 1)
-        for given in vectors.quantized {
-            let format = try #require(WeightFormat.allCases.first { $0.name == given.format })
-            let digits = Array(given.weights.utf8)
-            let blocks = stride(from: 0, to: digits.count, by: 2).compactMap { index in
-                UInt8(String(decoding: digits[index..<index + 2], as: UTF8.self), radix: 16)
-            }
+        let interleaved: InterleavedVectors = try load("weight-formats.json")
+        let all = vectors.quantized + interleaved.quantized
+        // The order gives each format its number in a piece header.
+        #expect(["F16"] + all.map(\.format) == WeightFormat.allCases.map(\.name))
+        for given in all {
+            let format = try #require(WeightFormat(named: given.format))
             let panels = PanelMatrix.pack(
-                bytes: blocks, outputCount: given.outputs, inputCount: given.inputs,
+                bytes: bytes(given.weights), outputCount: given.outputs, inputCount: given.inputs,
                 format: format)
+            if let panel = given.panel { #expect(panels == bytes(panel), "\(format)") }
             let weights = PanelMatrix(
                 bytes: WeightBytes(copying: panels), byteOffset: 0, outputCount: given.outputs,
                 inputCount: given.inputs, format: format)

@@ -94,6 +94,17 @@ def packed_rows() -> dict[str, bytes]:
     }
 
 
+def row_with_two_minimums() -> dict[str, bytes]:
+    """32 numbers of two bits each, as in Q2_K."""
+    quants, scales, minimums = np.arange(32) // 3 % 4, np.float32([0.5, 3]), np.float32([0.1, -7])
+    bits = sum(int(q) << 2 * index for index, q in enumerate(quants))
+    body = floats([*scales, *minimums]) + bits.to_bytes(8, "little")
+    return {
+        "twoMinimumsRow": floats(scales.repeat(16) * np.float32(quants) - minimums.repeat(16)),
+        "twoMinimumsPacked": b"\x04\x20" + floats([1]) + bytes([2 | 16 | 32 | 64, 0]) + body,
+    }
+
+
 def link_aware_record(node: Node) -> bytes:
     """It is open for IPv4, and uploads 2,359,296 bytes per second with 0.5 % loss."""
     body = bytes([1, 0x40]) + node.record[2:-65]
@@ -136,6 +147,6 @@ def conversation() -> dict[str, bytes]:
     }
 
 
-VECTORS = rounding() | packed_rows() | conversation()
+VECTORS = rounding() | packed_rows() | row_with_two_minimums() | conversation()
 text = json.dumps({name: value.hex() for name, value in VECTORS.items()}, indent=1)
 Path(__file__).with_suffix(".json").write_text(text + "\n")

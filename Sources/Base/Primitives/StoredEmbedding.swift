@@ -4,6 +4,6 @@ public enum StoredEmbedding: Hashable, Sendable {
     /// A token embedding stored as the bit patterns of Float16 numbers.
     case float16([UInt16])
     /// A block-quantized token embedding, whose element i is `scales[i / 16] * quants[i] -
-    /// minimums[i / 32]`.
+    /// minimums[i / 16]`.
     case quantized(quants: [Int8], scales: [Float], minimums: [Float])
 }

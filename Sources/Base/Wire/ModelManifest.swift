@@ -37,9 +37,10 @@ public struct PieceEntry: Hashable, Sendable {
 
 /// Describes a model's shape and pieces. The manifest's digest identifies the model in the mesh.
 public struct ModelManifest: Hashable, Sendable {
-    /// The supported versions of the model manifest format. Nodes that know only version 1 drop
-    /// version 2 manifests, and so ignore models whose layers they can't compute.
-    public static let versions: ClosedRange<UInt8> = 1...2
+    /// The supported versions of the model manifest format. Nodes drop manifests of later versions,
+    /// and so ignore models whose layers they can't compute. Version 2 marks newer architectures,
+    /// and version 3 newer weight formats.
+    public static let versions: ClosedRange<UInt8> = 1...3
 
     public let version: UInt8
     public let name: String

@@ -27,7 +27,15 @@ static const char layer_source[] = {
 #embed "kernels/probes.h"
     , 0};
 static const char product_source[] = {
+#embed "../CKernels/include/weight_formats.h"
+    ,
 #embed "kernels/formats.h"
+    ,
+#embed "../CKernels/panels.h"
+    ,
+#embed "../CKernels/codebooks.h"
+    ,
+#embed "../CKernels/decoders.h"
     ,
 #embed "kernels/products.h"
     , 0};

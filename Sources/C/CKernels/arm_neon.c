@@ -17,7 +17,18 @@
 
 #define BYTES_OFFSET 0
 #define LOOK_UP(table, codes) ((lanes_u)vqtbl1q_u8((uint8x16_t)(table), (uint8x16_t)(codes)))
+#define ZIP_LOW(a, b) ((lanes_u)vzip1q_u8((uint8x16_t)(a), (uint8x16_t)(b)))
+#define ZIP_HIGH(a, b) ((lanes_u)vzip2q_u8((uint8x16_t)(a), (uint8x16_t)(b)))
+#define LOOK_UP_256(table, bytes) ((lanes_u)look_up_in_quarters(table, (uint8x16_t)(bytes)))
+static inline uint8x16_t look_up_in_quarters(const uint8_t *table, uint8x16_t indices) {
+    uint8x16_t bytes = vqtbl4q_u8(vld1q_u8_x4(table), indices);
+    for (uint8_t first = 64; first; first += 64)
+        bytes = vqtbx4q_u8(bytes, vld1q_u8_x4(table + first), indices - vdupq_n_u8(first));
+    return bytes;
+}
 #define DOT_SUMS 12
+#define UNPACKED_ROWS 4
+#define UNPACKED_SUMS 16
 #define KEEP(sum) ((void)0)
 #define ROW_STREAMS 1
 #define PASS_STREAMS 1

@@ -41,6 +41,25 @@ int bored_level_detected(void) {
     return BORED_SCALAR;
 }
 
+int bored_gathers_quickly;
+
+#if defined(__x86_64__)
+#include <cpuid.h>
+
+// Gathers are slow on AMD before Zen 3, and on Intel CPUs with the microcode fix for Downfall,
+// which are those from Skylake until Alder Lake brought AVX-VNNI.
+__attribute__((constructor)) static void detect_gathers(void) {
+    __builtin_cpu_init();
+    unsigned a, b, c, d;
+    if (__builtin_cpu_is("amd")) {
+        // VAES came with Zen 3.
+        bored_gathers_quickly = __get_cpuid_count(7, 0, &a, &b, &c, &d) && c & bit_VAES;
+    } else {
+        bored_gathers_quickly = __get_cpuid_count(7, 1, &a, &b, &c, &d) && a & bit_AVXVNNI;
+    }
+}
+#endif
+
 void bored_multiply(int level, const struct bored_product *product) {
     const struct bored_kernels *kernels = kernels_of(level);
     int is_float16 = product->format == BORED_FLOAT16;

@@ -34,12 +34,10 @@ struct bored_kernels {
     void (*convolve)(const struct bored_convolution *convolution);
 };
 
-/// A group of 32 weights of one output. Weight i is (quants[i] - offset) * scales[i / 16] -
-/// minimum.
+/// A group of 32 weights of one output. Weight i is quants[i] * scales[i / 16] - minimums[i / 16].
 struct bored_group {
     int8_t quants[BORED_GROUP];
-    int offset;
-    float scales[2], minimum;
+    float scales[2], minimums[2];
 };
 /// Reads group `index` of output `lane` from a quantized panel.
 void bored_read_group(

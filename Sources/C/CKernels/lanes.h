@@ -15,13 +15,16 @@
 //   PREFETCH_INPUTS, PAIR_PREFETCH_INPUTS
 //                    weight prefetch distance, in inputs, for a single pass of several rows
 //   PAST_CACHES      1 if the target has non-temporal stores, ordered by _mm_sfence
-//   DOT, KEEP ...    see lanes_quantized.h
+//   DOT, KEEP ...    see lanes_decoding.h, lanes_tile.h and lanes_quantized.h
 //   LEVEL_KERNELS    name of the target's function table
 // Each lane accumulates in the same order as scalar.c.
 #include "kernels.h"
 
 #define FUNCTION static TARGET ALIGNED_STACK
 #define INLINE static inline __attribute__((always_inline)) TARGET
+/// A function that is compiled only if a table lists it.
+#define OPTIONAL FUNCTION __attribute__((unused))
+#define UNROLLED _Pragma("clang loop unroll(full)")
 
 typedef float lanes_f __attribute__((ext_vector_type(LANES)));
 typedef int32_t lanes_i __attribute__((ext_vector_type(LANES)));

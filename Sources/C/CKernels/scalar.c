@@ -137,16 +137,17 @@ static void quantize(const float *x, size_t count, struct bored_input_group *gro
 /// Adds one group of inputs to the accumulator of one output.
 static float chain_group(
     int format, const struct bored_group *weights, const struct bored_input_group *x, float sum) {
-    int32_t dots[2] = {0};
-    for (size_t i = 0; i < GROUP; i++)
-        dots[i / 16] += (weights->quants[i] - weights->offset) * x->quants[i];
-    if (format == BORED_Q6_K) {
-        sum = __builtin_fmaf((float)dots[0], weights->scales[0] * x->scale, sum);
-        return __builtin_fmaf((float)dots[1], weights->scales[1] * x->scale, sum);
+    const int traits = bored_formats[format].traits, parts = parts_of_group(traits);
+    for (int part = 0; part < parts; part++) {
+        int32_t dot = 0, total = 0;
+        for (int i = part * GROUP / parts; i < (part + 1) * GROUP / parts; i++) {
+            dot += weights->quants[i] * x->quants[i];
+            total += x->quants[i];
+        }
+        sum = __builtin_fmaf((float)dot, weights->scales[part] * x->scale, sum);
+        if (traits & BORED_MINIMUMS)
+            sum = __builtin_fmaf(-weights->minimums[part], (float)total * x->scale, sum);
     }
-    sum = __builtin_fmaf((float)(dots[0] + dots[1]), weights->scales[0] * x->scale, sum);
-    if (format == BORED_Q4_K || format == BORED_Q5_K)
-        sum = __builtin_fmaf(-weights->minimum, x->weighted, sum);
     return sum;
 }
 

@@ -18,7 +18,13 @@
 #define BYTES_OFFSET 0
 #define LOOK_UP(table, codes) \
     ((lanes_u)_mm256_shuffle_epi8((__m256i)(table), (__m256i)(codes)))
+#define ZIP_LOW(a, b) ((lanes_u)_mm256_unpacklo_epi8((__m256i)(a), (__m256i)(b)))
+#define ZIP_HIGH(a, b) ((lanes_u)_mm256_unpackhi_epi8((__m256i)(a), (__m256i)(b)))
+#define GATHER(table, index) \
+    ((lanes_u)_mm256_i32gather_epi32((const int *)(table), (__m256i)(index), 4))
 #define DOT_SUMS 12
+#define UNPACKED_ROWS 4
+#define UNPACKED_SUMS 8
 #define KEEP(sum) __asm__ volatile("" : "+x"(sum))
 #define ROW_STREAMS 3
 #define PASS_STREAMS 2

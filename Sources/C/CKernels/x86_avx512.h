@@ -16,7 +16,12 @@
 
 #define LOOK_UP(table, codes) \
     ((lanes_u)_mm512_shuffle_epi8((__m512i)(table), (__m512i)(codes)))
+#define ZIP_LOW(a, b) ((lanes_u)_mm512_unpacklo_epi8((__m512i)(a), (__m512i)(b)))
+#define ZIP_HIGH(a, b) ((lanes_u)_mm512_unpackhi_epi8((__m512i)(a), (__m512i)(b)))
+#define GATHER(table, index) ((lanes_u)_mm512_i32gather_epi32((__m512i)(index), table, 4))
 #define DOT_SUMS 12
+#define UNPACKED_ROWS 6
+#define UNPACKED_SUMS 12
 #define ROW_STREAMS 1
 #define PASS_STREAMS 1
 #define DOT_PREFETCH 1

@@ -76,12 +76,7 @@ extension PanelMatrix {
         var rows = (0..<byteCount).map { _ in UInt8(truncatingIfNeeded: random.next()) }
         // The offsets of the bytes in a block that hold the top bit of an exponent.
         let (places, mask): ([Int], UInt8) =
-            switch format {
-            case .float16, .q8, .q4: ([1], 0xBF)
-            case .q4K, .q5K: ([1, 3], 0xBF)
-            case .q6K: ([209], 0xBF)
-            case .mxfp4: ([0, 17], 0x7F)
-            }
+            format == .mxfp4 ? ([0, 17], 0x7F) : (format.factorOffsets.map { $0 + 1 }, 0xBF)
         for block in stride(from: 0, to: byteCount, by: format.blockByteCount) {
             for place in places { rows[block + place] &= mask }
         }

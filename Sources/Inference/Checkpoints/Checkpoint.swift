@@ -65,6 +65,8 @@ public struct Checkpoint: Sendable {
     /// All of a checkpoint's tensors, in file order.
     public let tensors: [TensorEntry]
     public let files: [NamedRegion]
+    /// How an import of this checkpoint stores its weight matrices.
+    public var storagePolicy = StoragePolicy.compact
     /// The embedding and output head, if their values were compared to decide whether they are
     /// tied.
     private let comparedTensors: [TensorEntry]

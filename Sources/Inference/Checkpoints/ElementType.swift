@@ -48,11 +48,9 @@ public enum ElementType: String, Hashable, Sendable, CaseIterable {
     case unknown = "an unknown type"
 
     /// The tensor element types that can be decoded to Float32, and therefore imported.
-    public static let decodable: [ElementType] = [
-        .f32, .f16, .bf16, .q4_0, .q4_1, .q5_0, .q5_1, .q8_0, .q2_K, .q3_K, .q4_K, .q5_K, .q6_K,
-        .q8_K, .iq1_s, .iq1_m, .iq2_xxs, .iq2_xs, .iq2_s, .iq3_xxs, .iq3_s, .iq4_nl, .iq4_xs,
-        .tq1_0, .tq2_0, .mxfp4,
-    ]
+    public static let decodable = allCases.filter {
+        [.f32, .bf16, .q8_K].contains($0) || $0.weightFormat != nil
+    }
 
     /// The number of elements and bytes per quantization block, from ggml's type table. A block of
     /// an unquantized type is one element.
@@ -90,20 +88,6 @@ public enum ElementType: String, Hashable, Sendable, CaseIterable {
         }
     }
 
-    /// The type that a matrix is stored in after import: the same type if it has a matmul kernel,
-    /// otherwise a type that represents its values exactly, and otherwise F16, which rounds them.
-    /// MXFP4 is preserved only in models that older nodes cannot run anyway
-    /// (`TensorEntry.storage`).
-    public var storage: ElementType {
-        switch self {
-        case .q8_0, .q4_0, .q4_K, .q5_K, .q6_K: self
-        case .q5_0, .iq4_nl: .q8_0
-        case .q3_K: .q6_K
-        case .tq1_0, .tq2_0: .q4_0
-        default: .f16
-        }
-    }
-
     /// Returns a tensor's size in bytes, or nil if the size overflows or the rows are not whole
     /// blocks.
     func byteCount(ofShape shape: [Int]) -> Int? {
@@ -128,42 +112,5 @@ public enum ElementType: String, Hashable, Sendable, CaseIterable {
             40: .nvfp4, 41: .q1_0, 42: .q2_0, 43: .f8e4m3,
         ]
         self = types[number] ?? .unknown
-    }
-}
-
-/// A conversion that an import applies to all matrices of one element type.
-public struct Conversion: Hashable, Sendable {
-    public var from: ElementType
-    public var to: ElementType
-    public var tensorCount: Int
-
-    /// Whether a model import converts matrices of this element type without loss.
-    public var isExact: Bool { to != .f16 || from == .f16 }
-}
-
-extension TensorEntry {
-    /// Returns the type that this matrix is stored in after import. MXFP4 rows must consist of
-    /// whole pairs of blocks.
-    public func storage(keepsMXFP4: Bool) -> ElementType {
-        type == .mxfp4 && keepsMXFP4 && columnCount % 64 == 0 ? .mxfp4 : type.storage
-    }
-}
-
-extension Checkpoint {
-    /// Returns the format conversion that importing a checkpoint applies to each element type of
-    /// its matrices, most frequent first.
-    public func conversions(keepsMXFP4: Bool) -> [Conversion] {
-        var conversions: [Conversion] = []
-        for tensor in tensors where tensor.shape.count > 1 && !tensor.byteRange.isEmpty {
-            if let index = conversions.firstIndex(where: { $0.from == tensor.type }) {
-                conversions[index].tensorCount += 1
-            } else {
-                conversions.append(
-                    Conversion(
-                        from: tensor.type, to: tensor.storage(keepsMXFP4: keepsMXFP4),
-                        tensorCount: 1))
-            }
-        }
-        return conversions.sorted { $0.tensorCount > $1.tensorCount }
     }
 }

@@ -44,23 +44,27 @@ extension Checkpoint {
     }
 
     /// Returns a range of a checkpoint tensor's rows, converted to the element type that an
-    /// imported model stores (`TensorEntry.storage`).
+    /// imported model stores (`storage(of:keepsMXFP4:)`).
     ///
     /// Throws if the tensor is missing or not decodable, or if a value does not fit in Float16.
     /// Traps if `rows` is out of range.
     public func storedBytes(_ name: String, rows: Range<Int>, keepsMXFP4: Bool = false)
         throws(CheckpointError) -> [UInt8]
     {
-        guard let entry = tensor(name), entry.storage(keepsMXFP4: keepsMXFP4) != .f16 else {
-            return try halfBytes(name, rows: rows)
+        let entry = try require(name)
+        let storage = storage(of: entry, keepsMXFP4: keepsMXFP4)
+        if storage == .f16 { return try halfBytes(name, rows: rows) }
+        guard entry.typeInFile == .f8e4m3 else {
+            let blocks = try bytes(name, rows: rows)
+            return storage == entry.type ? blocks : entry.type.recoded(blocks)
         }
-        let bytes = try bytes(name, rows: rows)
-        let type = entry.type
-        guard entry.storage(keepsMXFP4: keepsMXFP4) != type else { return bytes }
-        let byteCount = type.block.byteCount
-        return stride(from: 0, to: bytes.count, by: byteCount).flatMap { start in
-            QuantizedBlock(type: type, bytes: Array(bytes[start..<start + byteCount])).recoded
+        guard let blocks = ElementType.q8Blocks(of: try floats(name, rows: rows)) else {
+            throw .tensor(
+                file: files[entry.fileIndex].name, name: name,
+                expected: "finite values of at most 127 times 65504",
+                found: "an invalid value in rows \(rows.lowerBound) to \(rows.upperBound - 1)")
         }
+        return blocks
     }
 
     /// Returns a range of a checkpoint tensor's rows as little-endian Float16. F16 tensors are only
@@ -176,12 +180,7 @@ private struct Rows {
                     values.append(
                         float(halfBits: unsafe bytes.integer(UInt16.self, at: 2 * column)))
                 }
-            default:
-                let block = entry.type.block
-                for start in stride(from: 0, to: bytes.count, by: block.byteCount) {
-                    let one = unsafe Array(bytes[start..<start + block.byteCount])
-                    QuantizedBlock(type: entry.type, bytes: one).append(to: &values)
-                }
+            default: values += entry.type.values(of: unsafe Array(bytes))
             }
         }
     }

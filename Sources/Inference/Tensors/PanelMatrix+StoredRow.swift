@@ -14,7 +14,7 @@ extension PanelMatrix {
         }
         var quants = [Int8](repeating: 0, count: inputCount)
         var scales = [Float](repeating: 0, count: inputCount / 16)
-        var minimums = [Float](repeating: 0, count: inputCount / 32)
+        var minimums = scales
         unsafe bored_stored_quants(format.code, base, inputCount, row, &quants, &scales, &minimums)
         return .quantized(quants: quants, scales: scales, minimums: minimums)
     }

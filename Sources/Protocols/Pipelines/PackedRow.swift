@@ -110,16 +110,21 @@ public struct PackedRow: Hashable, Sendable {
     ) {
         let (lowest, highest) = (Int(quants.min() ?? 0), Int(quants.max() ?? 0))
         let bitCount = max(1, Int.bitWidth - (highest - lowest).leadingZeroBitCount)
-        let hasTwoScales = stride(from: 0, to: scales.count, by: 2).contains {
-            scales[$0].bitPattern != scales[$0 + 1].bitPattern
+        func halvesDiffer(_ factors: [Float]) -> Bool {
+            stride(from: 0, to: factors.count, by: 2).contains {
+                factors[$0].bitPattern != factors[$0 + 1].bitPattern
+            }
         }
+        let (hasTwoScales, hasTwoMinimums) = (halvesDiffer(scales), halvesDiffer(minimums))
         let hasMinimums = minimums.contains { $0.bitPattern != 0 }
-        writer.write(UInt8(bitCount) | (hasTwoScales ? 16 : 0) | (hasMinimums ? 32 : 0))
+        let flags = (hasTwoScales ? 16 : 0) | (hasMinimums ? 32 : 0) | (hasTwoMinimums ? 64 : 0)
+        writer.write(UInt8(bitCount | flags))
         writer.write(UInt8(truncatingIfNeeded: lowest))
-        for group in minimums.indices {
+        for group in 0..<quants.count / 32 {
             writer.write(scales[2 * group].bitPattern)
             if hasTwoScales { writer.write(scales[2 * group + 1].bitPattern) }
-            if hasMinimums { writer.write(minimums[group].bitPattern) }
+            if hasMinimums { writer.write(minimums[2 * group].bitPattern) }
+            if hasTwoMinimums { writer.write(minimums[2 * group + 1].bitPattern) }
             var (pending, pendingCount) = (0, 0)
             for index in 32 * group..<32 * (group + 1) {
                 pending |= (Int(quants[index]) - lowest) << pendingCount
@@ -204,11 +209,13 @@ public struct PackedRow: Hashable, Sendable {
         let factor = Float(bitPattern: try reader.readUInt32())
         let layout = try reader.readUInt8()
         let (bitCount, lowest) = (Int(layout & 15), Int(Int8(bitPattern: try reader.readUInt8())))
-        guard (1...8).contains(bitCount), layout < 64, row.count % 128 == 0 else { throw .invalid }
+        guard (1...8).contains(bitCount), [0, 32, 96].contains(layout & 224), row.count % 128 == 0
+        else { throw .invalid }
         for group in 0..<row.count / 128 {
             let first = Float(bitPattern: try reader.readUInt32())
             let second = layout & 16 == 0 ? first : Float(bitPattern: try reader.readUInt32())
             let minimum = layout & 32 == 0 ? 0 : Float(bitPattern: try reader.readUInt32())
+            let other = layout & 64 == 0 ? minimum : Float(bitPattern: try reader.readUInt32())
             var (pending, pendingCount) = (0, 0)
             for index in 0..<32 {
                 if pendingCount < bitCount {
@@ -217,7 +224,7 @@ public struct PackedRow: Hashable, Sendable {
                 }
                 let quant = Float((pending & ((1 << bitCount) - 1)) + lowest)
                 (pending, pendingCount) = (pending >> bitCount, pendingCount - bitCount)
-                let number = (index < 16 ? first : second) * quant - minimum
+                let number = index < 16 ? first * quant - minimum : second * quant - other
                 row.setNumber(number * factor, at: 32 * group + index)
             }
         }

@@ -119,10 +119,6 @@ typedef struct {
 // it consists of SLICES slices of 32, and each work-item holds a run of at most RUN_TERMS terms.
 enum { LANES = 32, SLICES = 4, RUN_TERMS = 32 };
 
-INLINE float half_at(bytes place, int index, int lane) {
-    return vload_half(0, (__global const half *)place + (long)index * LANES + lane);
-}
-
 // Continues a chain of fused multiply-adds. `count` is a compile-time constant.
 INLINE float chain(const float2 *terms, int count, float sum) {
 #pragma unroll

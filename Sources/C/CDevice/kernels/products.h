@@ -4,9 +4,10 @@
 // Every output is one chain of fused multiply-adds in input order. A step of the chain is one input
 // for Float16 weights, and a group of 32 inputs otherwise.
 
-enum { MOST_ROWS = 8, STEP_INPUTS = FORMAT == FLOAT16 ? 1 : GROUP, MOST_STEP_TERMS = 3 };
+#define SHAPE bored_formats[FORMAT]
+enum { MOST_ROWS = 8, STEP_INPUTS = FORMAT == BORED_FLOAT16 ? 1 : GROUP, MOST_STEP_TERMS = 4 };
 // The number of steps that a work-item of the single-row kernel loads at once.
-enum { RUN_STEPS = FORMAT == FLOAT16 ? RUN_TERMS : 4 };
+enum { RUN_STEPS = FORMAT == BORED_FLOAT16 ? RUN_TERMS : 4 };
 
 // Adds the dot product of two quadruples of signed bytes to `sum`. serve.c chooses the variant.
 INLINE int add_dot(uint u, uint v, int sum) {
@@ -27,24 +28,33 @@ INLINE int add_dot(uint u, uint v, int sum) {
 #endif
 }
 
-// One output's decoded weights for one step. A Float16 weight is in `scales.x`.
+// One output's decoded weights for one step. A Float16 weight is in the first scale.
 typedef struct {
     uint quants[QUADS];
-    float3 scales;
+    part_factors factors[2];
 } step_weights;
 
+INLINE float read_half(bytes panel, int index, int lane) {
+    return vload_half(0, (__global const half *)panel + (long)index * LANES + lane);
+}
+
 INLINE step_weights read_step(bytes panel, uint index, int lane) {
-    step_weights weights = {{0}, (float3)0};
-    if (FORMAT == FLOAT16) {
-        weights.scales.x = half_at(panel, index, lane);
+    step_weights weights = {{0}, {{0, 0}, {0, 0}}};
+    if (FORMAT == BORED_FLOAT16) {
+        weights.factors[0].scale = read_half(panel, index, lane);
         return weights;
     }
-    uint count = groups_per_block(FORMAT);
-    bytes block = panel + (size_t)(index / count) * panel_block_size(FORMAT);
+    uint count = SHAPE.block_inputs / STEP_INPUTS;
+    int g = index % count, parts = parts_of_group(SHAPE.traits);
+    panel_block block = {panel + (size_t)(index / count) * SHAPE.block_bytes * LANES, lane};
 #pragma unroll
-    for (int t = 0; t < QUADS; t++)
-        weights.quants[t] = read_quad(FORMAT, block, index % count, t, lane);
-    weights.scales = read_scales(FORMAT, block, index % count, lane);
+    for (int p = 0; p < QUADS / 2; p++) {
+        quad_pair pair = read_quads(FORMAT, block, g, p);
+        weights.quants[2 * p] = pair.even;
+        weights.quants[2 * p + 1] = pair.odd;
+    }
+    weights.factors[0] = read_factors(FORMAT, block, g * parts);
+    if (parts == 2) weights.factors[1] = read_factors(FORMAT, block, g * parts + 1);
     return weights;
 }
 
@@ -57,30 +67,32 @@ INLINE input_group read_input_group(bytes row, uint index) {
 }
 
 INLINE int terms_per_step(void) {
-    return FORMAT == FLOAT16 ? 1 : 1 + has_scale_per_half(FORMAT) + has_minimum(FORMAT);
+    return parts_of_group(SHAPE.traits) * (SHAPE.traits & BORED_MINIMUMS ? 2 : 1);
 }
 
 // Writes the pairs of factors that one step adds to an output's chain. They do not depend on the
 // chain's sum, so steps can be prepared in any order.
 INLINE void find_terms(const step_weights *weights, bytes row, uint index, float2 *terms) {
-    if (FORMAT == FLOAT16) {
-        terms[0] = (float2)(((__global const float *)row)[index], weights->scales.x);
+    if (FORMAT == BORED_FLOAT16) {
+        terms[0] = (float2)(((__global const float *)row)[index], weights->factors[0].scale);
         return;
     }
     input_group x = read_input_group(row, index);
-    bool is_halved = has_scale_per_half(FORMAT);
-    int whole = zero_point(FORMAT) * (is_halved ? x.minus_first : x.minus_all);
+    int parts = parts_of_group(SHAPE.traits);
 #pragma unroll
-    for (int t = 0; t < QUADS / 2; t++) whole = add_dot(weights->quants[t], x.quants[t], whole);
-    if (is_halved) {
-        *terms++ = (float2)((float)whole, weights->scales.x * x.scale);
-        whole = zero_point(FORMAT) * (x.minus_all - x.minus_first);
+    for (int part = 0; part < 2; part++) {
+        if (part == parts) break;
+        int minus_total =
+            parts == 1 ? x.minus_all : part ? x.minus_all - x.minus_first : x.minus_first;
+        int whole = SHAPE.zero_point * minus_total;
+#pragma unroll
+        for (int t = 0; t < QUADS; t++)
+            if (t * parts / QUADS == part) whole = add_dot(weights->quants[t], x.quants[t], whole);
+        *terms++ = (float2)((float)whole, weights->factors[part].scale * x.scale);
+        float weighted = parts == 1 ? x.weighted : (float)-minus_total * x.scale;
+        if (SHAPE.traits & BORED_MINIMUMS)
+            *terms++ = (float2)(-weights->factors[part].minimum, weighted);
     }
-#pragma unroll
-    for (int t = QUADS / 2; t < QUADS; t++) whole = add_dot(weights->quants[t], x.quants[t], whole);
-    float scale = is_halved ? weights->scales.y : weights->scales.x;
-    terms[0] = (float2)((float)whole, scale * x.scale);
-    if (has_minimum(FORMAT)) terms[1] = (float2)(-weights->scales.z, x.weighted);
 }
 
 INLINE float add_step(const step_weights *weights, bytes row, uint index, float sum) {
@@ -117,7 +129,7 @@ PRODUCT(FORMAT, 1) {
     uint output = get_group_id(0) * LANES + lane;
     if (slice > 0 || output >= n.s7) return;
     float sum = sums[lane];
-    if (FORMAT == FLOAT16 || groups_per_block(FORMAT) % RUN_STEPS != 0) {
+    if (FORMAT == BORED_FLOAT16 || SHAPE.block_inputs / GROUP % RUN_STEPS != 0) {
 #pragma unroll 1
         for (uint index = run_count * RUN_STEPS; index < step_count; index++) {
             step_weights weights = read_step(panel, index, lane);
@@ -146,11 +158,11 @@ PRODUCT(FORMAT, 8) {
         // Rows past the end recompute the last row, and their results are discarded.
         rows[r] = (bytes)(work + n.s3 + min(first + r, n.s4 - 1) * n.s5);
     }
-    if (FORMAT == FLOAT16) {
+    if (FORMAT == BORED_FLOAT16) {
         // These steps are so short that unrolling keeps more loads in flight than prefetching.
 #pragma unroll 8
         for (int i = 0; i < (int)step_count; i++) {
-            float weight = half_at(panel, i, lane);
+            float weight = read_half(panel, i, lane);
 #pragma unroll
             for (int r = 0; r < MOST_ROWS; r++)
                 sums[r] = fma(((__global const float *)rows[r])[i], weight, sums[r]);

@@ -7,6 +7,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "weight_formats.h"
+
 enum {
     BORED_SCALAR = 0,
     BORED_AVX2 = 1,
@@ -19,21 +21,9 @@ enum {
     BORED_GROUP = 32,
 };
 
-/// Weight formats. The quantized formats are the ggml types of the same name.
-enum {
-    BORED_FLOAT16 = 0,
-    BORED_Q8_0 = 1,
-    BORED_Q4_0 = 2,
-    BORED_Q4_K = 3,
-    BORED_Q5_K = 4,
-    BORED_Q6_K = 5,
-    BORED_MXFP4 = 6,
-    BORED_FORMAT_COUNT = 7,
-};
-/// Weights per block and bytes per block. Two ggml MXFP4 blocks count as one, so that a panel is a
-/// whole number of cache lines.
-size_t bored_block_inputs(int format);
-size_t bored_block_bytes(int format);
+/// The description and the GGML name of a weight format. Float16 counts as blocks of one weight.
+struct bored_format bored_describe_format(int format);
+const char *bored_format_name(int format);
 /// Size in bytes of one panel of 32 outputs.
 size_t bored_panel_bytes(int format, size_t input_count);
 
@@ -41,6 +31,9 @@ size_t bored_panel_bytes(int format, size_t input_count);
 int bored_level_supported(int level);
 /// Returns the fastest SIMD target that this CPU supports.
 int bored_level_detected(void);
+/// Whether the x86 kernels look up codebook entries with the gather instruction rather than with
+/// scalar loads. It is set for this CPU at startup, and changes speed but not results.
+extern int bored_gathers_quickly;
 
 /// Allocates zeroed, 64-byte aligned memory. Large allocations are 2 MiB aligned and request
 /// transparent huge pages. Returns null if out of memory.
@@ -177,7 +170,7 @@ void bored_pack(
 void bored_unpack_row(
     int format, const uint8_t *panels, size_t input_count, size_t output, float *y);
 /// Extract one weight row without dequantizing it. In a quantized format, weight i is scales[i /
-/// 16] * quants[i] - minimums[i / 32].
+/// 16] * quants[i] - minimums[i / 16].
 void bored_stored_halves(const uint8_t *panels, size_t input_count, size_t output, uint16_t *y);
 void bored_stored_quants(
     int format, const uint8_t *panels, size_t input_count, size_t output, int8_t *quants,

@@ -15,7 +15,7 @@ enum ImportCommand: Command {
         operands: "PATH", operandCount: 1...1,
         options: [
             .init("name", .value("NAME"), "model name (default: the name in the file)"),
-            .spread, .data, .service, .config, .json,
+            .compatible, .spread, .data, .service, .config, .json,
         ],
         notes: [
             "example: sudo bored model import my-model.gguf --service",
@@ -40,9 +40,10 @@ enum ImportCommand: Command {
                     + "characters. It must not start with '-' or '.', or end in .gguf, .json or "
                     + ".model.")
         }
-        let (checkpoint, source) = try folder.read {
+        let (opened, source) = try folder.read {
             (try ModelFiles.open(path), ModelFiles.Source(path))
         }
+        let checkpoint = try folder.change { ModelStore(in: $0).prepared(opened, settings) }
         let start = SystemClock.now()
         let signed = try folder.change { directory in
             var spreader: PieceSpreader?
@@ -106,7 +107,9 @@ enum ImportCommand: Command {
     /// type, and whether it rounded them.
     private static func sentence(_ conversion: Conversion) -> String {
         let (from, to) = (conversion.from.rawValue, conversion.to.rawValue)
-        let count = "\(conversion.tensorCount) \(from) matrices"
+        let count =
+            "\(conversion.tensorCount) \(from) "
+            + (conversion.tensorCount == 1 ? "matrix" : "matrices")
         if from == to { return "\(count) kept unchanged" }
         return "\(count) converted to \(to), "
             + (conversion.isExact ? "losslessly" : "with rounding")

@@ -16,7 +16,7 @@ enum GetCommand: Command {
         options: [
             .init("name", .value("NAME"), "local model name (default: the name in the file)"),
             .init("progress", .flag, "with --json, print progress objects before the result"),
-            .spread, .data, .service, .config, .json,
+            .compatible, .spread, .data, .service, .config, .json,
         ],
         notes: [
             "example: sudo bored model get Qwen/Qwen3-4B-GGUF:Q4_K_M --service",

@@ -137,7 +137,7 @@ extension ModelStore {
             return stored.manifest.digest.description
         }
         if let stored = model(from: source) { return stored.manifest.digest.description }
-        let checkpoint = try ModelFiles.open(word)
+        let checkpoint = prepared(try ModelFiles.open(word), name: nil, isCompatible: false)
         let signed = try importFiles(checkpoint, from: source, keys: keys)
         checkpoint.warnAboutTokenizer()
         return signed.manifest.digest.description

@@ -34,10 +34,11 @@ struct StreamingImport {
         var isUsable = false
         do {
             try desk.user.act { try stream.fetchHeaders() }
-            let (checkpoint, source) = try desk.user.act {
+            let (opened, source) = try desk.user.act {
                 (try ModelFiles.open(stream.path), ModelFiles.Source(stream.path))
             }
             isUsable = true
+            let checkpoint = try folder.change { ModelStore(in: $0).prepared(opened, settings) }
             let begun = try folder.change { directory in
                 try PieceImport(
                     checkpoint, name: settings.string("name"), into: ModelStore(in: directory),

@@ -70,6 +70,23 @@ extension ModelStore {
         }
     }
 
+    /// Whether the store seems to hold a checkpoint in the larger weight formats of a compatible
+    /// import, under the name that it would get. Importing it the same way keeps its digest.
+    public func hasCompatibleImport(of checkpoint: Checkpoint, name: String?) -> Bool {
+        let name = name ?? Self.name(of: checkpoint)
+        let stored = models().filter { $0.manifest.name == name }
+        func isStored(_ policy: StoragePolicy) -> Bool {
+            var checkpoint = checkpoint
+            checkpoint.storagePolicy = policy
+            guard let builder = try? Self.builder(of: checkpoint),
+                let planned = try? Self.plannedManifest(
+                    of: checkpoint, name: name, builder: builder)
+            else { return false }
+            return (try? Namesakes(of: planned, in: stored).requireOne()) != nil
+        }
+        return !stored.isEmpty && !isStored(.compact) && isStored(.compatible)
+    }
+
     /// Converts a checkpoint into model pieces in memory, without writing them to the store.
     public static func pieces(of checkpoint: Checkpoint) throws(DataError) -> [[UInt8]] {
         let builder = try builder(of: checkpoint)
@@ -98,9 +115,8 @@ extension ModelStore {
     public static func manifest(
         of checkpoint: Checkpoint, name: String? = nil, pieces: [[UInt8]]
     ) throws(DataError) -> ModelManifest {
-        let shape = try builder(of: checkpoint).shape
-        return try manifest(
-            of: checkpoint, name: name, shape: shape,
+        try manifest(
+            of: checkpoint, name: name, builder: try builder(of: checkpoint),
             pieces: pieces.map { PieceEntry.digests(of: $0).entry })
     }
 }
@@ -207,18 +223,31 @@ extension ModelStore {
         return words.hasSuffix(".") ? String(words.dropLast()) : words
     }
 
+    /// The name that a model import gives to a checkpoint, unless the user has chosen one.
+    static func name(of checkpoint: Checkpoint) -> String {
+        usableName(((try? checkpoint.metadata.string("general.name")) ?? nil) ?? "unnamed")
+    }
+
+    /// Builds the manifest that importing a checkpoint will produce, with zeros for the hashes.
+    static func plannedManifest(of checkpoint: Checkpoint, name: String?, builder: PieceBuilder)
+        throws(DataError) -> ModelManifest
+    {
+        let pieces = (0..<builder.pieceCount).map { index in
+            PieceEntry(byteCount: UInt64(builder.layout(of: index).byteCount), root: Digest(.zero))
+        }
+        return try manifest(of: checkpoint, name: name, builder: builder, pieces: pieces)
+    }
+
     static func manifest(
-        of checkpoint: Checkpoint, name: String?, shape: ModelShape, pieces: [PieceEntry]
+        of checkpoint: Checkpoint, name: String?, builder: PieceBuilder, pieces: [PieceEntry]
     ) throws(DataError) -> ModelManifest {
-        let metadata = checkpoint.metadata
-        let given = (try? metadata.string("general.name")) ?? nil
-        let license = (try? metadata.string("general.license")) ?? nil
-        let name = name ?? usableName(given ?? "unnamed")
+        let license = (try? checkpoint.metadata.string("general.license")) ?? nil
+        let (name, shape) = (name ?? self.name(of: checkpoint), builder.shape)
         guard isUsableName(name) else {
             throw DataError("The model needs a valid name. Set one with --name.")
         }
         let manifest = ModelManifest(
-            version: shape.codingVersion, name: name, license: cut(plain(license ?? "")),
+            version: builder.manifestVersion, name: name, license: cut(plain(license ?? "")),
             layerCount: shape.layerCount,
             hiddenSize: shape.rowSize, shape: shape.encoded, pieces: pieces)
         guard manifest.encoded.count <= Limits.manifestByteCount else {

@@ -45,12 +45,7 @@ public final class PieceImport {
         isNameUnique: Bool = true, resumeKey: String? = nil
     ) throws(DataError) {
         let builder = try ModelStore.builder(of: checkpoint)
-        let planned = try ModelStore.manifest(
-            of: checkpoint, name: name, shape: builder.shape,
-            pieces: (0..<builder.pieceCount).map { index in
-                PieceEntry(
-                    byteCount: UInt64(builder.layout(of: index).byteCount), root: Digest(.zero))
-            })
+        let planned = try ModelStore.plannedManifest(of: checkpoint, name: name, builder: builder)
         let files = resumeKey.map(store.stagedFiles) ?? store.files
         let lock: FileLock? = resumeKey == nil ? try store.lockForChange() : nil
         let namesakes = Namesakes(of: planned, in: isNameUnique ? store.models() : [])
@@ -250,7 +245,7 @@ public final class PieceImport {
         defer { lock = nil }
         if isResumable { try moveIntoStore(pieces) }
         let manifest = try ModelStore.manifest(
-            of: checkpoint, name: planned.name, shape: builder.shape, pieces: pieces)
+            of: checkpoint, name: planned.name, builder: builder, pieces: pieces)
         let signed = SignedManifest(manifest, keys: keys)
         try store.add(signed, isDurable: isDurable)
         try store.keep(SamplingDefaults(checkpoint), of: manifest.digest)

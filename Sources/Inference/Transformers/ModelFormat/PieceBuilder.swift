@@ -5,9 +5,8 @@ import Tokenizers
 
 /// Converts a checkpoint into model pieces, streaming each matrix in panels of 32 rows.
 ///
-/// A quantized matrix keeps its format if there is a matmul kernel for it, or is converted to a
-/// format that represents its values exactly. All other matrices become Float16, rounded to nearest
-/// with ties to even. The same checkpoint yields the same bytes on every machine (Protocol.md).
+/// The checkpoint's `StoragePolicy` decides which quantized matrices keep their format. The same
+/// checkpoint and policy yield the same bytes on every machine (Protocol.md).
 public struct PieceBuilder: Sendable {
     public let shape: ModelShape
     private let checkpoint: Checkpoint
@@ -56,6 +55,13 @@ public struct PieceBuilder: Sendable {
     /// The number of pieces: one for the embedding and output head, one per layer, and one for the
     /// MTP layer, if any.
     public var pieceCount: Int { layouts.count }
+
+    /// The lowest manifest version that keeps the model from nodes which could not run it.
+    public var manifestVersion: UInt8 {
+        let newest = layouts.flatMap(\.sections).compactMap(\.format.weightFormat?.rawValue).max()
+        let known: WeightFormat = sources.keepsMXFP4 ? .mxfp4 : .q6K
+        return newest ?? 0 > known.rawValue ? 3 : shape.codingVersion
+    }
 
     public func layout(of index: Int) -> PieceLayout { layouts[index] }
 
@@ -196,7 +202,8 @@ extension TensorSources {
             used.insert(source.name)
             try checkpoint.requireDecodable(tensor)
             guard section.format != .vector else { continue }
-            let format = WeightFormat(tensor.storage(keepsMXFP4: keepsMXFP4))
+            let storage = checkpoint.storage(of: tensor, keepsMXFP4: keepsMXFP4)
+            let format = WeightFormat(named: storage.rawValue) ?? .float16
             if section.expert == 0 {
                 formats[section.role] = format
             } else if formats[section.role] != format {
@@ -255,22 +262,6 @@ extension TensorSources {
                 file: checkpoint.files[tensor.fileIndex].name, name: name,
                 expected: "only tensors that the \(shape.architecture.name) architecture uses",
                 found: "an extra tensor")
-        }
-    }
-}
-
-extension WeightFormat {
-    /// Maps the element type that an imported tensor is stored in to the matmul kernels' weight
-    /// format.
-    init(_ storage: ElementType) {
-        switch storage {
-        case .q8_0: self = .q8
-        case .q4_0: self = .q4
-        case .q4_K: self = .q4K
-        case .q5_K: self = .q5K
-        case .q6_K: self = .q6K
-        case .mxfp4: self = .mxfp4
-        default: self = .float16
         }
     }
 }

@@ -78,7 +78,7 @@ enum RandomBlocks {
         }
     }
 
-    /// Returns a K-quant or MXFP4 block of arbitrary bits, for a model with random weights. Any bit
+    /// Returns a quantized block of arbitrary bits, for a model with random weights. Any bit
     /// pattern is valid, so only the scale has to be chosen.
     private static func noise(_ numbers: ArraySlice<Float>, _ top: Float, _ format: WeightFormat)
         -> [UInt8]
@@ -93,11 +93,19 @@ enum RandomBlocks {
             // Two MXFP4 blocks. The largest integer value is 12, in units of one half.
             let exponent = UInt8(clamping: Int((top / 12).exponent) + 128)
             for start in [0, 17] { bytes[start] = exponent }
-        default:
+        case .q4K, .q5K:
             // Quants go up to 15 or 31, and scales and mins up to 63.
             let most: Float = format == .q4K ? 15 : 31
             bytes.replaceSubrange(0..<2, with: half(top / (most * 31)))
             bytes.replaceSubrange(2..<4, with: half(top / 62))
+        default:
+            func setFactors(_ factor: Float) {
+                for at in format.factorOffsets {
+                    bytes.replaceSubrange(at..<at + 2, with: half(factor))
+                }
+            }
+            setFactors(1)
+            setFactors(top / format.values(of: bytes).reduce(1) { max($0, $1.magnitude) })
         }
         return bytes
     }

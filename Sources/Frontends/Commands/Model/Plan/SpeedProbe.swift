@@ -35,7 +35,7 @@ final class SpeedProbe {
         }
         let format =
             WeightFormat.allCases.max { byteCounts[$0] ?? 0 < byteCounts[$1] ?? 0 } ?? .float16
-        let block = [.q4K, .q5K, .q6K].contains(format) ? 256 : 64
+        let block = max(64, format.blockInputCount)
         let width = min(2_048, (outline.shape.hiddenSize + block - 1) / block * block)
         let sample = Sample(format: format, hiddenSize: width)
         if let known = speeds[sample] { return known }

@@ -1,0 +1,99 @@
+import Tensors
+
+/// Decoding and re-encoding of GGML's quantized blocks during an import. The kernels' decoders do
+/// most of the work.
+extension ElementType {
+    /// The weight format that the matmul kernels have for a tensor element type, if any.
+    var weightFormat: WeightFormat? { WeightFormat(named: rawValue) }
+
+    /// Dequantizes whole GGML blocks of this element type. Traps if it is not decodable.
+    func values(of blocks: [UInt8]) -> [Float] {
+        if self == .q8_K { return eachBlock(of: blocks, Self.values(ofQ8K:)) }
+        guard let format = weightFormat else { preconditionFailure("\(rawValue) is not decodable") }
+        // The kernels read MXFP4 in pairs of blocks.
+        let padding = [UInt8](repeating: 0, count: blocks.count % format.blockByteCount)
+        let count = blocks.count / block.byteCount * block.elementCount
+        return Array(format.values(of: blocks + padding).prefix(count))
+    }
+
+    /// Losslessly re-encodes GGML blocks in the type that older nodes store them as
+    /// (`compatibleStorage`), which must be a quantized one.
+    func recoded(_ blocks: [UInt8]) -> [UInt8] {
+        guard let format = weightFormat, compatibleStorage != self else { return blocks }
+        let quants = format.quants(of: blocks)
+        var start = 0
+        return eachBlock(of: blocks) { bytes in
+            let own = Array(quants[start..<start + block.elementCount])
+            let scale = Array(bytes[format.factorOffsets[0]...].prefix(2))
+            start += block.elementCount
+            switch compatibleStorage {
+            case .q8_0: return scale + own.map(UInt8.init(bitPattern:))
+            case .q4_0: return Self.q4Blocks(own, scale: scale)
+            default: return Self.q6KBlock(own, ofQ3K: bytes) + scale
+            }
+        }
+    }
+
+    /// Quantizes finite values to Q8_0 blocks, rounding to nearest with ties to even. Returns nil
+    /// if a block's scale does not fit in Float16.
+    static func q8Blocks(of values: [Float]) -> [UInt8]? {
+        var blocks: [UInt8] = []
+        blocks.reserveCapacity(values.count / 32 * 34)
+        for start in stride(from: 0, to: values.count, by: 32) {
+            let group = values[start..<start + 32]
+            guard group.allSatisfy(\.isFinite) else { return nil }
+            let bits = halfBits(group.reduce(0) { max($0, $1.magnitude) } / 127)
+            let scale = float(halfBits: bits)
+            guard scale.isFinite else { return nil }
+            blocks += [UInt8(truncatingIfNeeded: bits), UInt8(bits >> 8)]
+            for value in group {
+                // Adding 1.5 * 2^23 rounds to an integer, ties to even.
+                let quant = scale == 0 ? 0 : (value / scale + 0x1.8p23) - 0x1.8p23
+                blocks.append(UInt8(bitPattern: Int8(max(-127, min(127, quant)))))
+            }
+        }
+        return blocks
+    }
+
+    private func eachBlock<Element>(of blocks: [UInt8], _ body: ([UInt8]) -> [Element]) -> [Element]
+    {
+        stride(from: 0, to: blocks.count, by: block.byteCount).flatMap {
+            body(Array(blocks[$0..<$0 + block.byteCount]))
+        }
+    }
+
+    /// Dequantizes a Q8_K block, which begins with a Float32 scale and 256 signed bytes.
+    private static func values(ofQ8K block: [UInt8]) -> [Float] {
+        let scale = Float(bitPattern: block[..<4].reversed().reduce(0) { $0 << 8 | UInt32($1) })
+        return block[4..<260].map { Float(Int8(bitPattern: $0)) * scale }
+    }
+
+    /// Encodes quants from -8 to 7 as Q4_0 blocks that all have the same scale.
+    private static func q4Blocks(_ quants: [Int8], scale: [UInt8]) -> [UInt8] {
+        let nibbles = quants.map { UInt8($0 + 8) }
+        var blocks: [UInt8] = []
+        for start in stride(from: 0, to: nibbles.count, by: 32) {
+            blocks += scale
+            for low in start..<start + 16 { blocks.append(nibbles[low] | nibbles[low + 16] << 4) }
+        }
+        return blocks
+    }
+
+    /// Encodes a Q3_K block's quants and its sixteen 6-bit scales as the first 208 bytes of a Q6_K
+    /// block.
+    private static func q6KBlock(_ quants: [Int8], ofQ3K source: [UInt8]) -> [UInt8] {
+        var block = [UInt8](repeating: 0, count: 192)
+        for (index, quant) in quants.enumerated() {
+            let (half, rest) = index.quotientAndRemainder(dividingBy: 128)
+            let six = UInt8(quant + 32)
+            block[64 * half + rest % 64] |= rest < 64 ? six & 15 : (six & 15) << 4
+            block[128 + 32 * half + rest % 32] |= (six >> 4) << UInt8(rest / 32 * 2)
+        }
+        for part in 0..<16 {
+            let low = source[96 + part % 8] >> UInt8(4 * (part / 8)) & 15
+            let high = source[104 + part % 4] >> UInt8(2 * (part / 4)) & 3
+            block.append((low | high << 4) &- 32)
+        }
+        return block
+    }
+}
