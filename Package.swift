@@ -159,7 +159,7 @@ let package = Package(
             ]),
         .target(name: "CPage", path: "Sources/Frontends/WebUI"),
         module("Frontends/Gateway", ["Primitives", "JSON", "Grammars", "Transformers", "CPage"]),
-        module("Frontends/HTTP", ["Primitives", "Mailboxes", "CEvent"]),
+        module("Frontends/HTTP", ["Primitives", "Mailboxes", "CEvent", "CDecompress"]),
         module(
             "Frontends/Service",
             [
@@ -221,6 +221,8 @@ let package = Package(
         cModule("CRouter", links: ["natpmp", "miniupnpc"]),
         // Loads libcurl on demand: linking it would double the startup time.
         cModule("CCurl"),
+        // Loads zlib or libzstd when the first compressed request arrives.
+        cModule("CDecompress"),
         // Loads libOpenCL in a child process when a GPU is requested.
         cModule("CDevice", settings: [.define("_GNU_SOURCE")]),
         // Replaces malloc to count allocations in tests and benchmarks.

@@ -12,6 +12,9 @@ public struct GatewayError: Error, Hashable, Sendable {
         /// The request used the wrong HTTP method: its route only accepts `allowed`.
         case wrongMethod(allowed: String)
         case tooLarge
+        /// The request body is compressed in a format that the API server can't decompress.
+        /// `accepted` lists those that it can, as an `Accept-Encoding` header does.
+        case unsupportedEncoding(accepted: String)
         /// Too many requests are queued. `retryAfter` is in seconds.
         case busy(retryAfter: Int)
         /// The mesh currently lacks the model layers or nodes needed to serve the request.
@@ -27,6 +30,7 @@ public struct GatewayError: Error, Hashable, Sendable {
             case .notFound: 404
             case .wrongMethod: 405
             case .tooLarge: 413
+            case .unsupportedEncoding: 415
             case .busy: 429
             case .failed: 500
             case .unavailable: 503

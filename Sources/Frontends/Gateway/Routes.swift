@@ -156,6 +156,7 @@ public enum Gateway {
         switch error.kind {
         case .busy(let seconds): reply.headers["Retry-After"] = "\(seconds)"
         case .wrongMethod(let allowed): reply.headers["Allow"] = allowed
+        case .unsupportedEncoding(let accepted): reply.headers["Accept-Encoding"] = accepted
         default: break
         }
         return reply

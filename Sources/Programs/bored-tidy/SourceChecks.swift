@@ -118,7 +118,7 @@ private let wrappers: [String: Set<String>] = [
     "CLinux": ["Mailboxes", "Platform", "Networking", "Engine", "Runtime"],
     "CCurl": ["Downloads"], "CEvent": ["HTTP"], "CEdit": ["Commands"],
     "CPage": ["Gateway"], "CMulticast": ["Networking"], "CRouter": ["Networking"],
-    "CQRCode": ["Commands"],
+    "CQRCode": ["Commands"], "CDecompress": ["HTTP"],
 ]
 
 /// Checks that each C module is imported only by the Swift modules allowed to wrap it, and that C

@@ -37,7 +37,7 @@ enum Anthropic {
 
     private static func name(of kind: GatewayError.Kind) -> String {
         switch kind {
-        case .invalidRequest, .wrongMethod: "invalid_request_error"
+        case .invalidRequest, .wrongMethod, .unsupportedEncoding: "invalid_request_error"
         case .unauthorized: "authentication_error"
         case .forbidden: "permission_error"
         case .notFound: "not_found_error"

@@ -22,7 +22,8 @@ enum OpenAI {
 
     private static func names(of kind: GatewayError.Kind) -> (type: String, code: String?) {
         switch kind {
-        case .invalidRequest, .notFound, .wrongMethod, .tooLarge: ("invalid_request_error", nil)
+        case .invalidRequest, .notFound, .wrongMethod, .tooLarge, .unsupportedEncoding:
+            ("invalid_request_error", nil)
         case .unauthorized: ("authentication_error", "invalid_api_key")
         case .forbidden: ("permission_error", nil)
         case .busy: ("rate_limit_error", "rate_limit_exceeded")

@@ -1,0 +1,103 @@
+#include "CDecompress.h"
+
+#include <dlfcn.h>
+#include <pthread.h>
+#define ZLIB_CONST
+#include <zlib.h>
+#include <zstd.h>
+#include <zstd_errors.h>
+
+// Looks up a library's function into the member of the same name, and says whether it exists.
+#define FIND(table, library, name) \
+    ((table.name = (__typeof__(table.name))dlsym(library, #name)) != NULL)
+
+// MARK: gzip and deflate
+
+static struct {
+    __typeof__(inflateInit2_) *inflateInit2_;
+    __typeof__(inflate) *inflate;
+    __typeof__(inflateReset) *inflateReset;
+    __typeof__(inflateEnd) *inflateEnd;
+    bool is_loaded;
+} zlib;
+
+static void load_zlib(void) {
+    void *library = dlopen("libz.so.1", RTLD_NOW | RTLD_LOCAL);
+    zlib.is_loaded = library && FIND(zlib, library, inflateInit2_) && FIND(zlib, library, inflate)
+        && FIND(zlib, library, inflateReset) && FIND(zlib, library, inflateEnd);
+}
+
+bool bored_has_zlib(void) {
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    pthread_once(&once, load_zlib);
+    return zlib.is_loaded;
+}
+
+// The wrappers around DEFLATE data, as the values of zlib's `windowBits` that select them.
+typedef enum {
+    no_wrapper = -MAX_WBITS,
+    zlib_wrapper = MAX_WBITS,
+    gzip_wrapper = 16 + MAX_WBITS,
+} wrapper;
+
+static int64_t inflate_all(
+    wrapper kind, const uint8_t *input, uint32_t count, uint8_t *output, uint32_t capacity) {
+    z_stream stream = {
+        .next_in = input, .avail_in = count, .next_out = output, .avail_out = capacity};
+    if (!bored_has_zlib()
+        || zlib.inflateInit2_(&stream, kind, ZLIB_VERSION, (int)sizeof stream) != Z_OK) {
+        return bored_decompress_unavailable;
+    }
+    int status = zlib.inflate(&stream, Z_FINISH);
+    while (status == Z_STREAM_END && kind == gzip_wrapper && stream.avail_in > 0) {
+        zlib.inflateReset(&stream);
+        status = zlib.inflate(&stream, Z_FINISH);
+    }
+    zlib.inflateEnd(&stream);
+    if (status == Z_STREAM_END && stream.avail_in == 0) return capacity - stream.avail_out;
+    if (status == Z_MEM_ERROR) return bored_decompress_unavailable;
+    bool is_full = status == Z_BUF_ERROR && stream.avail_out == 0;
+    return is_full ? bored_decompress_too_large : bored_decompress_invalid;
+}
+
+int64_t bored_gunzip(const uint8_t *input, uint32_t count, uint8_t *output, uint32_t capacity) {
+    return inflate_all(gzip_wrapper, input, count, output, capacity);
+}
+
+int64_t bored_inflate(const uint8_t *input, uint32_t count, uint8_t *output, uint32_t capacity) {
+    int64_t result = inflate_all(zlib_wrapper, input, count, output, capacity);
+    if (result != bored_decompress_invalid) return result;
+    return inflate_all(no_wrapper, input, count, output, capacity);
+}
+
+// MARK: Zstandard
+
+static struct {
+    __typeof__(ZSTD_decompress) *ZSTD_decompress;
+    __typeof__(ZSTD_getErrorCode) *ZSTD_getErrorCode;
+    bool is_loaded;
+} zstd;
+
+static void load_zstd(void) {
+    void *library = dlopen("libzstd.so.1", RTLD_NOW | RTLD_LOCAL);
+    zstd.is_loaded =
+        library && FIND(zstd, library, ZSTD_decompress) && FIND(zstd, library, ZSTD_getErrorCode);
+}
+
+bool bored_has_zstd(void) {
+    static pthread_once_t once = PTHREAD_ONCE_INIT;
+    pthread_once(&once, load_zstd);
+    return zstd.is_loaded;
+}
+
+int64_t bored_unzstd(const uint8_t *input, uint32_t count, uint8_t *output, uint32_t capacity) {
+    if (!bored_has_zstd()) return bored_decompress_unavailable;
+    // The output serves as the window, so a frame can't make the library allocate one.
+    size_t result = zstd.ZSTD_decompress(output, capacity, input, count);
+    switch (zstd.ZSTD_getErrorCode(result)) {
+    case ZSTD_error_no_error: return (int64_t)result;
+    case ZSTD_error_dstSize_tooSmall: return bored_decompress_too_large;
+    case ZSTD_error_memory_allocation: return bored_decompress_unavailable;
+    default: return bored_decompress_invalid;
+    }
+}
