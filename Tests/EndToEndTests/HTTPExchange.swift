@@ -15,6 +15,16 @@ struct HTTPExchange {
         _ method: String, _ path: String, at address: PeerAddress, body: String? = nil,
         headers: [String] = [], host: String = "localhost"
     ) throws {
+        try self.init(
+            method, path, at: address, bytes: body.map { Array($0.utf8) }, headers: headers,
+            host: host)
+    }
+
+    /// Sends an HTTP request whose body, `bytes`, need not be text, and reads the whole response.
+    init(
+        _ method: String, _ path: String, at address: PeerAddress, bytes: [UInt8]?,
+        headers: [String], host: String = "localhost"
+    ) throws {
         let client = socket(AF_INET, CInt(SOCK_STREAM.rawValue), 0)
         defer { close(client) }
         var place = sockaddr_in()
@@ -29,8 +39,8 @@ struct HTTPExchange {
         }
         try #require(status == 0)
         var lines = ["\(method) \(path) HTTP/1.0", "Host: \(host)"] + headers
-        if let body { lines.append("Content-Length: \(body.utf8.count)") }
-        let request = Array((lines.joined(separator: "\r\n") + "\r\n\r\n" + (body ?? "")).utf8)
+        if let bytes { lines.append("Content-Length: \(bytes.count)") }
+        let request = Array((lines.joined(separator: "\r\n") + "\r\n\r\n").utf8) + (bytes ?? [])
         // The counts are the arrays' sizes.
         try #require(unsafe write(client, request, request.count) == request.count)
         var answer: [UInt8] = []

@@ -78,6 +78,13 @@ public final class Embedder: Sendable {
                 loaded.withLock { $0 = nil }
                 throw GatewayError(.failed, "\(NotFiniteError(model: model.name))")
             }
+            if let count = request.dimensionCount, count > vector.count {
+                throw GatewayError(
+                    .invalidRequest,
+                    "'dimensions' is \(count), but the embeddings of \(model.name) have only "
+                        + "\(vector.count). Ask for at most that many, or choose another model.",
+                    parameter: "dimensions")
+            }
             vectors.append(request.dimensionCount.map { shortened(vector, to: $0) } ?? vector)
         }
         return Embeddings(model: model.name, vectors: vectors, tokenCount: tokenCount)

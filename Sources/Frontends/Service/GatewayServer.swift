@@ -143,7 +143,7 @@ public struct GatewayServer: ~Copyable {
         case .allowed(let headers):
             exchange.headers = headers
             exchanges[request.id] = exchange
-            do throws(GatewayError) { try answer(request) } catch { fail(request.id, error) }
+            do throws(GatewayError) { try receive(request) } catch { fail(request.id, error) }
         case .preflight(let headers):
             http.reply(to: request.id, status: 204, headers: Array(headers), body: [])
         case .refused(let error, let headers):
@@ -151,6 +151,27 @@ public struct GatewayServer: ~Copyable {
             exchanges[request.id] = exchange
             fail(request.id, error)
         }
+    }
+
+    /// Handles an authorized HTTP request. A compressed body is first decompressed on another
+    /// thread, since even a small one can expand to the size limit.
+    private mutating func receive(_ request: HTTPRequest) throws(GatewayError) {
+        guard let coding = try request.coding() else { return try answer(request) }
+        let id = request.id
+        let isTaken = reader.submit(id, of: request.head.client, byteCount: request.body.count) {
+            [messages] in
+            let plain = Result { () throws(GatewayError) in try request.decompressed(coding) }
+            messages.require { server in
+                // The client may have disconnected in the meantime.
+                guard server.exchanges[id] != nil else { return }
+                do throws(GatewayError) {
+                    try server.answer(try plain.get())
+                } catch {
+                    server.fail(id, error)
+                }
+            }
+        }
+        guard isTaken else { throw .tooManyRequests }
     }
 
     private mutating func answer(_ request: HTTPRequest) throws(GatewayError) {
@@ -168,9 +189,12 @@ public struct GatewayServer: ~Copyable {
         case .health:
             finish(id, GatewayReply(body: #"{"status":"ok"}"#))
         case .metrics:
+            // The built-in model is available without a mesh even before it is in the store.
+            let builtIn = settings.service.isAlone ? [EmbeddedModel.name] : []
             service.look { [metrics, tell = teller(for: id)] view in
+                let names = view.models.filter { !$0.isEncoder }.map(\.name) + builtIn
                 var text = MetricsText()
-                metrics.write(to: &text)
+                metrics.listing(names).write(to: &text)
                 text.add(view.health)
                 tell(.success(GatewayReply(contentType: MetricsText.contentType, body: text.text)))
             }

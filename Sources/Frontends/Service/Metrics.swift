@@ -90,16 +90,21 @@ public struct ServiceMetrics: Sendable {
         guard request.answers.indices.contains(answer), case .waiting = request.answers[answer]
         else { return }
         request.answers[answer] = .running(pieceCount: 0, last: nil)
-        request.model = beginning.model.name
-        // Limit label cardinality by grouping further models together.
-        if !models.contains(request.model), models.count >= Limits.metricsModelCount {
-            request.model = "other"
-        }
-        if !models.contains(request.model) { models[request.model] = Model() }
+        request.model = addModel(beginning.model.name)
         models.update(request.model) {
             $0.runningCount += 1
             $0.promptTokenCount += UInt64(max(0, beginning.promptTokenCount))
         }
+    }
+
+    /// Starts a model's Prometheus series at zero unless they exist, and returns their `model_name`
+    /// label. To limit label cardinality, models beyond a limit share the label `other`.
+    @discardableResult
+    private mutating func addModel(_ name: String) -> String {
+        let hasRoom = models.contains(name) || models.count < Limits.metricsModelCount
+        let label = hasRoom ? name : "other"
+        if !models.contains(label) { models[label] = Model() }
+        return label
     }
 
     private mutating func wrote(_ request: inout Request, _ answer: Int, at now: Instant) {
@@ -143,6 +148,14 @@ public struct ServiceMetrics: Sendable {
     }
 
     // MARK: exposition
+
+    /// A copy of the API server's metrics in which each of the named models has its series.
+    /// Prometheus misses a counter's first increase unless it has seen the counter at zero.
+    public func listing(_ names: [String]) -> ServiceMetrics {
+        var metrics = self
+        for name in names { metrics.addModel(name) }
+        return metrics
+    }
 
     /// Appends the API server's request counters and latency histograms to a Prometheus exposition.
     public func write(to text: inout MetricsText) {
