@@ -188,7 +188,7 @@ import Testing
         let request = try prepared("", template: TestTemplate.mistral, messages: Self.history)
         let messages = try messages(request)
         let roles = messages.map { $0.at("role")?.string }
-        #expect(roles == ["system", "user", "assistant", "tool", "tool", "user"])
+        #expect(roles == ["system", "user", "assistant", "tool", "tool", "assistant", "user"])
         #expect(messages[0].at("content")?.string == "S\n\nT")
         #expect(messages[2].at("tool_calls.0.function.arguments.x")?.integer == 1)
         #expect(messages[2].at("tool_calls.0.id")?.string == "000000001")

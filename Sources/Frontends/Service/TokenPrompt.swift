@@ -62,9 +62,11 @@ extension OpenedModel {
                 return try text.promptIDs(
                     forChat: chat.messages, tools: tools, others: chat.variables)
             } catch {
-                throw GatewayError(
-                    .invalidRequest, "The model's chat template rejected the messages: \(error)",
-                    parameter: "messages")
+                var message = "\(error)"
+                if case .raised(let reason) = error {
+                    message = "The model's chat template rejected the messages: \(reason)"
+                }
+                throw GatewayError(.invalidRequest, message, parameter: "messages")
             }
         }
     }

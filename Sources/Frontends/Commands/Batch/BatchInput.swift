@@ -1,4 +1,5 @@
 import Checkpoints
+import Gateway
 import Glibc
 import Identity
 import JSON
@@ -18,7 +19,7 @@ struct BatchRequest: Sendable {
     init(_ line: BatchLine) throws(BatchProblem) {
         let json: JSONValue
         do throws(JSONError) {
-            json = try JSONValue(parsing: line.bytes)
+            json = try JSONValue(parsingRequest: line.bytes)
         } catch {
             guard String(validating: line.bytes, as: UTF8.self) != nil else {
                 throw BatchProblem(line.number, "is not valid UTF-8: save the file as UTF-8")

@@ -49,11 +49,14 @@ enum AnthropicMessages {
                 id: try block.required("id", block.string("id")),
                 arguments: block["input"] ?? .object(JSONObject()))
         case "tool_result":
-            let text = try ChatMessages.text(block, "content") ?? ""
+            let text = try ChatMessages.text(block, "content", isFromTool: true) ?? ""
             let isError = try block.bool("is_error") ?? false
             turns.add(
                 resultOf: try block.required("tool_use_id", block.string("tool_use_id")),
                 isError ? "Error: " + text : text)
+        case "document" where turns.extendsToolResult(by: role),
+            "image" where turns.extendsToolResult(by: role):
+            turns.add(try ToolOutput.text(of: block, type: type), by: role)
         case "document": turns.add(try text(document: block), by: role)
         case "image":
             throw block.wrong(

@@ -15,8 +15,8 @@ struct ChatAdaptation {
         if traits.wantsShortIDs { messages = withShortIDs(messages) }
         if traits.hasSystemOnlyFirst { messages = withSystemFirst(messages) }
         if traits.refusesSystem { messages = withoutSystem(messages) }
-        let joinsResults = traits.toolForm == nil && hasResults
-        return traits.wantsAlternation || joinsResults ? joined(messages) : messages
+        if traits.wantsAlternation { return alternating(messages) }
+        return traits.toolForm == nil && hasResults ? joined(messages) : messages
     }
 
     /// Appends `text` to a chat's leading system message, creating one if needed.
@@ -37,7 +37,7 @@ struct ChatAdaptation {
             }
             let parsed =
                 text.trimmed.isEmpty
-                ? .object(JSONObject()) : try? JSONValue(parsing: Array(text.utf8))
+                ? .object(JSONObject()) : try? JSONValue(parsingRequest: Array(text.utf8))
             guard let parsed, parsed.object != nil else { return call }
             return call.with("function", function.with("arguments", parsed))
         }
@@ -171,6 +171,35 @@ struct ChatAdaptation {
     /// Turns system messages into user messages.
     private func withoutSystem(_ messages: [JSONValue]) -> [JSONValue] {
         messages.map { $0.role == "system" ? $0.with("role", .string("user")) : $0 }
+    }
+
+    /// Rewrites a chat for templates that require user and assistant messages to alternate, from a
+    /// user message on. They count neither tool calls nor results, and some reject an empty
+    /// assistant message, so a short message stands in for each missing turn.
+    private func alternating(_ messages: [JSONValue]) -> [JSONValue] {
+        let said = messages.filter {
+            $0.role != "assistant" || !$0.content.isEmpty || $0["tool_calls"] != nil
+        }
+        var result: [JSONValue] = []
+        var isAssistantsTurn = false
+        for var message in joined(said) {
+            let isCall = message["tool_calls"] != nil
+            if isCall, let last = result.last, last.role == "assistant", last["tool_calls"] == nil {
+                // Text just before a call belongs to it, and does not end the assistant's turn.
+                let texts = [result.removeLast().content, message.content].filter { !$0.isEmpty }
+                message = message.with("content", .string(texts.joined(separator: "\n\n")))
+                isAssistantsTurn = true
+            }
+            if message.role == "user" {
+                if isAssistantsTurn { result.append(.message("assistant", "Understood.")) }
+                isAssistantsTurn = true
+            } else if message.role == "assistant" {
+                if !isAssistantsTurn { result.append(.message("user", "Go ahead.")) }
+                isAssistantsTurn = isCall
+            }
+            result.append(message)
+        }
+        return result
     }
 
     /// Merges consecutive text messages of the same role.

@@ -59,9 +59,9 @@ enum OllamaRequest {
     static func turns(_ fields: RequestFields) throws(GatewayError) -> Turns {
         var turns = Turns()
         for message in try fields.messages("messages") ?? [] {
-            try refuseImages(message)
             let role = try message.required("role", message.string("role"))
-            let text = try ChatMessages.text(message, "content") ?? ""
+            let text = try text(
+                of: message, isFromTool: role == "tool" || turns.extendsToolResult(by: role))
             switch role {
             case "tool":
                 turns.add(
@@ -86,6 +86,17 @@ enum OllamaRequest {
             }
         }
         return turns
+    }
+
+    /// The text of a message in an Ollama chat. A tool's images become a note, and other images are
+    /// rejected.
+    private static func text(
+        of message: RequestFields, isFromTool: Bool
+    ) throws(GatewayError) -> String {
+        if !isFromTool { try refuseImages(message) }
+        let text = try ChatMessages.text(message, "content", isFromTool: isFromTool) ?? ""
+        guard isFilled(message["images"]) else { return text }
+        return (text.isEmpty ? "" : text + "\n") + ToolOutput.imageNote
     }
 
     static func refuseImages(_ fields: RequestFields) throws(GatewayError) {

@@ -8,11 +8,19 @@ enum ChatMessages {
             throw fields.wrong("messages", "'messages' must not be empty.")
         }
         var messages: [JSONValue] = []
-        for message in all { messages.append(.object(try read(message: message))) }
+        var followsResult = false
+        for message in all {
+            // A tool message can't hold images, so agents send them in a user message after it.
+            let role = message["role"]?.string.flatMap { roles[$0] }
+            followsResult = role == "tool" || role == "user" && followsResult
+            messages.append(.object(try read(message: message, isFromTool: followsResult)))
+        }
         return messages
     }
 
-    private static func read(message: RequestFields) throws(GatewayError) -> JSONObject {
+    private static func read(
+        message: RequestFields, isFromTool: Bool
+    ) throws(GatewayError) -> JSONObject {
         let written = try message.required("role", message.string("role"))
         guard let role = roles[written] else {
             throw message.wrong(
@@ -22,7 +30,7 @@ enum ChatMessages {
         }
         var result = JSONObject()
         result.add(.string(role), for: "role")
-        let text = try text(message, "content")
+        let text = try text(message, "content", isFromTool: isFromTool)
         let calls = role == "assistant" ? try calls(message) : []
         // Only user and system messages require content: a tool may return nothing.
         guard text != nil || role != "user" && role != "system" else {
@@ -50,7 +58,12 @@ enum ChatMessages {
 
     /// Reads a message's content field: a string, or a list of text parts, which are joined by
     /// newlines. Returns nil if the field is absent.
-    static func text(_ fields: RequestFields, _ name: String) throws(GatewayError) -> String? {
+    ///
+    /// - Parameter isFromTool: whether the content is a tool's output, in which images and other
+    ///   parts without text become notes instead of errors.
+    static func text(
+        _ fields: RequestFields, _ name: String, isFromTool: Bool = false
+    ) throws(GatewayError) -> String? {
         guard let value = fields[name] else { return nil }
         if let text = value.string { return text }
         guard value.array != nil, let parts = try fields.objects(name) else {
@@ -60,16 +73,17 @@ enum ChatMessages {
                     + "\(value.kind).")
         }
         var texts: [String] = []
-        for part in parts { texts.append(try text(part: part)) }
+        for part in parts { texts.append(try text(part: part, isFromTool: isFromTool)) }
         return texts.joined(separator: "\n")
     }
 
-    private static func text(part: RequestFields) throws(GatewayError) -> String {
+    private static func text(part: RequestFields, isFromTool: Bool) throws(GatewayError) -> String {
         let type = try part.string("type") ?? "text"
         switch type {
         case "text", "input_text", "output_text":
             return try part.required("text", part.string("text"))
         case "refusal": return try part.required("refusal", part.string("refusal"))
+        case _ where isFromTool: return try ToolOutput.text(of: part, type: type)
         case "image_url", "input_image", "image":
             throw part.wrong(
                 "type", "'\(part.fullName("type"))' is an image, but only text input is supported.")

@@ -96,7 +96,7 @@ enum Responses {
             ("store", "false"),
             ("text", format.text),
             ("tool_choice", (fields["tool_choice"] ?? .string("auto")).text),
-            ("tools", JSONValue.array(chat.tools.map(ResponsesTools.json)).text),
+            ("tools", ResponsesTools.json(chat.tools).text),
             ("truncation", "\"disabled\""),
         ]
     }

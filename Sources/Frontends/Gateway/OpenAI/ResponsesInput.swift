@@ -34,17 +34,19 @@ enum ResponsesInput {
                     "'\(item.fullName("role"))' must be user, assistant, system or developer, not "
                         + "'\(role)'.")
             }
-            turns.add(
-                try item.required("content", ChatMessages.text(item, "content")), by: speaker)
+            let text = try ChatMessages.text(
+                item, "content", isFromTool: turns.extendsToolResult(by: speaker))
+            turns.add(try item.required("content", text), by: speaker)
         case "function_call":
+            let name = try item.required("name", item.string("name"))
             turns.add(
-                callOf: try item.required("name", item.string("name")),
+                callOf: ToolNamespace.qualified(name, in: try item.string("namespace")),
                 id: try item.required("call_id", item.string("call_id")),
                 arguments: item["arguments"] ?? .string("{}"))
         case "function_call_output":
             turns.add(
                 resultOf: try item.required("call_id", item.string("call_id")),
-                try item.required("output", ChatMessages.text(item, "output")))
+                try item.required("output", ChatMessages.text(item, "output", isFromTool: true)))
         case "reasoning":
             let parts = try item.objects("content") ?? []
             for part in parts { turns.add(thoughts: try part.string("text")) }

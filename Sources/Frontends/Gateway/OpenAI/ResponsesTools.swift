@@ -5,30 +5,56 @@ import JSON
 enum ResponsesTools {
     /// Tool types that coding agents send whether or not the server supports them. They are hidden
     /// from the model and omitted from the response's `tools`.
-    private static let passedOver: Set<String> = [
-        "image_generation", "namespace", "tool_search", "web_search",
-    ]
+    private static let passedOver: Set<String> = ["image_generation", "tool_search", "web_search"]
 
     static func read(_ fields: RequestFields, into chat: inout Chat) throws(GatewayError) {
         for tool in try fields.objects("tools") ?? [] {
             let type = try tool.required("type", tool.string("type"))
-            if passedOver.contains(type) { continue }
-            guard type == "function" else {
+            switch type {
+            case "function": chat.tools.append(try function(tool))
+            case "namespace": chat.tools += try functions(in: tool)
+            case _ where passedOver.contains(type): continue
+            default:
                 throw tool.wrong(
                     "type",
                     "'\(tool.fullName("type"))' is '\(type)', which is not supported. Define a "
                         + "function tool instead.")
             }
-            chat.tools.append(
-                Tool(
-                    name: try tool.required("name", tool.string("name")),
-                    description: try tool.string("description"),
-                    parameters: try tool.object("parameters").map { .object($0.object) }
-                        ?? Tool.noParameters))
         }
         try ToolFields.check(chat.tools, fields, "tools")
         chat.allowsSeveralCalls = try fields.bool("parallel_tool_calls") ?? true
         try readChoice(fields, into: &chat)
+    }
+
+    private static func function(_ tool: RequestFields) throws(GatewayError) -> Tool {
+        Tool(
+            name: try tool.required("name", tool.string("name")),
+            description: try tool.string("description"),
+            parameters: try tool.object("parameters").map { .object($0.object) }
+                ?? Tool.noParameters)
+    }
+
+    /// Flattens a `namespace` tool into its functions, because chat templates have no namespaces.
+    /// Members of other types are hidden from the model.
+    private static func functions(in group: RequestFields) throws(GatewayError) -> [Tool] {
+        let namespace = ToolNamespace(
+            name: try group.required("name", group.string("name")),
+            description: try group.string("description") ?? "")
+        var tools: [Tool] = []
+        for member in try group.objects("tools") ?? []
+        where try member.string("type") ?? "function" == "function" {
+            var tool = try function(member)
+            tool.origin = .init(
+                namespace: namespace, name: tool.name, description: tool.description)
+            tool.name = ToolNamespace.qualified(tool.name, in: namespace.name)
+            // An MCP server's description can be long, so the model reads it only once.
+            if tools.isEmpty, !namespace.description.isEmpty {
+                let about = "About all \(namespace.name) tools: \(namespace.description)"
+                tool.description = tool.description.map { $0 + "\n\n" + about } ?? about
+            }
+            tools.append(tool)
+        }
+        return tools
     }
 
     private static func readChoice(
@@ -39,10 +65,22 @@ enum ResponsesTools {
         } else if let choice = try fields.object("tool_choice") {
             switch try choice.string("type") {
             case "function":
-                chat.toolChoice = .named(try choice.required("name", choice.string("name")))
+                let name = try choice.required("name", choice.string("name"))
+                let meant = try names(meantBy: choice, among: chat.tools)
+                guard meant.count <= 1 else {
+                    throw choice.wrong(
+                        "name",
+                        "Several namespaces have a function '\(name)'. Add "
+                            + "'tool_choice.namespace'.")
+                }
+                let qualified = ToolNamespace.qualified(name, in: try choice.string("namespace"))
+                chat.toolChoice = .named(meant.first ?? qualified)
             case "allowed_tools":
-                let names = (try choice.objects("tools") ?? []).map { $0["name"]?.string }
-                chat.tools.removeAll { !names.contains($0.name) }
+                var allowed: Set<String> = []
+                for tool in try choice.objects("tools") ?? [] {
+                    allowed.formUnion(try names(meantBy: tool, among: chat.tools))
+                }
+                chat.tools.removeAll { !allowed.contains($0.name) }
                 chat.toolChoice = try mode(try choice.string("mode") ?? "auto", fields)
             default:
                 throw choice.wrong(
@@ -50,6 +88,22 @@ enum ResponsesTools {
             }
         }
         try ToolFields.checkChoice(chat, fields)
+    }
+
+    /// The flattened names of the tools that an entry of `tool_choice` refers to: a whole
+    /// namespace, or a function. A function's namespace may be omitted if no top-level function has
+    /// its name.
+    private static func names(
+        meantBy entry: RequestFields, among tools: [Tool]
+    ) throws(GatewayError) -> [String] {
+        guard let name = entry["name"]?.string else { return [] }
+        if try entry.string("type") == "namespace" {
+            return tools.filter { $0.origin?.namespace.name == name }.map(\.name)
+        }
+        let namespace = try entry.string("namespace")
+        let qualified = ToolNamespace.qualified(name, in: namespace)
+        if tools.contains(where: { $0.name == qualified }) { return [qualified] }
+        return namespace == nil ? tools.filter { $0.origin?.name == name }.map(\.name) : []
     }
 
     private static func mode(
@@ -66,10 +120,34 @@ enum ResponsesTools {
         }
     }
 
-    static func json(_ tool: Tool) -> JSONValue {
-        .members([
-            "type": .string("function"), "name": .string(tool.name),
-            "description": tool.description.map(JSONValue.string) ?? .null,
+    /// The `tools` of a Responses API response, with functions back in the namespaces that the
+    /// client put them in.
+    static func json(_ tools: [Tool]) -> JSONValue {
+        var entries: [JSONValue] = []
+        var rest = tools[...]
+        while let first = rest.first {
+            let group = rest.prefix { $0.origin?.namespace == first.origin?.namespace }
+            rest = rest.dropFirst(group.count)
+            guard let namespace = first.origin?.namespace else {
+                entries += group.map(json(function:))
+                continue
+            }
+            entries.append(
+                .members([
+                    "type": .string("namespace"), "name": .string(namespace.name),
+                    "description": .string(namespace.description),
+                    "tools": .array(group.map(json(function:))),
+                ]))
+        }
+        return .array(entries)
+    }
+
+    private static func json(function tool: Tool) -> JSONValue {
+        let description =
+            if let origin = tool.origin { origin.description } else { tool.description }
+        return .members([
+            "type": .string("function"), "name": .string(tool.origin?.name ?? tool.name),
+            "description": description.map(JSONValue.string) ?? .null,
             "parameters": tool.parameters, "strict": .null,
         ])
     }

@@ -23,6 +23,8 @@ struct ResponsesWriter: AnswerWriter {
     private struct Item: Sendable {
         /// The name of the function that an output item calls, or nil for a message or reasoning.
         var functionName: String?
+        /// The tool namespace of the function that an output item calls, or nil if it has none.
+        var namespace: String?
         /// Whether a Responses API output item holds the model's reasoning rather than a message.
         var isThoughts = false
         /// An output item's text or reasoning so far, or for a function call, its arguments as
@@ -96,7 +98,10 @@ struct ResponsesWriter: AnswerWriter {
                     body += begin(Item())
                 }
                 body += add(text, "output_text.delta", isText: true)
-            case .call(_, let name): body += begin(Item(functionName: name))
+            case .call(_, let name):
+                let origin = chat.tools.first { $0.name == name }?.origin
+                body += begin(
+                    Item(functionName: origin?.name ?? name, namespace: origin?.namespace.name))
             case .arguments(_, let text):
                 body += add(text, "function_call_arguments.delta", isText: false)
             }
@@ -177,6 +182,7 @@ struct ResponsesWriter: AnswerWriter {
         if let name = item.functionName {
             line.add("call_id", "call_\(identifier)_\(index)")
             line.add("name", name)
+            if let namespace = item.namespace { line.add("namespace", namespace) }
             line.add("arguments", item.text)
         } else {
             if item.isThoughts {

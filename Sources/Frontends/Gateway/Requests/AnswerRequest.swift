@@ -80,6 +80,9 @@ public struct Tool: Hashable, Sendable {
     public var description: String?
     /// The JSON Schema that a tool call's arguments object must match.
     public var parameters: JSONValue
+    /// The namespace that the client declared a tool in, with the tool's name there. Nil for a
+    /// top-level tool.
+    var origin: ToolNamespace.Member?
 
     public init(name: String, description: String?, parameters: JSONValue) {
         self.name = name

@@ -59,6 +59,7 @@ extension AnswerRequest {
         _ chat: Chat, _ traits: ChatTemplateTraits, _ prepared: inout PreparedRequest
     ) -> Chat {
         var chat = chat
+        chat.messages = BillingLine.removed(from: chat.messages)
         let tools = chat.toolChoice == .never ? [] : chat.tools
         if !tools.isEmpty {
             if traits.toolForm == nil {

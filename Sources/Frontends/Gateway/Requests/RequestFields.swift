@@ -13,7 +13,7 @@ struct RequestFields {
     init(_ body: [UInt8]) throws(GatewayError) {
         let json: JSONValue
         do throws(JSONError) {
-            json = try JSONValue(parsing: body)
+            json = try JSONValue(parsingRequest: body)
         } catch {
             throw GatewayError(.invalidRequest, "The request body is not valid JSON: \(error)")
         }

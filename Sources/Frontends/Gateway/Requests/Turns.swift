@@ -25,6 +25,12 @@ struct Turns {
 
     var isEmpty: Bool { turns.isEmpty }
 
+    /// Whether a fragment by `role` would be part of a user message that directly follows a tool
+    /// result. Agents attach a tool's images and files there if the result can't hold them.
+    func extendsToolResult(by role: String) -> Bool {
+        role == "user" && turns.last { $0.role != "user" }?.role == "tool"
+    }
+
     mutating func add(_ text: String, by role: String) {
         begin(role)
         turns[turns.count - 1].texts.append(text)
