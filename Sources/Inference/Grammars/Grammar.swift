@@ -36,6 +36,12 @@ public struct Grammar: Hashable, Sendable, ExpressibleByStringLiteral {
         part = .schema(try SchemaGrammar(schema))
     }
 
+    /// Compiles the JSON Schema of an object to a grammar for its members written between tags.
+    /// Throws if the schema uses an unsupported feature.
+    public init(schema: JSONValue, tags: TagNotation) throws(GrammarError) {
+        part = .schema(try SchemaGrammar(schema, tags: tags))
+    }
+
     public init(stringLiteral text: String) { self = .literal(text) }
 
     private init(part: Part) { self.part = part }

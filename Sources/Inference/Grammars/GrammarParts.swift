@@ -7,7 +7,9 @@ extension GrammarProgram {
         case .json: return add(.call(anyValue().value, next: next))
         case .object: return add(.call(anyValue().object, next: next))
         case .schema(let schema):
-            return add(.call(append(schema.program, start: schema.start), next: next))
+            let rule = schemaRules[schema.key] ?? append(schema.program, start: schema.start)
+            schemaRules[schema.key] = rule
+            return add(.call(rule, next: next))
         case .text(let literal): return text(upTo: literal, next: next)
         case .textWithout(let literal): return text(without: literal, next: next)
         case .sequence(let parts):
@@ -23,49 +25,26 @@ extension GrammarProgram {
 
     private mutating func text(upTo literal: [UInt8], next: Int) -> Int {
         guard !literal.isEmpty else { return next }
-        let places = literal.map { _ in add(.fork([])) }
-        for (count, place) in places.enumerated() {
-            let edges = Self.edges(after: count, of: literal) { reached in
-                reached == literal.count ? next : places[reached]
-            }
-            self[place] = .step(edges)
+        let search = LiteralSearch([literal])
+        let places = search.isMatch.map { $0 ? next : add(.fork([])) }
+        for (state, place) in places.enumerated() where !search.isMatch[state] {
+            self[place] = .step(search.edges(from: state) { places[$0] })
         }
         return places[0]
     }
 
     private mutating func text(without literal: [UInt8], next: Int) -> Int {
-        guard !literal.isEmpty else {
-            let place = add(.fork([]))
-            self[place] = .fork([add(.step([Edge(0...255, place)])), next])
-            return place
-        }
-        let places = literal.map { _ in add(.fork([])) }
-        for (count, place) in places.enumerated() {
-            let edges = Self.edges(after: count, of: literal) { reached in
-                reached == literal.count ? nil : places[reached]
-            }
-            self[place] = .fork([add(.step(edges)), next])
-        }
-        return places[0]
+        text(avoiding: LiteralSearch(literal.isEmpty ? [] : [literal]), next: next)[0]
     }
 
-    /// The byte transitions of a string search automaton for `literal`, in the state where `count`
-    /// bytes have matched (Knuth, Morris and Pratt 1977). `target` maps the new match length to a
-    /// grammar node.
-    private static func edges(
-        after count: Int, of literal: [UInt8], target: (Int) -> Int?
-    ) -> [Edge] {
-        var edges: [Edge] = []
-        for byte in 0...255 as ClosedRange<UInt8> {
-            let text = literal[..<count] + [byte]
-            let reached = (0...text.count).last { text.suffix($0) == literal.prefix($0) } ?? 0
-            guard let target = target(reached) else { continue }
-            if let last = edges.last, last.target == target, last.upper + 1 == byte {
-                edges[edges.count - 1].upper = byte
-            } else {
-                edges.append(Edge(byte...byte, target))
-            }
+    /// Adds grammar nodes that match any text in which `search` finds nothing. Returns the node for
+    /// each state of the search, of which the first is the start.
+    mutating func text(avoiding search: LiteralSearch, next: Int) -> [Int] {
+        let places = search.isMatch.map { _ in add(.fork([])) }
+        for (state, place) in places.enumerated() where !search.isMatch[state] {
+            let edges = search.edges(from: state) { search.isMatch[$0] ? nil : places[$0] }
+            self[place] = .fork([add(.step(edges)), next])
         }
-        return edges
+        return places
     }
 }

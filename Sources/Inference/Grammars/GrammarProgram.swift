@@ -35,6 +35,10 @@ struct GrammarProgram: Sendable {
         /// the string can still reach a valid length. `rests[n]` is the length of the shortest way
         /// to finish it with at least `n` more characters.
         case countedCharacter(Int, rests: [Int32])
+        indirect case members(MemberList)
+        /// A grammar node that leads to `next` only if a condition on the enclosing object's
+        /// members holds.
+        case gate(MemberGate, next: Int)
     }
 
     static let end = 0
@@ -43,6 +47,11 @@ struct GrammarProgram: Sendable {
     static let character = 1
 
     private(set) var nodes: [Node]
+    /// The rules of the JSON Schemas that a compiled grammar already contains, so that each is
+    /// added once.
+    var schemaRules: [SchemaGrammar.Key: Int] = [:]
+    /// A compiled grammar's rules for any JSON value and any JSON object, once they are built.
+    var anyRules: (value: Int, object: Int)?
 
     /// The nodes that every compiled grammar starts with: the end node and the rule for a JSON
     /// string character.
@@ -122,6 +131,8 @@ struct GrammarProgram: Sendable {
                 nodes.append(.countedText(moved(start), bounds, next: moved(next)))
             case .countedCharacter(let step, let rests):
                 nodes.append(.countedCharacter(moved(step), rests: rests))
+            case .members(let list): nodes.append(.members(list.moved(moved)))
+            case .gate(let gate, let next): nodes.append(.gate(gate, next: moved(next)))
             }
         }
         return moved(start)
@@ -140,7 +151,9 @@ extension GrammarProgram {
             case .end: break
             case .step(let edges): nodes[index] = .step(edges.filter { lives[$0.target] })
             case .fork(let ways): nodes[index] = .fork(ways.filter { lives[$0] })
-            case .call, .countedText, .countedCharacter:
+            case .members(let list):
+                nodes[index] = lives[index] ? .members(list.pruned(lives)) : .fork([])
+            case .call, .countedText, .countedCharacter, .gate:
                 if !lives[index] { nodes[index] = .fork([]) }
             case .loop(let body, _, _, let next):
                 if !lives[index] {
@@ -176,7 +189,8 @@ extension GrammarProgram {
         case .fork(let ways): ways.contains { lives[$0] }
         case .call(let rule, let next), .countedText(let rule, _, let next):
             lives[rule] && lives[next]
-        case .countedCharacter(let step, _): lives[step]
+        case .countedCharacter(let next, _), .gate(_, let next): lives[next]
+        case .members(let list): list.isPossible(lives)
         case .loop(let body, let minimum, let maximum, let next):
             lives[next] && minimum <= maximum ?? .max && (minimum == 0 || lives[body])
         }
@@ -190,7 +204,8 @@ extension GrammarProgram.Node {
         case .step(let edges): edges.map(\.target)
         case .fork(let ways): ways
         case .call(let rule, let next), .countedText(let rule, _, let next): [rule, next]
-        case .countedCharacter(let step, _): [step]
+        case .countedCharacter(let next, _), .gate(_, let next): [next]
+        case .members(let list): list.rests + [list.unlisted ?? list.next, list.next]
         case .loop(let body, _, _, let next): [body, next]
         }
     }

@@ -11,14 +11,16 @@ struct GrammarStates: Sendable {
         var frame: Int32
     }
 
-    /// A frame of the grammar matcher's stack, for a rule call, a loop or a length-limited string.
+    /// A frame of the grammar matcher's stack, for a rule call, a loop, an object's members or a
+    /// length-limited string.
     private struct Frame: Hashable {
         var parent: Int32
         /// The grammar node that a stack frame refers to: a call's return node, or the node of the
         /// loop or length-limited string itself.
         var node: Int32
         /// The counter in a grammar stack frame: a loop's completed iterations or a string's
-        /// characters, capped once the count no longer matters. It is -1 for rule calls.
+        /// characters, capped once the count no longer matters. It is -1 for rule calls. For an
+        /// object it is the index of the record of its members.
         var count: Int32
     }
 
@@ -40,6 +42,11 @@ struct GrammarStates: Sendable {
 
     private var frames: [Frame] = [Frame(parent: 0, node: 0, count: -1)]
     private var frameNumbers: [Frame: Int32] = [:]
+    /// The distinct records of an object's members that the grammar matcher's stack frames refer
+    /// to, and their total size.
+    private var progresses: [MemberProgress] = []
+    private var progressNumbers: [MemberProgress: Int32] = [:]
+    private var progressWordCount = 0
     private var states: [State] = []
     private var stateNumbers: [State: Int32] = [:]
     /// The grammar automaton's transition table: the next state for each state and byte class, or
@@ -113,8 +120,7 @@ struct GrammarStates: Sendable {
         let old = frames[Int(number)]
         var frame = old
         frame.parent = representative(ofFrame: old.parent, byteCount: byteCount)
-        if old.count > 0 {
-            let bounds = bounds(of: old)
+        if old.count > 0, let bounds = bounds(of: old) {
             let left = (bounds.maximum ?? .max) - Int(old.count)
             if Int(old.count) > bounds.minimum, left > byteCount + bounds.reserve {
                 frame.count = Int32(clamping: bounds.minimum)
@@ -123,12 +129,12 @@ struct GrammarStates: Sendable {
         return frame == old ? number : self.number(of: frame)
     }
 
-    private func bounds(of frame: Frame) -> TextBounds {
+    private func bounds(of frame: Frame) -> TextBounds? {
         switch nodes[Int(frame.node)] {
         case .loop(_, let minimum, let maximum, _):
             TextBounds(minimum: minimum, maximum: maximum)
         case .countedText(_, let bounds, _): bounds
-        case .end, .step, .fork, .call, .countedCharacter: TextBounds()
+        case .end, .step, .fork, .call, .countedCharacter, .members, .gate: nil
         }
     }
 
@@ -235,6 +241,11 @@ struct GrammarStates: Sendable {
                 pending.append(Place(node: Int32(start), frame: number(of: frame)))
             case .countedCharacter(let step, let rests):
                 begin(step, rests, in: frames[Int(place.frame)], &pending)
+            case .members(let list):
+                let frame = Frame(
+                    parent: place.frame, node: place.node, count: number(of: list.start))
+                continueMembers(list, in: frame, isFirst: true, &pending)
+            case .gate(let gate, let next): pass(gate, from: place, to: next, &pending)
             case .end:
                 if place.frame == 0 {
                     state.isEnd = true
@@ -271,6 +282,8 @@ struct GrammarStates: Sendable {
         if case .countedText(_, let bounds, let next) = nodes[Int(frame.node)] {
             guard Int(frame.count) >= bounds.minimum else { return }
             pending.append(Place(node: Int32(next), frame: frame.parent))
+        } else if case .members(let list) = nodes[Int(frame.node)] {
+            continueMembers(list, in: frame, isFirst: false, &pending)
         } else {
             arrive(at: back, count: Int(frame.count) + 1, &pending)
         }
@@ -289,18 +302,61 @@ struct GrammarStates: Sendable {
     }
 }
 
+// MARK: members in any order
+
+extension GrammarStates {
+    private mutating func number(of progress: MemberProgress) -> Int32 {
+        if let known = progressNumbers[progress] { return known }
+        let number = Int32(progresses.count)
+        progressNumbers[progress] = number
+        progresses.append(progress)
+        progressWordCount += progress.words.count
+        return number
+    }
+
+    /// Queues the grammar positions that can follow an object's members so far: another member, the
+    /// object's end, or both.
+    private mutating func continueMembers(
+        _ list: MemberList, in frame: Frame, isFirst: Bool, _ pending: inout [Place]
+    ) {
+        let progress = progresses[Int(frame.count)]
+        if list.mayEnd(progress) {
+            let next = isFirst ? list.empty : list.next
+            pending.append(Place(node: Int32(next), frame: frame.parent))
+        }
+        guard list.mayContinue(progress) else { return }
+        let member = isFirst ? list.first : list.later
+        pending.append(Place(node: Int32(member), frame: number(of: frame)))
+    }
+
+    /// Queues the grammar node `next` if the members of the object in the innermost stack frame
+    /// satisfy `gate`.
+    private mutating func pass(
+        _ gate: MemberGate, from place: Place, to next: Int, _ pending: inout [Place]
+    ) {
+        var frame = frames[Int(place.frame)]
+        guard case .members(let list) = nodes[Int(frame.node)],
+            let progress = list.passing(gate, progresses[Int(frame.count)])
+        else { return }
+        frame.count = number(of: progress)
+        pending.append(Place(node: Int32(next), frame: number(of: frame)))
+    }
+}
+
 // MARK: memory
 
 extension GrammarStates {
     var isFull: Bool {
         transitions.count > Limits.grammarTransitionCount
             || frames.count > Limits.grammarFrameCount
+            || progressWordCount > Limits.grammarFrameCount
     }
 
     /// Frees memory by discarding all cached states of the grammar's automaton except `state`, and
     /// returns that state's new number.
     mutating func forget(except state: Int32) -> Int32 {
-        let (old, oldFrames) = (states[Int(state)], frames)
+        let (old, oldFrames, oldProgresses) = (states[Int(state)], frames, progresses)
+        (progresses, progressNumbers, progressWordCount) = ([], [:], 0)
         frames.removeSubrange(1...)
         frameNumbers = [:]
         states = []
@@ -317,6 +373,9 @@ extension GrammarStates {
             }
             for var frame in chain.reversed() {
                 frame.parent = number
+                if frame.count >= 0, case .members = nodes[Int(frame.node)] {
+                    frame.count = self.number(of: oldProgresses[Int(frame.count)])
+                }
                 number = self.number(of: frame)
             }
             places.append(Place(node: place.node, frame: number))

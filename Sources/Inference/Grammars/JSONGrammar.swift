@@ -70,9 +70,10 @@ extension GrammarProgram {
         return byte(":", next: add(.fork([blank, next])))
     }
 
-    /// Builds the grammar rules for any JSON value and any JSON object, with a limited nesting
+    /// Returns the grammar rules for any JSON value and any JSON object, with a limited nesting
     /// depth.
     mutating func anyValue() -> (value: Int, object: Int) {
+        if let anyRules { return anyRules }
         let name = string(next: Self.end)
         let number = self.number(NumberForm(), next: Self.end)
         let words = ["true", "false", "null"].map { Array($0.utf8) }
@@ -85,6 +86,7 @@ extension GrammarProgram {
             let array = list("[", "]", of: value, next: Self.end)
             value = add(.fork(simple + [object, array]))
         }
+        anyRules = (value, object)
         return (value, object)
     }
 
@@ -103,7 +105,8 @@ extension GrammarProgram {
         return fork(ways)
     }
 
-    /// Adds grammar nodes that match one specific JSON value, with any allowed whitespace.
+    /// Adds grammar nodes that match one specific JSON value, with any allowed whitespace and
+    /// its members in any order.
     private mutating func value(_ value: JSONValue, next: Int) -> Int {
         switch value {
         case .array(let elements):
@@ -115,14 +118,12 @@ extension GrammarProgram {
             }
             return byte("[", next: elements.isEmpty ? start : space(next: start))
         case .object(let object):
-            var start = byte("}", next: next)
-            if !object.keys.isEmpty { start = space(next: start) }
-            for index in object.keys.indices.reversed() {
-                start = colon(next: self.value(object.values[index], next: start))
-                start = literal(Array(JSONText.quoted(object.keys[index]).utf8), next: start)
-                start = index == 0 ? start : byte(",", next: space(next: start))
+            let named = zip(object.keys, object.values).map { key, value in
+                MemberList.Named(
+                    key: Array(JSONText.quoted(key).utf8),
+                    rest: colon(next: self.value(value, next: Self.end)), isRequired: true)
             }
-            return byte("{", next: object.keys.isEmpty ? start : space(next: start))
+            return self.object(named, next: next)
         default: return literal(value.simpleText ?? [], next: next)
         }
     }

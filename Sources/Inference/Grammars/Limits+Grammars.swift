@@ -27,13 +27,18 @@ extension Limits {
     public static let indentationByteCount = 40
     /// The nesting depth that constrained decoding allows where a schema accepts any JSON value.
     public static let anyValueDepth = 16
-    /// The number of digits that constrained decoding allows before the decimal point, in any JSON
-    /// number and in one with `multipleOf`.
-    public static let wholeDigitCount = 18
-    public static let multipleDigitCount = 12
-    /// The number of digits that constrained decoding allows in a JSON number with a fraction.
-    /// Float64 can distinguish this many.
-    public static let exactDigitCount = 15
+    /// The number of digits that constrained decoding allows on each side of a JSON number's
+    /// decimal point. It stops a model that repeats digits forever, and 256-bit integers have 78.
+    public static let numberDigitCount = 80
+    /// The maximum product of a JSON Schema's `multipleOf`, ignoring its decimal point, and the
+    /// number of digits that constrained decoding allows for a multiple with an upper bound.
+    public static let multipleStateCount = 12_000
+    /// The number of unlisted properties that constrained decoding allows in an object while a
+    /// required one is missing. Then it allows only listed ones, so that the object can end.
+    public static let earlyMemberCount = 64
+    /// The maximum number of subschemas visited to find the types of one tool argument. The rest
+    /// are ignored.
+    public static let propertyStepCount = 1_000
     /// The maximum length of the regular expression in a JSON Schema's `pattern`. Longer ones are
     /// rejected.
     public static let patternByteCount = 8_192

@@ -40,7 +40,7 @@ struct NumberForm: Hashable, Sendable {
     /// The bounds that a schema puts on the absolute value of numbers with the given sign, or nil
     /// if it allows no such number.
     fileprivate func magnitudes(isNegative: Bool) -> MagnitudeBounds? {
-        let zero = Bound(value: .zero, isExclusive: isNegative)
+        let zero = Bound(value: .zero, isExclusive: isNegative && isWhole)
         let (near, far) = isNegative ? (upper, lower) : (lower, upper)
         let isPastZero = near.map { $0.value != .zero && $0.value.isNegative == isNegative }
         var bounds = MagnitudeBounds(near: zero, far: nil)
@@ -72,8 +72,6 @@ private struct NumberPlace: Hashable {
     /// The number of digits read so far in the current part of a JSON number: its integer part or
     /// its fraction.
     var count = 0
-    /// The number of further digits that the grammar allows after a JSON number's decimal point.
-    var room = 0
     var near = Order.equal
     var far = Order.equal
     /// A JSON number's digits so far, read as an integer, modulo the schema's `multipleOf` scaled
@@ -86,10 +84,21 @@ extension GrammarProgram {
     /// Adds grammar nodes that match a JSON number within the schema constraints `form`.
     mutating func number(_ form: NumberForm, next: Int) -> Int {
         var ways: [Int] = []
+        let takesExponent = !form.isWhole && form.step == nil
+        let isBounded = form.lower != nil || form.upper != nil
+        var end = next
+        if takesExponent, !isBounded {
+            end = fork([next, exponent(in: Self.exponents, next: next)])
+        }
         for isNegative in [false, true] {
             guard let bounds = form.magnitudes(isNegative: isNegative) else { continue }
             var digits = NumberDigits(form: form, bounds: bounds)
-            let start = digits.build(into: &self, next: next)
+            var start = digits.build(into: &self, next: end)
+            if takesExponent, isBounded,
+                let other = scientific(from: bounds.near, to: bounds.far, next: next)
+            {
+                start = fork([start, other])
+            }
             ways.append(isNegative ? byte("-", next: start) : start)
         }
         return add(.fork(ways))
@@ -105,11 +114,12 @@ private struct NumberDigits {
     var pending: [(NumberPlace, Int)] = []
 
     mutating func build(into program: inout GrammarProgram, next: Int) -> Int {
-        let hasExponent =
-            !form.isWhole && form.lower == nil && form.upper == nil && form.step == nil
-        let exponent = hasExponent ? makeExponent(&program, next: next) : []
         let start = node(of: NumberPlace(), &program)
         while let (place, index) = pending.popLast() {
+            if isFree(place) {
+                program[index] = .fork([rest(after: place, &program, next: next)])
+                continue
+            }
             var edges: [GrammarProgram.Edge] = []
             for digit in 0...9 as ClosedRange<UInt8> {
                 guard let following = self.following(place, digit) else { continue }
@@ -125,24 +135,33 @@ private struct NumberDigits {
                 let point = UInt8(ascii: ".")
                 edges.append(.init(point...point, node(of: fraction, &program)))
             }
-            let isWritten = place.count > 0
-            if isWritten { edges += exponent }
             let step = program.add(.step(edges))
-            program[index] = .fork(isWritten && isAllowed(place) ? [step, next] : [step])
+            program[index] = .fork(place.count > 0 && isAllowed(place) ? [step, next] : [step])
         }
         return start
     }
 
-    private func makeExponent(
-        _ program: inout GrammarProgram, next: Int
-    ) -> [GrammarProgram.Edge] {
-        let digits = UInt8(ascii: "0")...UInt8(ascii: "9")
-        let second = program.add(.step([.init(digits, next)]))
-        let first = program.add(.step([.init(digits, program.add(.fork([second, next])))]))
-        let signs = ["+", "-"].map { UInt8(ascii: $0) }
-        let sign = program.add(.step(signs.map { .init($0...$0, first) }))
-        let start = program.add(.fork([first, sign]))
-        return ["e", "E"].map { UInt8(ascii: $0) }.map { .init($0...$0, start) }
+    /// Whether the digits of a JSON number so far satisfy its schema whichever digits follow.
+    private func isFree(_ place: NumberPlace) -> Bool {
+        guard form.step == nil, place.count > 0 else { return false }
+        guard place.isFraction else { return bounds.far == nil && isPastNear(place) }
+        let isPast = !bounds.near.isExclusive && place.count >= bounds.near.value.fraction.count
+        return place.far == .less && (place.near == .greater || isPast)
+    }
+
+    /// Whether the integer part of a JSON number already exceeds the bound closer to zero.
+    private func isPastNear(_ place: NumberPlace) -> Bool {
+        place.near == .greater && place.count >= bounds.near.value.whole.count
+    }
+
+    /// Builds the grammar nodes for the remaining digits of a JSON number that its schema no longer
+    /// restricts.
+    private func rest(
+        after place: NumberPlace, _ program: inout GrammarProgram, next: Int
+    ) -> Int {
+        let mayHaveFraction = !form.isWhole && !place.isFraction
+        let end = mayHaveFraction ? program.fork([next, program.fraction(next: next)]) : next
+        return program.digits(minimum: 0, maximum: Limits.numberDigitCount - place.count, next: end)
     }
 
     private mutating func node(of place: NumberPlace, _ program: inout GrammarProgram) -> Int {
@@ -159,15 +178,17 @@ private struct NumberDigits {
         var next = place
         next.count += 1
         if place.isFraction {
-            guard place.room > 0 else { return nil }
-            next.room -= 1
+            guard place.count < form.step?.decimalCount ?? Limits.numberDigitCount else {
+                return nil
+            }
             next.near = order(place.near, digit, bounds.near.value.fraction, place.count)
             next.far = order(place.far, digit, bounds.far?.value.fraction, place.count)
             guard next.near != .less, next.far != .greater else { return nil }
         } else {
             // Only the number zero may start with 0.
-            let limit = form.step == nil ? Limits.wholeDigitCount : Limits.multipleDigitCount
-            guard !place.isZero, place.count < limit else { return nil }
+            guard !place.isZero else { return nil }
+            let limit = Limits.multipleStateCount / (form.step?.units ?? 1)
+            guard place.count < min(limit, Limits.numberDigitCount) else { return nil }
             next.isZero = place.count == 0 && digit == 0
             let (near, far) = (bounds.near.value.whole, bounds.far?.value.whole)
             next.near =
@@ -177,13 +198,15 @@ private struct NumberDigits {
                 next.far = order(place.far, digit, far, place.count)
             } else {
                 next.far = .less
+                // Counting on would multiply the states of `multipleOf` by the number of digits.
+                if isPastNear(place) { next.count = place.count }
             }
         }
         if let step = form.step {
             next.remainder = (10 * place.remainder + Int(digit)) % step.units
-        } else if place.isFraction, next.near != .equal, next.far != .equal {
-            // The digit count no longer matters.
-            next.count = 1
+        } else if place.isFraction, isFree(next) {
+            // All such states can share one grammar node.
+            next = NumberPlace(isFraction: true, count: 1, near: .greater, far: .less)
         }
         return next
     }
@@ -210,9 +233,7 @@ private struct NumberDigits {
         guard !form.isWhole, !place.isFraction, place.count > 0, var next = settled(place) else {
             return nil
         }
-        next.room = Limits.exactDigitCount - place.count
-        if let step = form.step { next.room = min(next.room, step.decimalCount) }
-        guard next.room > 0 else { return nil }
+        guard form.step?.decimalCount != 0 else { return nil }
         (next.isFraction, next.count, next.isZero) = (true, 0, false)
         return next
     }

@@ -3,22 +3,27 @@ import Primitives
 
 /// A JSON Schema and the grammar that it was compiled to.
 struct SchemaGrammar: Hashable, Sendable {
-    let schema: JSONValue
+    /// What determines a schema's grammar: the JSON Schema, and the tags around the members of its
+    /// top-level object, or nil for plain JSON.
+    struct Key: Hashable, Sendable {
+        var schema: JSONValue
+        var tags: TagNotation?
+    }
+
+    let key: Key
     let program: GrammarProgram
     let start: Int
 
-    init(_ schema: JSONValue) throws(GrammarError) {
-        self.schema = schema
+    init(_ schema: JSONValue, tags: TagNotation? = nil) throws(GrammarError) {
+        key = Key(schema: schema, tags: tags)
         var compiler = SchemaCompiler(schema)
-        start = try compiler.compile()
+        start = try compiler.compile(tags: tags)
         program = compiler.program
     }
 
-    static func == (left: SchemaGrammar, right: SchemaGrammar) -> Bool {
-        left.schema == right.schema
-    }
+    static func == (left: SchemaGrammar, right: SchemaGrammar) -> Bool { left.key == right.key }
 
-    func hash(into hasher: inout Hasher) { hasher.combine(schema) }
+    func hash(into hasher: inout Hasher) { hasher.combine(key) }
 }
 
 /// Compiles a JSON Schema to a grammar for constrained decoding, with one rule for each set of
@@ -31,7 +36,8 @@ struct SchemaCompiler {
     private var pending: [(parts: [SchemaPart], rule: Int)] = []
     private var numbers: [NumberForm: Int] = [:]
     private var strings: [TextForm: Int] = [:]
-    private var anyValue: Int?
+    /// The grammar rules that have been built for strings between tags, by their constraints.
+    var taggedTexts: [TextForm: Int] = [:]
     private var workCount = 0
 
     init(_ schema: JSONValue) {
@@ -39,18 +45,22 @@ struct SchemaCompiler {
         validator = SchemaValidator(document)
     }
 
-    mutating func compile() throws(GrammarError) -> Int {
-        let start = try rule(for: [document.root])
+    mutating func compile(tags: TagNotation?) throws(GrammarError) -> Int {
+        let start = if let tags { try arguments(tags) } else { try rule(for: [document.root]) }
         while let (parts, rule) = pending.popLast() {
             program[rule] = .fork(try ways(of: parts))
-            guard program.nodes.count <= Limits.grammarNodeCount else {
-                throw document.root.error("is too large for constrained decoding")
-            }
+            try checkSize()
         }
         guard program.prune(from: start) else {
             throw document.root.error("allows no JSON value")
         }
         return start
+    }
+
+    func checkSize() throws(GrammarError) {
+        guard program.nodes.count <= Limits.grammarNodeCount else {
+            throw document.root.error("is too large for constrained decoding")
+        }
     }
 
     /// Returns the grammar rule for a JSON value that satisfies all these subschemas. The rule's
@@ -75,15 +85,11 @@ struct SchemaCompiler {
     }
 
     private mutating func ways(of parts: [SchemaPart]) throws(GrammarError) -> [Int] {
-        guard !parts.isEmpty else {
-            let any = anyValue ?? program.anyValue().value
-            anyValue = any
-            return [any]
-        }
-        for (index, part) in parts.enumerated() {
-            for keyword in ["anyOf", "oneOf"] where part[keyword] != nil {
-                return try alternatives(keyword, of: index, parts)
-            }
+        guard !parts.isEmpty else { return [program.anyValue().value] }
+        if let ways = try alternatives(of: parts) {
+            var rules: [Int] = []
+            for way in ways { rules.append(try rule(for: way)) }
+            return rules
         }
         let facts = try SchemaFacts(parts)
         if let values = facts.values {
@@ -121,11 +127,13 @@ struct SchemaCompiler {
         return true
     }
 
-    /// Compiles a JSON Schema's `anyOf` or `oneOf` to one grammar rule per alternative, each
-    /// combined with the value's other constraints.
-    private mutating func alternatives(
-        _ keyword: String, of index: Int, _ parts: [SchemaPart]
-    ) throws(GrammarError) -> [Int] {
+    /// Splits the first `anyOf` or `oneOf` among a value's subschemas into its alternatives, each
+    /// combined with the value's other constraints. Returns nil if there is neither.
+    mutating func alternatives(of parts: [SchemaPart]) throws(GrammarError) -> [[SchemaPart]]? {
+        guard let index = parts.firstIndex(where: { $0["anyOf"] ?? $0["oneOf"] != nil }) else {
+            return nil
+        }
+        let keyword = parts[index]["anyOf"] == nil ? "oneOf" : "anyOf"
         let part = parts[index]
         var others = parts
         if keyword == "anyOf" {
@@ -138,13 +146,11 @@ struct SchemaCompiler {
             ways.append(others + [part.part(keyword, "\(number)", value)])
         }
         if keyword == "oneOf" { try checkOverlap(ways, part) }
-        var rules: [Int] = []
-        for way in ways { rules.append(try rule(for: way)) }
-        return rules
+        return ways
     }
 
     /// Builds one grammar branch for each JSON type that a schema allows.
-    private mutating func ways(
+    mutating func ways(
         of facts: SchemaFacts, _ parts: [SchemaPart]
     ) throws(GrammarError) -> [Int] {
         let end = GrammarProgram.end

@@ -116,7 +116,7 @@ extension SchemaPart {
     }
 
     /// Infers the JSON type that a subschema without `type` intends, from its other keywords.
-    fileprivate func likelyTypes() -> JSONTypes {
+    func likelyTypes() -> JSONTypes {
         guard self["enum"] == nil, self["const"] == nil, self["anyOf"] == nil, self["oneOf"] == nil
         else { return .all }
         let words: [(JSONTypes, [String])] = [

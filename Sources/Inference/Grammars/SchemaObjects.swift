@@ -1,12 +1,11 @@
 import JSON
 import Primitives
 
-/// Compiles JSON Schema objects to grammars. Properties that the schema names are generated first,
-/// in schema order, followed by any others.
+/// Compiles JSON Schema objects to grammars. Properties may come in any order.
 extension SchemaCompiler {
     /// A JSON Schema's constraints on an object: its named properties, its other properties and
     /// their number.
-    private struct Members {
+    struct Members {
         /// An object property that a JSON Schema names: whether it is required, and the subschemas
         /// for its value.
         struct Named {
@@ -24,77 +23,30 @@ extension SchemaCompiler {
     }
 
     mutating func object(_ parts: [SchemaPart]) throws(GrammarError) -> Int {
-        var members = try members(of: parts)
-        var rules: [Int] = []
+        let members = try members(of: parts)
+        var named: [MemberList.Named] = []
         for member in members.named {
-            let value = program.add(.call(try rule(for: member.parts), next: GrammarProgram.end))
-            let name = Array(JSONText.quoted(member.name).utf8)
-            rules.append(program.literal(name, next: program.colon(next: value)))
+            let rest = program.colon(next: try rule(for: member.parts))
+            let key = Array(JSONText.quoted(member.name).utf8)
+            named.append(.init(key: key, rest: rest, isRequired: member.isRequired))
         }
         var others: [Int] = []
         for other in members.others {
-            let name = try string(other.name, parts[0])
+            let name = try string(other.name, parts.first ?? document.root)
             others.append(program.member(name: name, value: try rule(for: other.parts)))
         }
         let other = others.isEmpty ? nil : program.fork(others)
-        if let other, members.named.isEmpty {
+        if let other, named.isEmpty {
             return program.list(
                 "{", "}", of: other, minimum: members.minimum, maximum: members.maximum,
                 next: GrammarProgram.end)
         }
-        // Count properties only if a bound on their number can be violated.
-        let requiredCount = members.named.count(where: \.isRequired)
-        if members.minimum <= requiredCount { members.minimum = 0 }
-        if other == nil, members.maximum ?? .max >= members.named.count { members.maximum = nil }
-        let highest = max(1, members.minimum, members.maximum ?? 0)
-        guard (members.named.count + 1) * highest <= Limits.grammarNodeCount / 8 else {
-            throw parts[0].error("uses 'minProperties' or 'maxProperties' with too many properties")
-        }
-        return write(members, rules, other: other, highest: highest)
+        return program.object(
+            named, unlisted: other, minimum: members.minimum, maximum: members.maximum,
+            next: GrammarProgram.end)
     }
 
-    /// Builds the grammar nodes for a JSON object's properties, from last to first. Each property
-    /// gets one node for each possible count of properties before it, to enforce `minProperties`
-    /// and `maxProperties`.
-    private mutating func write(
-        _ members: Members, _ rules: [Int], other: Int?, highest: Int
-    ) -> Int {
-        let bracket = program.byte("}", next: GrammarProgram.end)
-        let closing = program.space(next: bracket)
-        let comma = other.map { program.commaAnd($0) }
-        var nodes = (0...highest).map { count in
-            let needed = max(0, members.minimum - count)
-            let left = members.maximum.map { $0 - count }
-            guard let other, let comma, left != 0 else {
-                return needed > 0 ? program.add(.fork([])) : count == 0 ? bracket : closing
-            }
-            guard count == 0 else {
-                return program.add(
-                    .loop(body: comma, minimum: needed, maximum: left, next: closing))
-            }
-            let more = program.add(
-                .loop(
-                    body: comma, minimum: max(0, needed - 1), maximum: left.map { $0 - 1 },
-                    next: closing))
-            let first = program.add(.call(other, next: more))
-            return program.add(.fork(needed == 0 ? [first, bracket] : [first]))
-        }
-        for (index, member) in members.named.enumerated().reversed() {
-            nodes = (0...highest).map { count in
-                var ways: [Int] = member.isRequired ? [] : [nodes[count]]
-                if count < members.maximum ?? .max {
-                    let next = nodes[min(count + 1, highest)]
-                    let call = program.add(.call(rules[index], next: next))
-                    ways.append(
-                        count == 0 ? call : program.byte(",", next: program.space(next: call)))
-                }
-                return program.fork(ways)
-            }
-        }
-        return program.byte("{", next: program.space(next: nodes[0]))
-    }
-
-    private mutating func members(of parts: [SchemaPart]) throws(GrammarError) -> Members {
+    mutating func members(of parts: [SchemaPart]) throws(GrammarError) -> Members {
         var members = Members()
         var required: Set<String> = []
         var names: [String] = []

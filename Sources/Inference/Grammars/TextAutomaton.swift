@@ -81,6 +81,14 @@ struct TextAutomaton: Sendable {
         }
     }
 
+    /// Whether some string that a DFA accepts contains the character `scalar`.
+    func mayContain(_ scalar: Unicode.Scalar) -> Bool {
+        guard let kind = classes.firstIndex(where: { $0.contains(scalar.value) }) else {
+            return false
+        }
+        return states.contains { $0.next[kind] != nil }
+    }
+
     func matches(_ text: String) -> Bool {
         guard !isEmpty else { return false }
         var state = 0

@@ -49,11 +49,15 @@ struct TextForm: Hashable, Sendable {
 extension Pattern {
     /// A regular expression that matches any one of these literal strings, and nothing else.
     static func words(_ words: [String]) -> Pattern {
-        let ways = words.map { word in
-            Pattern.sequence(
-                word.unicodeScalars.map { .set(CharacterSet([$0.value...$0.value])) })
-        }
-        return .sequence([.start, .choice(ways), .end])
+        .sequence([.start, anyOf(words), .end])
+    }
+
+    /// A regular expression that matches any text in which one of these literal strings occurs.
+    static func anyOf(_ words: [String]) -> Pattern {
+        .choice(
+            words.map { word in
+                .sequence(word.unicodeScalars.map { .set(CharacterSet([$0.value...$0.value])) })
+            })
     }
 }
 
@@ -64,16 +68,23 @@ extension GrammarProgram {
         guard let automaton = try form.settled().automaton else {
             return string(minimum: form.minimum, maximum: form.maximum, next: next)
         }
+        let close = byte("\"", next: next)
+        return byte("\"", next: try text(automaton, form, hasEscapes: true, next: close))
+    }
+
+    /// Adds grammar nodes that match a string's characters, which a DFA must accept within the
+    /// length bounds in `form`. `hasEscapes` selects JSON's escapes instead of plain text.
+    mutating func text(
+        _ automaton: TextAutomaton, _ form: TextForm, hasEscapes: Bool, next: Int
+    ) throws(PatternError) -> Int {
         let count = try TextCount(automaton, minimum: form.minimum, maximum: form.maximum)
         guard count.isPossible else { return add(.fork([])) }
-        let close = byte("\"", next: next)
         guard count.matters else {
-            var writer = TextFormWriter(automaton, next: close)
-            return byte("\"", next: try writer.write(into: &self))
+            var writer = TextFormWriter(automaton, hasEscapes: hasEscapes, next: next)
+            return try writer.write(into: &self)
         }
-        var writer = TextFormWriter(automaton, count, next: Self.end)
-        let text = try writer.write(into: &self)
-        return byte("\"", next: add(.countedText(text, count.bounds, next: close)))
+        var writer = TextFormWriter(automaton, count, hasEscapes: hasEscapes, next: Self.end)
+        return add(.countedText(try writer.write(into: &self), count.bounds, next: next))
     }
 }
 
@@ -116,15 +127,16 @@ private struct TextFormWriter {
     /// Prepares to translate a DFA into grammar nodes for the contents of a JSON string.
     ///
     /// - Parameter next: the grammar node that follows the string's contents.
-    init(_ automaton: TextAutomaton, _ count: TextCount? = nil, next: Int) {
+    init(_ automaton: TextAutomaton, _ count: TextCount? = nil, hasEscapes: Bool, next: Int) {
         (self.automaton, self.count, self.next) = (automaton, count, next)
         // Control characters without a short escape are never generated.
-        let special = CharacterSet([0...0x1F, 0x22...0x22, 0x5C...0x5C]).complement
+        let special = CharacterSet(hasEscapes ? [0...0x1F, 0x22...0x22, 0x5C...0x5C] : [])
+            .complement
         for set in automaton.classes {
             let itself = special.complement.union(set.complement).complement
             plain.append(itself.ranges.flatMap { ByteRanges.split($0) })
             escaped.append(
-                Self.letters.filter { set.contains($0.0) }.map { UInt8(ascii: $0.1) })
+                Self.letters.filter { hasEscapes && set.contains($0.0) }.map { UInt8(ascii: $0.1) })
         }
     }
 
