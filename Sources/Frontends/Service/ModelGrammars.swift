@@ -57,6 +57,15 @@ final class ModelGrammars: Sendable {
         return try outcome.get()
     }
 
+    /// Returns the constrained-decoding matcher for the response to one prompt of an API request,
+    /// which lets the model reason before `grammar` applies if the request asks for that.
+    func matcher(
+        for grammar: Grammar, of request: AnswerRequest, _ traits: ModelTraits, promptIDs: [Int]
+    ) -> GrammarMatcher {
+        let end = model.end(ofPrompt: promptIDs)
+        return matcher(for: request.allowingThoughts(before: grammar, traits, promptEnd: end))
+    }
+
     /// Returns a constrained-decoding matcher at the start of a grammar, with any token masks that
     /// earlier responses computed.
     func matcher(for grammar: Grammar) -> GrammarMatcher {

@@ -12,36 +12,51 @@ struct AnswerReader: Sendable {
 
     private var thoughts: ReasoningParser
     private var tools: ToolReader
+    /// Whether a grammar constrains the whole response text to JSON or to tool calls.
+    private let isHeld: Bool
 
     /// Creates a parser that splits one chat response into reasoning, text and tool calls.
     ///
     /// - Parameters:
-    ///   - form: the requested response format. Constrained output has no reasoning.
+    ///   - form: the requested response format. Constrained output has reasoning only if the
+    ///     request asks for it.
     ///   - beginning: provides the model's output format and the end of the prompt.
     init(_ chat: Chat, _ form: ResponseFormat, _ beginning: AnswerBeginning) {
         let traits = beginning.model.template
         let toolForm = chat.tools.isEmpty ? .tagged : traits.toolForm ?? .tagged
-        let isHeld = form != .text || chat.mustCall
+        isHeld = form != .text || chat.mustCall
         let isOpen = traits.thoughts?.isOpen(behind: beginning.promptEnd) ?? false
         let canCall = !chat.tools.isEmpty && chat.toolChoice != .never
         // A continued message starts with neither a header nor reasoning.
         thoughts = ReasoningParser(
-            chat.continuesAnswer ? nil : traits.thoughts, isOpen: isOpen && !isHeld,
-            callOpenings: canCall ? toolForm.openingsInThoughts : [])
+            chat.continuesAnswer ? nil : traits.thoughts,
+            isOpen: isOpen && (!isHeld || chat.asksForThoughts),
+            callOpenings: canCall && !isHeld ? toolForm.openingsInThoughts : [])
         tools = ToolReader(chat, form: toolForm)
     }
 
-    mutating func read(_ text: String) -> [Piece] { pieces(thoughts.read(text)) }
+    mutating func read(_ text: String) -> [Piece] {
+        var (pieces, thoughts) = ([Piece](), thoughts)
+        defer { self.thoughts = thoughts }
+        thoughts.read(text) { parts in
+            pieces += tools.read(parts)
+            return isHeld || tools.isInArgument
+        }
+        return pieces
+    }
 
     /// Returns the model output that the parser was still holding back when the response ended.
-    mutating func finish() -> [Piece] { pieces(thoughts.finish()) + tools.finish() }
+    mutating func finish() -> [Piece] { tools.read(thoughts.finish()) + tools.finish() }
+}
 
-    private mutating func pieces(_ parts: [ReasoningParser.Part]) -> [Piece] {
+extension ToolReader {
+    /// Parses the tool calls in the response text among `parts`, and passes reasoning through.
+    fileprivate mutating func read(_ parts: [ReasoningParser.Part]) -> [Piece] {
         var pieces: [Piece] = []
         for part in parts {
             switch part {
             case .thoughts(let text): pieces.append(.thoughts(text))
-            case .text(let text): pieces += tools.read(text)
+            case .text(let text): pieces += read(text)
             }
         }
         return pieces

@@ -20,6 +20,12 @@ struct ChatTemplateTraits: Hashable, Sendable {
     /// Whether the chat template ignores the tool calls of earlier messages. The gateway then
     /// writes them into the message text in Python notation.
     var leavesOutCalls = false
+    /// Whether the chat template ignores earlier tool calls that the model wrote as a JSON list.
+    /// The gateway then writes that list into the message text.
+    var leavesOutListedCalls = false
+    /// Whether the chat template reads the tool definitions from the system message's `tools`
+    /// field, as Phi-4 mini's does.
+    var takesToolsInSystem = false
     /// Whether the chat template renders each tool result's call ID. Otherwise results are matched
     /// to calls by order.
     var writesCallIDs = false
@@ -48,6 +54,10 @@ struct ChatTemplateTraits: Hashable, Sendable {
             has("only supports single tool-calls") || has("= message.tool_calls[0]")
         wantsThoughtsAlone = has("Cannot pass both content and thinking")
         if case .python = toolForm { leavesOutCalls = !has("tool_calls") }
+        if toolForm == .listed(ToolCallDelimiters.granite) {
+            leavesOutListedCalls = !has("tool_calls")
+            takesToolsInSystem = has("<|/tool|>")
+        }
         writesCallIDs =
             wantsShortIDs || has("{{ tool_call_id") || Self.writes("tool_call_id", has)
         hasThreeEfforts = has("no_think/low/high")
@@ -75,7 +85,8 @@ struct ChatTemplateTraits: Hashable, Sendable {
     private static func toolForm(_ has: (String) -> Bool) -> ToolCallFormat? {
         guard has("tools") else { return nil }
         if let marks = callMarks(has) { return .marked(marks) }
-        if has("[TOOL_CALLS]") { return .listed }
+        if has("[TOOL_CALLS]") { return .listed(ToolCallDelimiters.mistral) }
+        if has("<|tool_call|>") || has("<|/tool|>") { return .listed(ToolCallDelimiters.granite) }
         let liquid = ["<|tool_call_start|>", "<|tool_list_start|>", "List of tools: ["]
         if liquid.contains(where: has) { return .python(ToolCallDelimiters.liquid) }
         if has("<function_calls>"), has(" ~ '=' ~ ") { return .python(ToolCallDelimiters.olmo) }

@@ -16,7 +16,10 @@ struct GemmaArguments: Hashable, Sendable {
     private static let mark = Array("<|\"|>".utf8)
 
     private var place = Place.outside
-    private var depth = 0
+    /// The stack of unclosed brackets in the Gemma tool arguments being parsed.
+    private var open: [UInt8] = []
+    /// Whether an object's key comes next in the Gemma tool arguments being parsed.
+    private var needsKey = false
     private(set) var isWhole = false
 
     /// Converts streamed tool call arguments from Gemma's notation to JSON. Consumes as much of
@@ -46,19 +49,23 @@ struct GemmaArguments: Hashable, Sendable {
             place = .string(isEscaped: false)
             return take(1, &buffer)
         }
-        if buffer[0] == UInt8(ascii: "<") {
-            guard buffer.count >= Self.mark.count else { return "" }
+        if buffer.starts(with: Self.mark) {
             place = .text
             buffer.removeFirst(Self.mark.count)
             return "\""
         }
+        guard !Self.mark.starts(with: buffer) else { return "" }
         switch buffer[0] {
-        case UInt8(ascii: "{"), UInt8(ascii: "["): depth += 1
-        case UInt8(ascii: "}"), UInt8(ascii: "]"): depth -= 1
-        case UInt8(ascii: ","), UInt8(ascii: ":"), 0x20, 0x0A, 0x0D, 0x09: break
+        case UInt8(ascii: "{"), UInt8(ascii: "["):
+            open.append(buffer[0])
+            needsKey = buffer[0] == UInt8(ascii: "{")
+        case UInt8(ascii: "}"), UInt8(ascii: "]"): _ = open.popLast()
+        case UInt8(ascii: ","): needsKey = open.last == UInt8(ascii: "{")
+        case UInt8(ascii: ":"): needsKey = false
+        case 0x20, 0x0A, 0x0D, 0x09: break
         default: return readWord(&buffer)
         }
-        isWhole = depth == 0
+        isWhole = open.isEmpty
         return take(1, &buffer)
     }
 
@@ -77,11 +84,12 @@ struct GemmaArguments: Hashable, Sendable {
 
     /// Converts an unquoted word in Gemma's tool arguments to JSON: a key, a number or a string.
     private func readWord(_ buffer: inout [UInt8]) -> String {
-        guard let end = buffer.firstIndex(where: { ",:{}[]".utf8.contains($0) }) else { return "" }
+        let ends = needsKey ? ":}" : ",:{}[]"
+        guard let end = buffer.firstIndex(where: ends.utf8.contains) else { return "" }
         let isName = buffer[end] == UInt8(ascii: ":")
         let word = take(end, &buffer).trimmed
-        let isValue = !isName && (try? JSONValue(parsing: Array(word.utf8))) != nil
-        return isValue ? word : JSONText.quoted(word)
+        let value = word.withJSONWords
+        return isName || JSONValue(strictly: value) == nil ? JSONText.quoted(word) : value
     }
 
     private func scalarByteCount(of byte: UInt8) -> Int {

@@ -60,7 +60,7 @@ struct PythonArguments: Hashable, Sendable {
 
     private mutating func readName(_ buffer: inout [UInt8]) -> String? {
         var scanner = ToolScanner(buffer)
-        guard let name = try? scanner.argumentName() else { return nil }
+        guard let name = try? scanner.argumentName(among: names) else { return nil }
         isNamed = !name.isEmpty
         if isNamed { buffer.removeFirst(scanner.index) }
         defer { (count, needsName, needsComma) = (count + 1, false, false) }
@@ -96,9 +96,8 @@ struct PythonArguments: Hashable, Sendable {
     }
 
     private static func json(_ word: String) -> String {
-        let value = ["None": "null", "True": "true", "False": "false"][word] ?? word
-        let isValue = (try? JSONValue(parsing: Array(value.utf8))) != nil
-        return isValue ? value : JSONText.quoted(word)
+        let value = word.withJSONWords
+        return JSONValue(strictly: value) == nil ? JSONText.quoted(word) : value
     }
 
     // MARK: strings
@@ -130,7 +129,7 @@ struct PythonArguments: Hashable, Sendable {
             scanner.index += 1
             scanner.skipSpace()
             if try scanner.next == UInt8(ascii: ")") { return true }
-            return try !scanner.argumentName().isEmpty
+            return try !scanner.argumentName(among: names).isEmpty
         } catch {
             return nil
         }
@@ -171,12 +170,15 @@ struct PythonArguments: Hashable, Sendable {
 
 extension ToolScanner {
     /// Consumes the `name =` of a Python keyword argument and returns the name. Returns an empty
-    /// string if the argument is positional.
-    fileprivate mutating func argumentName() throws(Stop) -> String {
+    /// string if the argument is positional. The names in `known` need not be identifiers.
+    fileprivate mutating func argumentName(among known: [String]) throws(Stop) -> String {
+        for name in known where !name.isEmpty {
+            if try skip(name + "=") { return name }
+        }
         let start = index
         while true {
             let byte = try next
-            guard byte.isLetterOrDigit || byte == UInt8(ascii: "_") else { break }
+            guard byte.isLetterOrDigit || byte >= 0x80 || "_-.$".utf8.contains(byte) else { break }
             index += 1
         }
         let name = String(decoding: bytes[start..<index], as: UTF8.self)

@@ -53,11 +53,30 @@ public struct ReasoningParser: Sendable {
     }
 
     public mutating func read(_ text: String) -> [Part] {
-        guard let form else { return text.isEmpty ? [] : [.text(text)] }
-        buffer += text.utf8
         var parts: [Part] = []
-        while !buffer.isEmpty, step(form, &parts) {}
+        read(text) { more in
+            parts += more
+            return false
+        }
         return parts
+    }
+
+    /// Classifies more of a model's output as reasoning or response text.
+    ///
+    /// - Parameter take: receives the fragments, and returns whether the response text so far ends
+    ///   inside a value, where a reasoning delimiter is ordinary text.
+    mutating func read(_ text: String, take: ([Part]) -> Bool) {
+        guard let form else {
+            _ = take(text.isEmpty ? [] : [.text(text)])
+            return
+        }
+        buffer += text.utf8
+        var canContinue = true
+        while canContinue, !buffer.isEmpty {
+            var parts: [Part] = []
+            canContinue = step(form, &parts) { take(exchange(&$0, with: [])) }
+            _ = take(parts)
+        }
     }
 
     /// Returns the model output that the parser was still holding back when the response ended.
@@ -78,8 +97,11 @@ public struct ReasoningParser: Sendable {
     }
 
     /// Classifies the start of the buffered model output as reasoning or response text. Returns
-    /// false if more input is needed.
-    private mutating func step(_ form: ReasoningFormat, _ parts: inout [Part]) -> Bool {
+    /// false if more input is needed. `isInValue` consumes the fragments so far, and tells whether
+    /// they end inside a value.
+    private mutating func step(
+        _ form: ReasoningFormat, _ parts: inout [Part], isInValue: (inout [Part]) -> Bool
+    ) -> Bool {
         if dropsSpace {
             buffer.removeFirst(buffer.firstIndex { !$0.isSpace } ?? buffer.count)
             guard !buffer.isEmpty else { return false }
@@ -90,7 +112,11 @@ public struct ReasoningParser: Sendable {
         case (.beginning, .messages): return readHeader(&parts)
         case (_, .messages(let marks)):
             guard readBody(upTo: [marks.end], &parts) != nil else { return false }
-            state = .beginning
+            if state == .text, isInValue(&parts) {
+                tell(marks.end, &parts)
+            } else {
+                state = .beginning
+            }
         case (.thoughts, .between(let marks)):
             let ends = [marks.end] + callOpenings
             guard let end = readBody(upTo: ends, keeping: callOpenings, &parts) else {
@@ -103,7 +129,11 @@ public struct ReasoningParser: Sendable {
             let isLater = marks.start != "<think>"
             let ends = isLater ? [marks.start, marks.end] : []
             guard let end = readBody(upTo: ends, &parts) else { return false }
-            if end == marks.start { beginThoughts() }
+            if isInValue(&parts) {
+                tell(end, &parts)
+            } else if end == marks.start {
+                beginThoughts()
+            }
         }
         return true
     }

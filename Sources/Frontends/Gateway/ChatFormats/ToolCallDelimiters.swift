@@ -1,3 +1,5 @@
+import Grammars
+
 /// The tags or control tokens that a model family writes around tool calls.
 ///
 /// The delimiters include the newlines that models usually write. The parser tolerates missing or
@@ -37,6 +39,22 @@ struct ToolCallDelimiters: Hashable, Sendable {
         if case .parameters(let marks) = arguments { marks } else { nil }
     }
 
+    /// The tags around each argument of a tool call, in the form that the grammar and the parser
+    /// share. Nil if the arguments are not written between tags.
+    var tags: TagNotation? {
+        guard let marks = parameters else { return nil }
+        let lineFeed = marks.hasOwnLines ? "\n" : ""
+        func start(isText: Bool) -> String {
+            (marks.isTyped ? " string=\"\(isText)\"" : "") + marks.value.start + lineFeed
+        }
+        var tags = TagNotation()
+        (tags.nameStart, tags.nameEnd) = (marks.name.start, marks.name.end)
+        (tags.textStart, tags.jsonStart) = (start(isText: true), start(isText: false))
+        (tags.closingTag, tags.valueEnd) = (marks.value.end.trimmed, lineFeed + marks.value.end)
+        (tags.callEnds, tags.areTokens) = (closings, marks.areTokens)
+        return tags
+    }
+
     // MARK: parsing
 
     /// The delimiters that can start a tool call, in order. The last one precedes the function's
@@ -66,6 +84,8 @@ struct ParameterMarks: Hashable, Sendable {
     /// Whether a tool argument's tag has a `string="true"` or `string="false"` attribute that says
     /// if the value is a string.
     var isTyped = false
+    /// Whether each tag around a tool argument is a single token in the model's vocabulary.
+    var areTokens = false
 
     static let functions = ParameterMarks(
         name: ToolCallDelimiters.Pair("<parameter=", ">"),
@@ -90,7 +110,7 @@ extension ToolCallDelimiters {
             arguments: .parameters(
                 ParameterMarks(
                     name: Pair("<arg_key>", "</arg_key>" + lineFeed),
-                    value: Pair("<arg_value>", "</arg_value>" + lineFeed))))
+                    value: Pair("<arg_value>", "</arg_value>" + lineFeed), areTokens: true)))
     }
 
     /// The tool call format of Hy3 models, whose tags have a suffix such as `:opensource`.
@@ -103,7 +123,7 @@ extension ToolCallDelimiters {
             section: Pair(section.start + "\n", "\n" + section.end), call: pair("tool_call", ""),
             nameEnd: "<tool_sep\(ending)>\n", separator: "\n",
             arguments: .parameters(
-                ParameterMarks(name: pair("arg_key"), value: pair("arg_value"))))
+                ParameterMarks(name: pair("arg_key"), value: pair("arg_value"), areTokens: true)))
     }
 
     /// The `<invoke name="…">` tool call format of MiniMax, DeepSeek 3.2 and later, and Muse, which
@@ -148,6 +168,11 @@ extension ToolCallDelimiters {
     /// control tokens, which may be missing from the decoded text.
     static let liquid = Pair("<|tool_call_start|>", "<|tool_call_end|>")
     static let olmo = Pair("<function_calls>", "</function_calls>")
+
+    /// The control tokens around a JSON list of tool calls: Mistral's, and those of Granite 3 and
+    /// Phi-4 mini. Granite writes only the first.
+    static let mistral = Pair("[TOOL_CALLS]", "")
+    static let granite = Pair("<|tool_call|>", "<|/tool_call|>")
 
     static let gemma = ToolCallDelimiters(
         call: Pair("<|tool_call>call:", "<tool_call|>"), nameEnd: "", arguments: .gemma)

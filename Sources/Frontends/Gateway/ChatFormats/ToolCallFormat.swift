@@ -5,10 +5,10 @@ enum ToolCallFormat: Hashable, Sendable {
     case tagged
     /// Llama 3's tool call format: `{"name": …, "parameters": …}` as the whole response.
     case bare
-    /// Mistral's tool call format: `[TOOL_CALLS][{"name": …, "arguments": …}]`, or in later models
-    /// `[TOOL_CALLS]name[ARGS]{…}`. The delimiters are control tokens, which may be missing from
-    /// the decoded text.
-    case listed
+    /// Tool calls written as a JSON list, `[{"name": …, "arguments": …}]`, behind a control token,
+    /// which may be missing from the decoded text. Used by Granite 3, Phi-4 mini and Mistral, whose
+    /// later models write `[TOOL_CALLS]name[ARGS]{…}`.
+    case listed(ToolCallDelimiters.Pair)
     /// Tool calls in Python syntax, such as `[name(argument="value")]`, between two delimiters.
     /// Used by LFM2 and OLMo 3.
     case python(ToolCallDelimiters.Pair)
@@ -21,8 +21,9 @@ enum ToolCallFormat: Hashable, Sendable {
         switch self {
         case .tagged: ["<tool_call>"]
         case .bare: ["<|python_tag|>"]
-        case .listed: ["[TOOL_CALLS]"]
-        case .python(let marks): [marks.start]
+        // Granite 3.1 and later also write the Hermes tag before their list.
+        case .listed(ToolCallDelimiters.granite): [ToolCallDelimiters.granite.start, "<tool_call>"]
+        case .listed(let marks), .python(let marks): [marks.start]
         case .marked(let marks): marks.openings
         }
     }
@@ -32,15 +33,17 @@ enum ToolCallFormat: Hashable, Sendable {
         switch self {
         case .tagged: ["<tool_call>\n{"]
         case .bare: []
-        case .listed: ["[TOOL_CALLS]"]
-        case .python(let marks): [marks.start]
+        case .listed(let marks), .python(let marks): [marks.start]
         case .marked(let marks): [marks.section.start, marks.call.start].filter { !$0.isEmpty }
         }
     }
 
     /// Whether a tool call at the start of a response needs no opening delimiter.
     var needsNoOpening: Bool {
-        self == .bare || self == .listed || self == .python(ToolCallDelimiters.liquid)
+        switch self {
+        case .bare, .listed, .python(ToolCallDelimiters.liquid): true
+        case .tagged, .python, .marked: false
+        }
     }
 
     /// The key that holds the arguments in a tool call written as a JSON object.

@@ -8,39 +8,61 @@ struct ToolGrammar {
     let thoughts: ReasoningFormat?
     let tools: [Tool]
 
+    /// A tool's name, and the grammar for its arguments.
+    private struct Function {
+        var name: String
+        var arguments: Grammar
+        /// Whether a tool's schema can't be enforced between the model's argument tags, so that its
+        /// call is written as a JSON object instead.
+        var needsJSON = false
+    }
+
     /// A grammar that constrains a response to between one and `maximum` tool calls, with no other
     /// text.
     func calls(maximum: Int) throws(GatewayError) -> Grammar {
+        let functions = try functions(isStrict: true)
+        func list(_ start: String, _ separator: String, _ end: String) -> Grammar {
+            self.list(functions, start, separator, end, maximum: maximum)
+        }
         switch form {
         // This format allows only one call.
-        case .bare: return try choice { tool throws(GatewayError) in try call(tool) }
-        case .listed, .python(ToolCallDelimiters.liquid):
-            return try list("[", ", ", "]", maximum: maximum)
-        case .python(let marks): return try list(marks.start, "\n", marks.end, maximum: maximum)
-        case .tagged: return try list("", "\n", "", maximum: maximum)
-        case .marked(let marks):
-            // Each message is addressed to one function.
-            guard thoughts != .messages(.recipients) else {
-                return try choice { tool throws(GatewayError) in
-                    .sequence([
-                        .literal(" to=" + tool.name + MessageMarks.body + marks.section.start),
-                        try call(tool), .literal(marks.section.end),
-                    ])
-                }
+        case .bare: return .choice(functions.map { call($0) })
+        case .python(ToolCallDelimiters.liquid): return list("[", ", ", "]")
+        case .listed(let marks):
+            let start = Grammar.choice(["", .literal(marks.start)])
+            let array = Grammar.sequence([start, list("[", ", ", "]")])
+            guard marks == ToolCallDelimiters.mistral else { return array }
+            let named = functions.map {
+                Grammar.sequence([.literal(marks.start + $0.name + "[ARGS]"), $0.arguments])
             }
-            let isSingle = marks == .messages || writesJSON(in: marks)
-            return try list(
-                marks.section.start, marks.separator, marks.section.end,
-                maximum: isSingle ? 1 : maximum)
+            return .choice([array, .repetition(of: .choice(named), minimum: 1, maximum: maximum)])
+        case .python(let marks): return list(marks.start, "\n", marks.end)
+        case .tagged: return list("", "\n", "")
+        case .marked(let marks):
+            guard thoughts == .messages(.recipients) else {
+                return list(marks.section.start, marks.separator, marks.section.end)
+            }
+            // Each message is addressed to one function.
+            return .choice(
+                functions.map { function in
+                    .sequence([
+                        .literal(" to=" + function.name + MessageMarks.body + marks.section.start),
+                        call(function), .literal(marks.section.end),
+                    ])
+                })
         }
     }
 
     private func list(
-        _ start: String, _ separator: String, _ end: String, isStrict: Bool = true, maximum: Int
-    ) throws(GatewayError) -> Grammar {
-        let first = try choice { tool throws(GatewayError) in try call(tool, isStrict: isStrict) }
+        _ functions: [Function], _ start: String, _ separator: String, _ end: String, maximum: Int
+    ) -> Grammar {
+        // The parser reads only one JSON call between a model's outer delimiters.
+        let hasSection = !form.marks.section.start.isEmpty
+        let isSingle =
+            form.marks == .messages || hasSection && functions.contains(where: \.needsJSON)
+        let first = Grammar.choice(functions.map { call($0) })
         let more = Grammar.repetition(
-            of: .sequence([.literal(separator), first]), maximum: maximum - 1)
+            of: .sequence([.literal(separator), first]), maximum: isSingle ? 0 : maximum - 1)
         return .sequence([.literal(start), first, more, .literal(end)])
     }
 
@@ -49,128 +71,98 @@ struct ToolGrammar {
     func textWithCalls(allowsSeveral: Bool) throws(GatewayError) -> Grammar? {
         guard let opening = form.openings.first, !form.needsNoOpening else { return nil }
         if case .python = form { return nil }
+        let functions = try functions(isStrict: false)
         let rest: Grammar
         if case .marked(let marks) = form, !marks.section.start.isEmpty {
-            let isSingle = !allowsSeveral || writesJSON(in: marks)
-            rest = try list(
-                String(marks.section.start.dropFirst(opening.count)), marks.separator,
-                marks.section.end, isStrict: false,
-                maximum: isSingle ? 1 : Limits.callsPerAnswer)
+            rest = list(
+                functions, String(marks.section.start.dropFirst(opening.count)), marks.separator,
+                marks.section.end, maximum: allowsSeveral ? Limits.callsPerAnswer : 1)
         } else {
-            rest = try choice { tool throws(GatewayError) in
-                try call(tool, isStrict: false, behind: opening)
-            }
+            rest = .choice(functions.map { call($0, behind: opening) })
         }
         guard !allowsSeveral else { return .text(holding: rest, behind: opening) }
         return .choice([.text(without: opening), .sequence([.text(upTo: opening), rest])])
     }
 
-    private func choice(
-        _ grammar: (Tool) throws(GatewayError) -> Grammar
-    ) throws(GatewayError) -> Grammar {
-        var grammars: [Grammar] = []
-        for tool in tools { grammars.append(try grammar(tool)) }
-        return grammars.count == 1 ? grammars[0] : .choice(grammars)
-    }
-
-    /// A grammar for one call of `tool`, or for the part after the delimiter `opening`. An
-    /// unsupported schema throws if `isStrict` (a forced call), and otherwise falls back to any
-    /// JSON object.
-    private func call(
-        _ tool: Tool, isStrict: Bool = true, behind opening: String = ""
-    ) throws(GatewayError) -> Grammar {
+    /// A grammar for one call of a tool, or for the part after the delimiter `opening`.
+    private func call(_ function: Function, behind opening: String = "") -> Grammar {
         var (start, end) = ("<tool_call>\n", "\n</tool_call>")
         switch form {
         case .tagged: break
         case .bare, .listed, .python: (start, end) = ("", "")
         case .marked(let marks):
-            let arguments =
-                marks.parameters == nil
-                ? try json(tool, isStrict: isStrict)
-                : parameters(tool, marks.parameters ?? .functions, isStrict: isStrict)
-            if let arguments {
-                let head = marks.call.start + tool.name + marks.nameEnd
+            guard function.needsJSON else {
+                let head = marks.call.start + function.name + marks.nameEnd
                 return .sequence([
-                    .literal(String(head.dropFirst(opening.count))), arguments,
+                    .literal(String(head.dropFirst(opening.count))), function.arguments,
                     .literal(marks.call.end),
                 ])
             }
             if !marks.section.start.isEmpty { (start, end) = ("", "") }
         }
-        let name = "{\"name\": \(JSONText.quoted(tool.name)), \"\(form.argumentsName)\": "
+        let name = Grammar.literal("\"name\": \(JSONText.quoted(function.name))")
+        let arguments = Grammar.sequence([
+            .literal("\"\(form.argumentsName)\": "), function.arguments,
+        ])
         return .sequence([
-            .literal(start.dropFirst(opening.count) + name), try json(tool, isStrict: isStrict),
+            .literal(start.dropFirst(opening.count) + "{"),
+            .choice([.sequence([name, ", ", arguments]), .sequence([arguments, ", ", name])]),
             .literal("}" + end),
         ])
+    }
+
+    // MARK: arguments
+
+    /// Compiles the schema of each tool's arguments. An unsupported schema throws if `isStrict` (a
+    /// forced call), and is otherwise relaxed.
+    private func functions(isStrict: Bool) throws(GatewayError) -> [Function] {
+        var tags: TagNotation?
+        if case .marked(let marks) = form { tags = marks.tags }
+        var functions: [Function] = []
+        for tool in tools {
+            if let tags, let arguments = arguments(of: tool, tags, isStrict: isStrict) {
+                functions.append(Function(name: tool.name, arguments: arguments))
+            } else {
+                let arguments = try json(tool, isStrict: isStrict)
+                functions.append(
+                    Function(name: tool.name, arguments: arguments, needsJSON: tags != nil))
+            }
+        }
+        return functions
     }
 
     private func json(_ tool: Tool, isStrict: Bool) throws(GatewayError) -> Grammar {
         do throws(GrammarError) {
             return try Grammar(schema: tool.parameters)
         } catch {
-            guard !isStrict else { throw Self.error(error, tool) }
-            return .jsonObject
+            guard isStrict else { return .jsonObject }
+            throw GatewayError(
+                .invalidRequest, "Invalid parameters for the tool '\(tool.name)': \(error)",
+                parameter: "tools")
         }
     }
 
-    private static func error(_ error: GrammarError, _ tool: Tool) -> GatewayError {
-        GatewayError(
-            .invalidRequest, "Invalid parameters for the tool '\(tool.name)': \(error)",
-            parameter: "tools")
-    }
-
-    // MARK: delimited arguments
-
-    /// Whether some tool's schema can't be enforced in the model's tagged argument notation. The
-    /// call is then written as JSON between the outer delimiters, which allows only one call.
-    private func writesJSON(in marks: ToolCallDelimiters) -> Bool {
-        guard let parameters = marks.parameters, !marks.section.start.isEmpty else { return false }
-        return tools.contains { self.parameters($0, parameters, isStrict: true) == nil }
-    }
-
-    /// A grammar for a tool's arguments, each written between tags. Returns nil if the tool's
-    /// schema can only be enforced on JSON.
-    private func parameters(_ tool: Tool, _ marks: ParameterMarks, isStrict: Bool) -> Grammar? {
-        let schema = tool.parameters
-        guard schema["properties"] != nil || schema.object?.keys == ["type"] else { return nil }
-        let properties = schema["properties"]?.object ?? JSONObject()
-        let required = schema["required"]?.array ?? []
-        let lineFeed = marks.hasOwnLines ? "\n" : ""
-        let end = lineFeed + marks.value.end
-        var parts: [Grammar] = []
-        for (name, property) in zip(properties.keys, properties.values) {
-            let value = value(property, schema, end) ?? (isStrict ? nil : .text(upTo: end))
-            guard let value else { return nil }
-            let isText = ToolParameter(schema: property).isText
-            let type = marks.isTyped ? " string=\"\(isText)\"" : ""
-            let head = marks.name.start + name + marks.name.end + type + marks.value.start
-            let parameter = Grammar.sequence([.literal(head + lineFeed), value])
-            let isRequired = required.contains(.string(name))
-            parts.append(
-                isRequired ? parameter : .repetition(of: parameter, minimum: 0, maximum: 1))
-        }
-        return .sequence(parts)
-    }
-
-    /// A grammar for one tool argument's value and its closing tag. Returns nil if the argument's
-    /// schema can't be enforced on an unquoted value.
-    private func value(_ schema: JSONValue, _ root: JSONValue, _ end: String) -> Grammar? {
-        let texts = schema["enum"]?.array?.compactMap(\.string) ?? []
-        let parameter = ToolParameter(schema: schema)
-        if parameter.isText {
-            if !texts.isEmpty {
-                return .sequence([.choice(texts.map(Grammar.literal)), .literal(end)])
+    /// A grammar for a tool's arguments, each written between tags. If the schema can't be enforced
+    /// there, it returns nil if `isStrict`, and otherwise enforces what it can of each argument.
+    private func arguments(of tool: Tool, _ tags: TagNotation, isStrict: Bool) -> Grammar? {
+        if let grammar = try? Grammar(schema: tool.parameters, tags: tags) { return grammar }
+        guard !isStrict else { return nil }
+        func grammar(_ properties: JSONObject, required: JSONValue? = nil) -> Grammar? {
+            var schema = JSONObject()
+            schema.add(.object(properties), for: "properties")
+            schema.add(required ?? .null, for: "required")
+            for key in ["$defs", "definitions"] {
+                schema.add(tool.parameters[key] ?? .null, for: key)
             }
-            let rules = ["const", "pattern", "format", "minLength", "maxLength", "allOf", "not"]
-            return rules.allSatisfy { schema[$0] == nil } ? .text(upTo: end) : nil
+            return try? Grammar(schema: .object(schema), tags: tags)
         }
-        guard !parameter.types.contains("string"), let object = schema.object else { return nil }
-        // References resolve against the enclosing schema's definitions.
-        var whole = object
-        for name in ["$defs", "definitions"] {
-            if let definitions = root[name] { whole.add(definitions, for: name) }
+        var anything: Grammar? { try? Grammar(schema: .bool(true), tags: tags) }
+        guard var properties = tool.parameters["properties"]?.object else { return anything }
+        for (key, value) in zip(properties.keys, properties.values) {
+            var one = JSONObject()
+            one.add(value, for: key)
+            if grammar(one) == nil { properties.set(.bool(true), for: key) }
         }
-        guard let grammar = try? Grammar(schema: .object(whole)) else { return nil }
-        return .sequence([grammar, .literal(end)])
+        return grammar(properties, required: tool.parameters["required"]) ?? anything
     }
 }

@@ -37,7 +37,7 @@ struct ToolHead {
             self = try Self.marked(&scanner, marks, tools)
         } else if try scanner.skip("<function=") {
             self = try Self.marked(&scanner, .functions, tools)
-        } else if form == .listed {
+        } else if case .listed = form {
             self = try Self.listed(&scanner, tools)
         } else if case .python = form {
             self = try Self.python(&scanner, tools)
@@ -140,13 +140,31 @@ struct ToolHead {
         guard let call = try? JSONValue(parsing: bytes),
             let name = call["name"]?.string
         else { throw .mismatch }
-        var arguments = call["arguments"] ?? call["parameters"] ?? .object(JSONObject())
-        // Some models write the object as a string.
-        if let text = arguments.string {
-            arguments = (try? JSONValue(parsing: Array(text.utf8))) ?? .null
+        let key = call["arguments"] == nil ? "parameters" : "arguments"
+        // The arguments keep their own text, because parsing rounds long numbers. Some models write
+        // the object as a string.
+        let written = try member(key, of: bytes)
+        let arguments = call[key]?.string ?? written ?? "{}"
+        guard JSONText.isObject(arguments) else { throw .mismatch }
+        return ToolHead(name: name, rest: .nothing(arguments: arguments))
+    }
+
+    /// The text of the member `name` in the valid JSON object `bytes`, or nil if there is none.
+    private static func member(_ name: String, of bytes: [UInt8]) throws(ToolScanner.Stop)
+        -> String?
+    {
+        var scanner = ToolScanner(bytes)
+        var found: String?
+        while try scanner.next != UInt8(ascii: "}") {
+            scanner.index += 1
+            scanner.skipSpace()
+            let key = try key(&scanner)
+            let start = scanner.index
+            // A number or a word is consumed byte by byte.
+            while try !",}".utf8.contains(scanner.next) { _ = try scanner.value() }
+            if key == name { found = String(decoding: bytes[start..<scanner.index], as: UTF8.self) }
         }
-        guard arguments.object != nil else { throw .mismatch }
-        return ToolHead(name: name, rest: .nothing(arguments: arguments.text))
+        return found?.trimmed
     }
 
     // MARK: `[{…}, {…}]`, or `name{…}` with delimiters in between

@@ -1,52 +1,91 @@
+import Grammars
 import JSON
 
 /// Converts a tool argument written as plain text between tags to JSON, according to its schema.
-struct ToolParameter: Hashable, Sendable {
-    /// The JSON Schema types that a tool parameter allows. Empty allows any type.
-    let types: Set<String>
+struct ToolParameter: Sendable {
+    private let schema: PropertySchema
+    /// Whether the model marked a tool argument as a string, or nil if its format has no such mark.
+    private let isMarkedText: Bool?
 
-    init(_ name: String, of tool: Tool?) {
-        self.init(schema: tool?.parameters["properties"]?[name])
+    /// Prepares to read the argument `name` of a call of `tool`. `attributes` is the rest of the
+    /// argument's opening tag.
+    init(_ name: String, of tool: Tool?, attributes: String) {
+        schema = PropertySchema(name, in: tool?.parameters ?? .bool(true))
+        isMarkedText = [true, false].first { attributes.contains("string=\"\($0)\"") }
     }
 
-    init(schema: JSONValue?) { types = schema.map(Self.types) ?? [] }
-
-    /// A tool parameter that the model marked as a string, regardless of the tool's schema.
-    static let text = ToolParameter(schema: .members(["type": .string("string")]))
-
     /// Whether a tool argument can only be a string, and so can be streamed before it is complete.
-    var isText: Bool { types == ["string"] }
+    var isText: Bool { isMarkedText == true || schema.allowsOnlyStrings }
 
-    /// Converts a tool argument's value from the plain text that the model wrote to JSON.
+    private var mayBeText: Bool { isMarkedText ?? schema.allowsStrings }
+
+    /// Converts a tool argument's value from the plain text that the model wrote to JSON. Text that
+    /// could be a string is one, unless it spells another value that the schema allows.
     func json(_ written: String) -> String {
         let text = written.trimmed
-        let names = ["None": "null", "True": "true", "False": "false"]
-        let value = names[text] ?? text
-        if value == "null", types.isEmpty || types.contains("null") { return value }
-        guard !types.contains("string") else { return JSONText.quoted(written) }
-        guard let parsed = try? JSONValue(parsing: Array(value.utf8)) else {
-            return JSONText.quoted(written)
+        let spelled = text.withJSONWords
+        guard let value = JSONValue(strictly: spelled),
+            !mayBeText || text == written && value.string == nil && schema.allows(value)
+        else { return JSONText.quoted(written) }
+        // Keep the model's own text, because parsing rounds long numbers.
+        return String(String.UnicodeScalarView(spelled.unicodeScalars.filter { $0 != "\n" }))
+    }
+
+    /// Finds the end of a tagged argument's value in `buffer`, which starts within the value. A
+    /// closing tag ends it only if the next argument or the end of the call follows.
+    ///
+    /// - Returns: the number of bytes that certainly belong to the value, and the index after its
+    ///   closing tag if that has arrived.
+    func end(in buffer: [UInt8], _ tags: TagNotation) -> (count: Int, next: Int?) {
+        let tag = Array(tags.closingTag.utf8)
+        func count(before index: Int) -> Int {
+            let hasOwnLine = tags.valueEnd.utf8.first == 0x0A
+            return hasOwnLine && index > 0 && buffer[index - 1] == 0x0A ? index - 1 : index
         }
-        return parsed.text
+        var start = 0
+        while let range = buffer[start...].firstRange(of: tag) {
+            start = range.upperBound
+            guard let isFollowed = Self.isFollowed(buffer, at: start, tags) else {
+                return (count(before: range.lowerBound), nil)
+            }
+            if isFollowed, !isInString(buffer[..<range.lowerBound]) {
+                return (count(before: range.lowerBound), start)
+            }
+        }
+        return (count(before: buffer.count - buffer.heldCount(of: tag)), nil)
+    }
+
+    /// Whether a tag that can follow a tool argument starts at `index`, or nil if more input is
+    /// needed to tell.
+    private static func isFollowed(_ buffer: [UInt8], at index: Int, _ tags: TagNotation) -> Bool? {
+        let gap = buffer[index...].prefix(TagNotation.gapCount).prefix { $0 == 0x0A }
+        let rest = buffer[gap.endIndex...]
+        if tags.followers.contains(where: { rest.starts(with: $0.utf8) }) { return true }
+        return tags.followers.contains { $0.utf8.starts(with: rest) } ? nil : false
+    }
+
+    /// Whether the start of a tool argument is unfinished JSON that ends inside a string, where
+    /// tags have no meaning.
+    private func isInString(_ start: ArraySlice<UInt8>) -> Bool {
+        guard !isText, !mayBeText, JSONSpan.endsInString(start) else { return false }
+        do throws(JSONError) {
+            _ = try JSONValue(parsing: Array(start))
+            return false
+        } catch {
+            return error.offset == start.count
+        }
     }
 
     /// Escapes text for use inside a JSON string, without adding the surrounding quotes.
     static func escaped(_ text: String) -> String {
         String(JSONText.quoted(text).unicodeScalars.dropFirst().dropLast())
     }
-
-    private static func types(of schema: JSONValue) -> Set<String> {
-        if let type = schema["type"]?.string { return [type] }
-        if let several = schema["type"]?.array { return Set(several.compactMap(\.string)) }
-        if let values = schema["enum"]?.array ?? schema["const"].map({ [$0] }) {
-            return Set(values.map { $0.string == nil ? "other" : "string" })
-        }
-        let ways = (schema["anyOf"] ?? schema["oneOf"])?.array ?? []
-        return ways.reduce(into: []) { $0.formUnion(types(of: $1)) }
-    }
 }
 
 extension String {
+    /// The JSON spelling of Python's `None`, `True` or `False`, or else the string itself.
+    var withJSONWords: String { ["None": "null", "True": "true", "False": "false"][self] ?? self }
+
     /// The string without leading and trailing whitespace.
     var trimmed: String {
         let scalars = unicodeScalars
@@ -58,6 +97,19 @@ extension String {
 }
 
 extension JSONValue {
+    /// Parses text that any client can read as JSON, or returns nil. It rules out the extensions of
+    /// `init(parsing:)`: `NaN`, `Infinity`, byte order marks and UTF-16.
+    init?(strictly text: String) {
+        guard text.utf8.first ?? 0 < 0x80, !text.utf8.contains(0),
+            let value = try? JSONValue(parsing: Array(text.utf8)), value.isFinite
+        else { return nil }
+        self = value
+    }
+
+    private var isFinite: Bool {
+        number?.isFinite ?? (array ?? object?.values ?? []).allSatisfy(\.isFinite)
+    }
+
     /// This value serialized as JSON with spaces after separators, the style that models have seen
     /// most.
     var text: String { JSONText.of(self, isSpaced: true) }

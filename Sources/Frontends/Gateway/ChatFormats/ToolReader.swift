@@ -1,3 +1,4 @@
+import Grammars
 import JSON
 
 /// Splits a model's streaming output into text and tool calls.
@@ -8,7 +9,7 @@ struct ToolReader: Sendable {
     typealias Piece = AnswerReader.Piece
 
     /// The state of the streaming tool call parser: which part of a model's output it is in.
-    private enum State: Hashable, Sendable {
+    private enum State: Sendable {
         /// The request allows no tool calls, so the parser passes all model output through as text.
         case plain
         /// The parser is at a point where a tool call may start without an opening delimiter.
@@ -35,6 +36,7 @@ struct ToolReader: Sendable {
     }
 
     private let form: ToolCallFormat
+    private let tags: TagNotation
     private let tools: [String: Tool]
     private let allowsSeveralCalls: Bool
     private var state: State
@@ -50,6 +52,7 @@ struct ToolReader: Sendable {
     ///   - form: the model's tool call syntax.
     init(_ chat: Chat, form: ToolCallFormat) {
         self.form = form
+        tags = form.marks.tags ?? ToolCallDelimiters.functions.tags ?? TagNotation()
         tools = Dictionary(chat.tools.map { ($0.name, $0) }) { first, _ in first }
         allowsSeveralCalls = chat.allowsSeveralCalls
         let isPlain = chat.tools.isEmpty || chat.toolChoice == .never
@@ -57,13 +60,24 @@ struct ToolReader: Sendable {
     }
 
     mutating func read(_ text: String) -> [Piece] {
-        if state == .plain { return text.isEmpty ? [] : [.text(text)] }
+        if case .plain = state { return text.isEmpty ? [] : [.text(text)] }
         buffer += text.utf8
         var pieces: [Piece] = []
         while !buffer.isEmpty {
             do { try step(&pieces) } catch { break }
         }
         return pieces
+    }
+
+    /// Whether the model's output so far ends inside an argument of a tool call, where the
+    /// delimiters of reasoning are ordinary text.
+    var isInArgument: Bool {
+        switch state {
+        case .parameters, .parameter, .notation: true
+        case .arguments(let span, _): span.isInString
+        case .beginning, .opened: JSONSpan.endsInString(buffer)
+        case .plain, .text, .ending, .between, .over: false
+        }
     }
 
     /// Returns the text that the tool call parser was still holding back when the response ended.
@@ -84,7 +98,8 @@ struct ToolReader: Sendable {
     private mutating func step(_ pieces: inout [Piece]) throws(ToolScanner.Stop) {
         switch state {
         case .plain: return
-        case .beginning, .opened: try readHead(&pieces)
+        case .beginning: try readHead(isOpened: false, &pieces)
+        case .opened: try readHead(isOpened: true, &pieces)
         case .text: try readText(&pieces)
         case .arguments(let span, let isInObject):
             readArguments(span, isInObject: isInObject, &pieces)
@@ -116,15 +131,17 @@ struct ToolReader: Sendable {
 
     // MARK: the start of a call
 
-    private mutating func readHead(_ pieces: inout [Piece]) throws(ToolScanner.Stop) {
+    private mutating func readHead(
+        isOpened: Bool, _ pieces: inout [Piece]
+    ) throws(ToolScanner.Stop) {
         var scanner = ToolScanner(buffer)
         do throws(ToolScanner.Stop) {
-            let head = try ToolHead(&scanner, form, tools, needsOpening: state == .opened)
+            let head = try ToolHead(&scanner, form, tools, needsOpening: isOpened)
             buffer.removeFirst(scanner.index)
             begin(head, &pieces)
         } catch {
             guard error == .mismatch else { throw error }
-            if state == .opened { pieces.append(.text(take(openingEnd))) }
+            if isOpened { pieces.append(.text(take(openingEnd))) }
             state = .text
         }
     }
@@ -218,9 +235,7 @@ struct ToolReader: Sendable {
             marks.value.start.isEmpty ? "" : try scanner.text(upTo: marks.value.start)
         // The first newline belongs to the tag.
         if marks.hasOwnLines, try scanner.next == UInt8(ascii: "\n") { scanner.index += 1 }
-        let parameter =
-            attributes.contains("string=\"true\"")
-            ? ToolParameter.text : ToolParameter(written, of: tools[name])
+        let parameter = ToolParameter(written, of: tools[name], attributes: attributes)
         let start = (count == 0 ? "{" : ", ") + JSONText.quoted(written) + ": "
         tell(parameter.isText ? start + "\"" : start, &pieces)
         buffer.removeFirst(scanner.index)
@@ -230,17 +245,13 @@ struct ToolReader: Sendable {
     private mutating func read(
         _ parameter: ToolParameter, _ count: Int, _ pieces: inout [Piece]
     ) throws(ToolScanner.Stop) {
-        let end = Array(marks.value.end.trimmed.utf8)
-        let lineFeed: [UInt8] = marks.hasOwnLines ? [0x0A] : []
-        guard let range = buffer.firstRange(of: end) else {
-            guard parameter.isText else { throw .incomplete }
-            let held = max(buffer.heldCount(of: end), buffer.heldCount(of: lineFeed + end))
-            guard buffer.count > held else { throw .incomplete }
-            return tell(ToolParameter.escaped(take(buffer.count - held)), &pieces)
+        let end = parameter.end(in: buffer, tags)
+        guard let next = end.next else {
+            guard parameter.isText, end.count > 0 else { throw .incomplete }
+            return tell(ToolParameter.escaped(take(end.count)), &pieces)
         }
-        var value = String(decoding: buffer[..<range.lowerBound], as: UTF8.self)
-        if marks.hasOwnLines, value.utf8.last == 0x0A { value.unicodeScalars.removeLast() }
-        buffer.removeFirst(range.upperBound)
+        let value = take(end.count)
+        buffer.removeFirst(next - end.count)
         tell(
             parameter.isText ? ToolParameter.escaped(value) + "\"" : parameter.json(value), &pieces)
         state = .parameters(count: count + 1)
@@ -265,9 +276,14 @@ struct ToolReader: Sendable {
                 if try next.skip(closing) { scanner = next }
             }
             return .text
-        case .listed:
+        case .listed(let marks):
             if try scanner.skip(",") { return .beginning }
             _ = try scanner.skip("]")
+            for closing in marks.end.isEmpty ? [] : [marks.end, "</tool_call>"] {
+                var next = scanner
+                next.skipSpace()
+                if try next.skip(closing) { scanner = next }
+            }
             return .text
         case .python(let marks):
             // Each of these is optional before the next call.

@@ -67,7 +67,7 @@ struct ToolScanner {
 /// Finds the end of a JSON object, array or string, byte by byte.
 struct JSONSpan: Hashable, Sendable {
     private var depth = 0
-    private var isInString = false
+    private(set) var isInString = false
     private var isEscaped = false
     private(set) var isWhole = false
 
@@ -75,6 +75,11 @@ struct JSONSpan: Hashable, Sendable {
     ///
     /// - Parameter depth: the number of objects and arrays that are already open.
     init(depth: Int = 0) { self.depth = depth }
+
+    /// Whether `bytes`, read as the start of a JSON value, end inside a string.
+    static func endsInString(_ bytes: some Sequence<UInt8>) -> Bool {
+        bytes.reduce(into: JSONSpan()) { $0.advance($1) }.isInString
+    }
 
     mutating func advance(_ byte: UInt8) {
         if isInString {
