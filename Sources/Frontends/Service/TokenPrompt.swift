@@ -26,10 +26,12 @@ extension OpenedModel {
     /// for each response that the request asks for.
     func prompts(of request: AnswerRequest) throws(GatewayError) -> [TokenPrompt] {
         let prepared = try grammars.prepare(request, for: traits)
-        let matcher = prepared.grammar.map { grammars.matcher(for: $0) }
         var prompts: [TokenPrompt] = []
         for prompt in prepared.prompts {
             let ids = try ids(of: prompt, tools: prepared.tools)
+            let matcher = prepared.grammar.map {
+                grammars.matcher(for: $0, of: request, traits, promptIDs: ids)
+            }
             for number in 0..<request.answerCount {
                 // Responses to the same prompt use consecutive seeds.
                 var sampling = request.sampling(for: traits)

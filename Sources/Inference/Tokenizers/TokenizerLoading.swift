@@ -270,6 +270,8 @@ enum SpecialNames {
         // Mistral
         ["[TOOL_CALLS]", "[CALL_ID]", "[ARGS]"],
         ["[THINK]", "[/THINK]"],
+        // Granite 3 and Phi-4 mini
+        ["<|tool_call|>", "<|/tool_call|>"],
         // LFM2
         ["<|tool_call_start|>", "<|tool_call_end|>"],
         ["<minimax:tool_call>", "</minimax:tool_call>"],

@@ -91,7 +91,7 @@ enum Anthropic {
         _ fields: RequestFields, into chat: inout Chat
     ) throws(GatewayError) {
         switch try fields.object("thinking")?.string("type") {
-        case "enabled": chat.variables.add(.bool(true), for: "enable_thinking")
+        case "enabled", "adaptive": chat.variables.add(.bool(true), for: "enable_thinking")
         case "disabled": chat.variables.add(.bool(false), for: "enable_thinking")
         default: break
         }

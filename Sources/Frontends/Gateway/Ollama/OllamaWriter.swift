@@ -113,12 +113,28 @@ struct OllamaWriter: AnswerWriter {
             var function = JSONLine()
             function.add("index", index)
             function.add("name", calls[index].name)
-            function.add("arguments", raw: calls[index].arguments)
+            function.add("arguments", raw: Self.onOneLine(calls[index].arguments))
             var line = JSONLine()
             line.add("id", "call_\(identifier)_\(index)")
             line.add("function", function)
             return line
         }
+    }
+
+    /// Removes the line breaks from valid JSON without changing its value, so that it fits on one
+    /// line of a stream.
+    private static func onOneLine(_ json: String) -> String {
+        var line = ""
+        for scalar in json.unicodeScalars {
+            switch scalar {
+            case "\n", "\r": break
+            case "\u{85}": line += "\\u0085"
+            case "\u{2028}": line += "\\u2028"
+            case "\u{2029}": line += "\\u2029"
+            default: line.unicodeScalars.append(scalar)
+            }
+        }
+        return line
     }
 
     private mutating func line(

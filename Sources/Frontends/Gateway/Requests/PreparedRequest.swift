@@ -73,8 +73,9 @@ extension AnswerRequest {
             chat.messages = ChatAdaptation.adding(text, to: chat.messages)
         }
         chat.messages = ChatAdaptation(traits: traits).adapted(chat.messages)
-        // Output that is constrained from its first character leaves no room for reasoning.
-        if form != .text || chat.mustCall {
+        chat.messages = ListedCalls(traits: traits).adapted(chat.messages, tools: tools)
+        // Constrained output starts at once, unless the request asks for reasoning.
+        if form != .text || chat.mustCall, !chat.asksForThoughts {
             chat.variables.add(.bool(false), for: "enable_thinking")
         }
         if traits.hasThreeEfforts, let effort = chat.variables["reasoning_effort"]?.string {
