@@ -23,14 +23,34 @@ SHAPES = {
 VOCABULARY = 32000
 # Number in GGUF, inputs and bytes of a block, where in it the scales are.
 TYPES = {"F32": (0, 1, 4, []), "F16": (1, 1, 2, []), "Q4_0": (2, 32, 18, [0]),
-         "Q8_0": (8, 32, 34, [0]), "Q4_K": (12, 256, 144, [0, 2]), "Q6_K": (14, 256, 210, [208])}
-FILE_TYPES = {"F16": 1, "Q4_0": 2, "Q8_0": 7, "Q4_K_M": 15}
+         "Q8_0": (8, 32, 34, [0]), "Q4_K": (12, 256, 144, [0, 2]), "Q6_K": (14, 256, 210, [208]),
+         "Q2_K": (10, 256, 84, [80, 82]), "Q3_K": (11, 256, 110, [108]),
+         "Q5_K": (13, 256, 176, [0, 2]), "IQ2_XXS": (16, 256, 66, [0]),
+         "IQ3_XXS": (18, 256, 98, [0]), "IQ3_S": (21, 256, 110, [0]), "IQ2_S": (22, 256, 82, [0]),
+         "IQ4_XS": (23, 256, 136, [0])}
+FILE_TYPES = {"F16": 1, "Q4_0": 2, "Q8_0": 7, "Q4_K_M": 15, "Q2_K": 10, "Q3_K_M": 12,
+              "IQ2_XXS": 19, "IQ3_XXS": 23, "IQ4_XS": 30}
+# The tensors that llama-quantize gives another type in the 1B shape, with an importance matrix.
+# A name with a number applies to that layer only.
+MIXTURES = {
+    "IQ4_XS": {"attn_v": "Q5_K", "output": "Q6_K"},
+    "Q3_K_M": {"attn_output": "Q4_K", "attn_v": "Q4_K", "attn_v 0": "Q5_K", "attn_v 1": "Q5_K",
+               "ffn_down": "Q4_K", "ffn_down 0": "Q5_K", "output": "Q6_K"},
+    "Q2_K": {"attn_output": "Q3_K", "attn_v": "Q4_K", "ffn_down": "Q3_K", "output": "Q6_K"},
+    "IQ3_XXS": {"attn_q": "IQ2_S", "attn_k": "IQ2_S", "attn_v": "Q4_K", "attn_output": "IQ3_S",
+                "output": "Q5_K", "token_embd": "IQ3_S"},
+    "IQ2_XXS": {"attn_v": "Q4_K", "ffn_down 0": "Q2_K", "ffn_down 1": "Q2_K", "output": "Q5_K",
+                "token_embd": "Q2_K"},
+}
 
 
 def tensor_type(kind, name, layer, layers):
     """The types that llama.cpp's own quantiser takes for such a file."""
     if name.endswith("norm"):
         return "F32"
+    if kind in MIXTURES:
+        others = MIXTURES[kind]
+        return others.get(f"{name} {layer}", others.get(name, kind.removesuffix("_M")))
     if kind == "Q4_K_M":
         more = layer < layers // 8 or layer >= 7 * layers // 8 or (layer - layers // 8) % 3 == 2
         return "Q6_K" if name == "output" or name in ("attn_v", "ffn_down") and more else "Q4_K"
