@@ -36,7 +36,8 @@ static void pause_briefly(void) {
 #if defined(__x86_64__)
     __builtin_ia32_pause();
 #elif defined(__aarch64__)
-    __asm__ volatile("yield");
+    // `yield` is a no-op on most ARM cores. `isb` drains the pipeline, which delays like `pause`.
+    __asm__ volatile("isb");
 #endif
 }
 
