@@ -1,5 +1,5 @@
-// Runs every kernel at every level of this machine on the same numbers and prints a digest of all
-// the bits that came out, one line a level. Exits with 1 when the levels differ.
+// Usage: compare-levels LEVEL. Runs every kernel of one SIMD target on fixed inputs, and prints the
+// target's name and a digest of all output bits. LEVEL is a name, or "detected" for the CPU's best.
 #include "CKernels.h"
 
 #include <stdio.h>
@@ -64,19 +64,28 @@ static void products(int level) {
 }
 
 static void quantized_products(int level) {
-    for (int round = 0; round < 10 * (BORED_FORMAT_COUNT - 1); round++) {
-        int format = BORED_Q8_0 + round % (BORED_FORMAT_COUNT - 1);
+    // In the last rounds, constant weights and activations drive 16-bit sums to their limits.
+    static const uint8_t extremes[] = {0x00, 0xFF, 0x80};
+    enum { FORMATS = BORED_FORMAT_COUNT - 1, RANDOM_ROUNDS = 10 * FORMATS };
+    for (int round = 0; round < RANDOM_ROUNDS + 2 * (int)sizeof extremes * FORMATS; round++) {
+        int extreme = round / FORMATS - RANDOM_ROUNDS / FORMATS;
+        int format = BORED_Q8_0 + round % FORMATS;
         struct bored_format shape = bored_describe_format(format);
         // Every fifth round has more inputs than the kernels unpack at once.
         size_t blocks = 1 + next() % 4 + (round % 5 ? 0 : 1024 / shape.block_inputs);
         size_t k = blocks * shape.block_inputs, size = shape.block_bytes;
         size_t n = 1 + next() % 100, rows = round % 7 ? 1 + next() % 15 : 1;
+        if (extreme >= 0) rows = extreme % 2 ? 2 : 1;
         size_t panels = (n + 31) / 32, group_bytes = sizeof(struct bored_input_group);
         size_t count = panels * bored_panel_bytes(format, k), stride = bored_group_stride(k);
         float *x = numbers(rows * k), *y = bored_allocate(rows * n * 4);
         uint8_t *weights = bored_allocate(n * blocks * size), *packed = bored_allocate(count);
         struct bored_input_group *groups = bored_allocate(rows * stride * group_bytes);
         for (size_t i = 0; i < n * blocks * size; i++) weights[i] = (uint8_t)next();
+        if (extreme >= 0) {
+            memset(weights, extremes[extreme / 2], n * blocks * size);
+            for (size_t i = 0; i < rows * k; i++) x[i] = i / BORED_GROUP % 3 ? 1.0f : -1.0f;
+        }
         for (size_t i = 0; i < n * blocks; i++) {
             // Scales of about 1/64, wherever the format has them.
             uint8_t *block = weights + i * size + shape.scale_at;
@@ -192,21 +201,26 @@ static void functions(int level) {
     absorb(&digest, (size_t)(bored_read_probe(level, x, sizeof x) & 7));
 }
 
-int main(void) {
-    static const char *const names[] = {"scalar", "avx2", "avx512", "neon", "avx512bw"};
-    uint64_t first = 0;
-    int differ = 0;
-    for (int level = BORED_SCALAR; level <= BORED_AVX512BW; level++) {
-        if (!bored_level_supported(level)) continue;
-        state = 1;
-        digest = 0xCBF29CE484222325u;
-        products(level);
-        quantized_products(level);
-        attention(level);
-        functions(level);
-        printf("%s %016llx\n", names[level], (unsigned long long)digest);
-        if (level == BORED_SCALAR) first = digest;
-        differ |= digest != first;
-    }
-    return differ;
+int main(int count, char **arguments) {
+    static const char *const names[] = {
+        [BORED_SCALAR] = "scalar", [BORED_AVX2] = "avx2", [BORED_AVX512] = "avx512",
+        [BORED_AVX512BW] = "avx512bw", [BORED_NEON] = "neon", [BORED_DOTPROD] = "dotprod",
+        [BORED_I8MM] = "i8mm",
+    };
+    if (count != 2) return 2;
+    const char *name = arguments[1];
+    if (!strcmp(name, "detected")) name = names[bored_level_detected()];
+    int level = 0;
+    while (strcmp(names[level], name))
+        if (++level == sizeof names / sizeof *names) return 2;
+    state = 1;
+    digest = 0xCBF29CE484222325u;
+    products(level);
+    quantized_products(level);
+    attention(level);
+    functions(level);
+    // Only checks that the probe's instructions exist on this CPU.
+    bored_multiply_probe(level, 1, 1, &(int32_t){1});
+    printf("%s %016llx\n", name, (unsigned long long)digest);
+    return 0;
 }

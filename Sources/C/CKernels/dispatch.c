@@ -1,6 +1,11 @@
 // Runtime dispatch to a SIMD target, and target-independent code.
 #include "kernels.h"
 
+#if defined(__aarch64__)
+#include <asm/hwcap.h>
+#include <sys/auxv.h>
+#endif
+
 static const struct bored_kernels *kernels_of(int level) {
     switch (level) {
 #if defined(__x86_64__)
@@ -8,10 +13,21 @@ static const struct bored_kernels *kernels_of(int level) {
     case BORED_AVX512: return &bored_avx512_kernels;
     case BORED_AVX512BW: return &bored_avx512bw_kernels;
 #elif defined(__aarch64__)
-    case BORED_NEON: return &bored_neon_kernels;
+    case BORED_NEON:
+    case BORED_DOTPROD:
+    case BORED_I8MM: return &bored_neon_kernels;
 #endif
     default: return &bored_scalar_kernels;
     }
+}
+
+/// Returns the table with a target's quantized matmul, which is all that the ARM targets differ in.
+static const struct bored_kernels *quantized_kernels_of(int level) {
+#if defined(__aarch64__)
+    if (level == BORED_DOTPROD) return &bored_dotprod_kernels;
+    if (level == BORED_I8MM) return &bored_i8mm_kernels;
+#endif
+    return kernels_of(level);
 }
 
 int bored_level_supported(int level) {
@@ -29,13 +45,17 @@ int bored_level_supported(int level) {
         return bored_level_supported(BORED_AVX512BW) && __builtin_cpu_supports("avx512vnni");
 #elif defined(__aarch64__)
     case BORED_NEON: return 1;
+    case BORED_DOTPROD: return (getauxval(AT_HWCAP) & HWCAP_ASIMDDP) != 0;
+    case BORED_I8MM:
+        return bored_level_supported(BORED_DOTPROD) && getauxval(AT_HWCAP2) & HWCAP2_I8MM;
 #endif
     default: return 0;
     }
 }
 
 int bored_level_detected(void) {
-    static const int levels[] = {BORED_NEON, BORED_AVX512, BORED_AVX512BW, BORED_AVX2};
+    static const int levels[] = {
+        BORED_I8MM, BORED_DOTPROD, BORED_NEON, BORED_AVX512, BORED_AVX512BW, BORED_AVX2};
     for (size_t i = 0; i < sizeof levels / sizeof *levels; i++)
         if (bored_level_supported(levels[i])) return levels[i];
     return BORED_SCALAR;
@@ -61,8 +81,8 @@ __attribute__((constructor)) static void detect_gathers(void) {
 #endif
 
 void bored_multiply(int level, const struct bored_product *product) {
-    const struct bored_kernels *kernels = kernels_of(level);
     int is_float16 = product->format == BORED_FLOAT16;
+    const struct bored_kernels *kernels = (is_float16 ? kernels_of : quantized_kernels_of)(level);
     if (kernels != &bored_scalar_kernels) {
         (is_float16 ? kernels->multiply : kernels->multiply_quantized)(product);
         return;
@@ -157,7 +177,7 @@ uint64_t bored_read_probe(int level, const void *bytes, size_t byte_count) {
 }
 
 size_t bored_multiply_probe(int level, int is_quantized, size_t rounds, int32_t *result) {
-    return kernels_of(level)->multiply_probe(is_quantized, rounds, result);
+    return quantized_kernels_of(level)->multiply_probe(is_quantized, rounds, result);
 }
 
 void bored_read_delta(int level, const struct bored_delta *delta) {

@@ -48,6 +48,8 @@ extern const struct bored_kernels bored_avx2_kernels;
 extern const struct bored_kernels bored_avx512_kernels;
 extern const struct bored_kernels bored_avx512bw_kernels;
 extern const struct bored_kernels bored_neon_kernels;
+/// These two have only `multiply_quantized` and `multiply_probe`.
+extern const struct bored_kernels bored_dotprod_kernels, bored_i8mm_kernels;
 
 // Activation quantization flushes a group to zero if its largest magnitude is below 2^-100.
 #define BORED_SMALLEST_BITS 0x0D800000u

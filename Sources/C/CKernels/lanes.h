@@ -17,6 +17,9 @@
 //   PAST_CACHES      1 if the target has non-temporal stores, ordered by _mm_sfence
 //   DOT, KEEP ...    see lanes_decoding.h, lanes_tile.h and lanes_quantized.h
 //   LEVEL_KERNELS    name of the target's function table
+//   QUANTIZED_ONLY   optional: the table has only the quantized matmul and the throughput probe.
+//                    ROWS and the macros up to PAST_CACHES are then not needed
+//   PROBE_DOT        the fastest byte dot product, of PROBE_QUADS (1 by default) quads per lane
 // Each lane accumulates in the same order as scalar.c.
 #include "kernels.h"
 
@@ -73,14 +76,16 @@ enum { VECTORS = BORED_WIDTH / LANES };
 // Accumulators are reloaded from y between stretches.
 enum { STRETCH = 128, PAIR_STRETCH = 512, LONG_STRETCH = 1024, TURN = 32 };
 
+#ifndef QUANTIZED_ONLY
 #include "lanes_product.h"
 #include "lanes_functions.h"
 #include "lanes_attention.h"
-#include "lanes_quantized.h"
 #include "lanes_recurrence.h"
+#endif
+#include "lanes_quantized.h"
 
 // Reads four interleaved streams, which suits the hardware prefetcher (see STREAMS).
-FUNCTION uint64_t read_probe(const void *bytes, size_t byte_count) {
+OPTIONAL uint64_t read_probe(const void *bytes, size_t byte_count) {
     // 32-byte loads reach a higher bandwidth than wider ones.
     typedef int32_t probe_i
         __attribute__((ext_vector_type(LANES < 8 ? LANES : 8), aligned(4), may_alias));
@@ -138,17 +143,26 @@ FUNCTION int32_t byte_probe(size_t rounds, const int32_t *x) {
     return result;
 }
 
+#ifndef PROBE_QUADS
+#define PROBE_QUADS 1
+#endif
+
 FUNCTION size_t multiply_probe(int is_quantized, size_t rounds, int32_t *result) {
     int32_t x[PROBE_STEPS];
     // These bits are floats between 0.5 and 1. Subnormals are very slow on Intel CPUs.
     for (int i = 0; i < PROBE_STEPS; i++)
         x[i] = ((i * 0x030507 + *result) & 0x3F3F3F) | 0x3F000000;
     *result ^= is_quantized ? byte_probe(rounds, x) : float_probe(rounds, x);
-    return rounds * PROBE_STEPS * LANES * (is_quantized ? PROBE_WEIGHTS * QUAD : PROBE_SUMS);
+    return rounds * PROBE_STEPS * LANES
+        * (is_quantized ? PROBE_WEIGHTS * PROBE_QUADS * QUAD : PROBE_SUMS);
 }
 
 const struct bored_kernels LEVEL_KERNELS = {
+#ifdef QUANTIZED_ONLY
+    .multiply_quantized = multiply_quantized, .multiply_probe = multiply_probe,
+#else
     multiply, multiply_quantized, quantize, attend, rms_norm, layer_norm, exponential_all,
     activate, soft_cap_all, half_from_float, float_from_half, read_probe, multiply_probe,
     delta, convolve,
+#endif
 };

@@ -1,20 +1,14 @@
 // Faster SIMD decoders for IQ2_XXS and IQ3_XXS. Their indices are single bytes, so byte shuffles
-// can look up four per lane at once, which beats gathering. Each target defines:
+// can look up four per lane at once, which beats gathering on x86. A target opts in by defining:
 //   ZIP_LOW(a, b), ZIP_HIGH(a, b)
 //                    interleave the first or last 8 bytes of every 16 of a and b
-//   LOOK_UP_256(table, bytes)
-//                    optional: a byte shuffle through a table of 256. Without it, LOOK_UP must give
-//                    zero for a byte whose top bit is set
+// Its LOOK_UP must give zero for a byte whose top bit is set.
 //
 // The decoders work on planes: plane f holds weight f of every codebook entry, one per byte.
 
 // MARK: tables of 256 bytes
 
-#ifdef LOOK_UP_256
-enum { ROW_BYTES = 16 };
-#else
 enum { ROW_BYTES = 4 * LANES };
-#endif
 
 /// A table of 256 bytes in 16 rows, laid out for `look_up_256`.
 struct byte_table {
@@ -25,17 +19,12 @@ static void fill_table(struct byte_table *table, const uint8_t *bytes) {
     for (int row = 0; row < 16; row++)
         for (int i = 0; i < ROW_BYTES; i++) {
             table->rows[row][i] = bytes[16 * row + i % 16];
-#ifndef LOOK_UP_256
             // A lookup XORs the wanted row with all earlier rows in its half of the table.
             if (row % 8) table->rows[row][i] ^= bytes[16 * (row - 1) + i % 16];
-#endif
         }
 }
 
 INLINE lanes_u look_up_256(const struct byte_table *table, lanes_u indices) {
-#ifdef LOOK_UP_256
-    return LOOK_UP_256((const uint8_t *)table->rows, indices);
-#else
     // Volatile, or the compiler would load the rows once for several lookups and spill them.
     const volatile lanes_u *rows = (const volatile lanes_u *)table->rows;
     signed_bytes rest = (signed_bytes)indices & 127;
@@ -45,7 +34,6 @@ INLINE lanes_u look_up_256(const struct byte_table *table, lanes_u indices) {
         upper ^= LOOK_UP(rows[8 + row], rest);
     }
     return (lanes_u)((signed_bytes)indices < 0 ? (signed_bytes)upper : (signed_bytes)lower);
-#endif
 }
 
 /// IQ2_XXS's levels in two bits each: weights 0, 1, 4 and 5, then weights 2, 3, 6 and 7.

@@ -3,8 +3,12 @@
 //                    panels read concurrently for one row, and for 2 to DOT_ROWS rows
 //   DOT_PREFETCH     1 if passes prefetch the weights of the next stretch
 //   BYTES_AHEAD      weight prefetch distance, in bytes, for a pass of several rows; 0 disables
+//   SINGLE_ROW_KERNELS
+//                    optional: the function table of another target, which multiplies single rows
 #include "lanes_decoding.h"
+#ifdef ZIP_LOW
 #include "lanes_codebooks.h"
+#endif
 #include "lanes_tile.h"
 
 // MARK: prefetching
@@ -116,7 +120,12 @@ struct format_functions {
 };
 
 #define STREAMS_FOR(rows) ((rows) == 1 ? ROW_STREAMS : PASS_STREAMS)
-#define HAS_SINGLE(traits, rows) ((traits) & BORED_REGROUPED || (rows) == 1)
+#define UNPACKS(traits) (UNPACKS_ALL || !((traits) & BORED_REGROUPED))
+#ifdef SINGLE_ROW_KERNELS
+#define HAS_SINGLE(traits, rows) (!UNPACKS(traits))
+#else
+#define HAS_SINGLE(traits, rows) (!UNPACKS(traits) || (rows) == 1)
+#endif
 #define HAS_STREAMED(traits, rows) ((traits) & BORED_REGROUPED && STREAMS_FOR(rows) > 1)
 #define EACH_ROW_COUNT(X, ...)                                                  \
     X(1, __VA_ARGS__) X(2, __VA_ARGS__) X(3, __VA_ARGS__) X(4, __VA_ARGS__) \
@@ -142,8 +151,8 @@ BORED_QUANTIZED_FORMATS(DEFINE_FUNCTIONS)
 #define LIST_FUNCTIONS(name, inputs, bytes, scale_at, zero_point, largest, traits)     \
     [BORED_##name] = {                                                                 \
         {EACH_ROW_COUNT(SINGLE, name, traits)}, {EACH_ROW_COUNT(STREAMED, name, traits)}, \
-        (traits) & BORED_REGROUPED ? NULL : name##_unpack,                             \
-        (traits) & BORED_REGROUPED ? NULL : STRETCH_FUNCTION(traits, largest)},
+        UNPACKS(traits) ? name##_unpack : NULL,                                        \
+        UNPACKS(traits) ? STRETCH_FUNCTION(traits, zero_point, largest) : NULL},
 static const struct format_functions format_functions[BORED_FORMAT_COUNT] = {
     BORED_QUANTIZED_FORMATS(LIST_FUNCTIONS)};
 
@@ -181,6 +190,12 @@ static void rows_by_packed_panel(
 
 static void multiply_quantized(const struct bored_product *p) {
     if (p->row_count == 0) return;
+#ifdef SINGLE_ROW_KERNELS
+    if (p->row_count == 1) {
+        SINGLE_ROW_KERNELS.multiply_quantized(p);
+        return;
+    }
+#endif
     const struct format_functions *functions = &format_functions[p->format];
     const size_t blocks = p->input_count / bored_formats[p->format].block_inputs;
     pass_function *streamed =
@@ -205,7 +220,7 @@ static void multiply_quantized(const struct bored_product *p) {
 
 // MARK: activation quantization
 
-FUNCTION void quantize(const float *x, size_t count, struct bored_input_group *groups) {
+OPTIONAL void quantize(const float *x, size_t count, struct bored_input_group *groups) {
     enum { PARTS_OF_GROUP = GROUP / LANES };
     for (size_t g = 0; g < count / GROUP; g++, x += GROUP, groups++) {
         lanes_i top = 0;

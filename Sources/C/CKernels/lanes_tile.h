@@ -9,6 +9,7 @@
 //                    decoded in registers and for unpacked ones
 //   KEEP(sum)        optimization barrier that pins `sum` in a register; without it, the compiler
 //                    reorders the products by row and spills the operands shared by all rows
+//   OWN_DOTS         optional: a header whose `add_dots` replaces the one here, and with it DOT
 
 /// Rows per pass. More rows amortize the cost of loading and decoding the weights.
 enum { DOT_ROWS = 6, PAIRS = QUADS / 2 };
@@ -74,31 +75,40 @@ INLINE quad_pair read_pair(const struct tile_kind kind, panel_block b, int g, co
     return pair_of(quads.even ^ offset, quads.odd ^ offset);
 }
 
-INLINE void unpack_lanes(const int format, panel_block b, int g, lanes_u *quants) {
-    lanes_u quads[QUADS];
+/// Decodes all quads of group `g` for one vector of outputs.
+INLINE void decode_lanes(const int format, panel_block b, int g, lanes_u *quads) {
+#ifdef ZIP_LOW
     if (format == BORED_IQ2_XXS)
         shuffle_iq2_xxs(b, g, quads);
     else if (format == BORED_IQ3_XXS)
         shuffle_iq3_xxs(b, g, quads);
     else
+#endif
         UNROLLED for (int p = 0; p < PAIRS; p++) {
             quad_pair pair = read_pair(kind_of(format), b, g, p);
             quads[2 * p] = pair.even, quads[2 * p + 1] = pair.odd;
         }
+}
+
+INLINE void unpack_lanes(const int format, panel_block b, int g, lanes_u *quants) {
+    lanes_u quads[QUADS];
+    decode_lanes(format, b, g, quads);
     UNROLLED for (int t = 0; t < QUADS; t++) quants[t * VECTORS + b.lane / LANES] = quads[t];
 }
 
 /// Decodes group `g` of a block to one byte per weight.
 INLINE void unpack_group(const int format, const uint8_t *block, int g, lanes_u *quants) {
+#ifdef GATHER
     if (bored_formats[format].traits & BORED_CODEBOOK && bored_gathers_quickly) {
 #pragma nounroll
         for (int lane = 0; lane < BORED_WIDTH; lane += LANES)
             unpack_lanes(format, (panel_block){block, lane, 1}, g, quants);
-    } else {
-#pragma nounroll
-        for (int lane = 0; lane < BORED_WIDTH; lane += LANES)
-            unpack_lanes(format, (panel_block){block, lane, 0}, g, quants);
+        return;
     }
+#endif
+#pragma nounroll
+    for (int lane = 0; lane < BORED_WIDTH; lane += LANES)
+        unpack_lanes(format, (panel_block){block, lane, 0}, g, quants);
 }
 
 /// Returns the negated sum of the activation quants in one part of a group.
@@ -107,6 +117,9 @@ INLINE int32_t minus_total(const int traits, const struct bored_input_group *x, 
     return part ? x->minus_all - x->minus_first : x->minus_first;
 }
 
+#ifdef OWN_DOTS
+#include OWN_DOTS
+#else
 /// Accumulates the integer dot products of `rows` rows by `vectors` output vectors over the inputs
 /// that share a scale.
 INLINE void add_dots(
@@ -148,6 +161,7 @@ INLINE void add_dots(
             }
     }
 }
+#endif
 
 /// Adds one group of inputs to the accumulators of `rows` rows by `vectors` output vectors,
 /// starting at output vector `first_vector` of the panel.
@@ -177,7 +191,17 @@ INLINE void group_tile(
                     *sum = FMA(-LOAD(w.minimums + at), weighted, *sum);
             }
         }
+#ifdef OWN_DOTS
+        // Otherwise the compiler starts the next products early, and runs out of registers.
+        UNROLLED for (int r = 0; r < rows; r++)
+            UNROLLED for (int v = 0; v < vectors; v++) KEEP(sums[r][first_vector + v]);
+#endif
     }
+}
+
+/// Returns the output vectors (1, 2 or 4) in a tile of `rows` rows and up to `most` accumulators.
+INLINE int tile_vectors(const int rows, const int most) {
+    return VECTORS >= 4 && rows * 4 <= most ? 4 : rows * 2 <= most ? 2 : 1;
 }
 
 /// Adds one group of inputs to the accumulators of `rows` rows by a whole panel, in as few tiles as
@@ -192,8 +216,7 @@ INLINE void group_tiles(
         kind.format = UNPACKED;
         w.block = (const uint8_t *)quants;
     }
-    const int most = kind.format == UNPACKED ? UNPACKED_SUMS : DOT_SUMS;
-    const int vectors = rows * VECTORS <= most ? VECTORS : rows * 2 <= most ? 2 : 1;
+    const int vectors = tile_vectors(rows, kind.format == UNPACKED ? UNPACKED_SUMS : DOT_SUMS);
     UNROLLED for (int v = 0; v < VECTORS; v += vectors)
         group_tile(kind, rows, vectors, v, w, x, x_stride, sums);
 }
@@ -203,7 +226,13 @@ INLINE void read_block_factors(
     const int format, const uint8_t *block, float *scales, float *minimums) {
     const struct bored_format *shape = &bored_formats[format];
     const int parts = shape->block_inputs / GROUP * parts_of_group(shape->traits);
-    UNROLLED for (int lane = 0; lane < BORED_WIDTH; lane += LANES)
+#if LANES == 4
+    // Unrolled, the code for eight vectors would spill.
+#pragma nounroll
+#else
+    UNROLLED
+#endif
+    for (int lane = 0; lane < BORED_WIDTH; lane += LANES)
         UNROLLED for (int k = 0; k < parts; k++) {
             part_factors factors = read_factors(format, (panel_block){block, lane, 0}, k);
             STORE(scales + k * BORED_WIDTH + lane, factors.scale);

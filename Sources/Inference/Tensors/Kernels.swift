@@ -5,6 +5,11 @@ public enum KernelLevel: String, Sendable, CaseIterable {
     case scalar, avx2, avx512, neon
     /// AVX-512 without VNNI, the 8-bit dot product instructions.
     case avx512bw
+    /// NEON with ARM's dot product extension (`sdot`), which speeds up quantized matmuls.
+    case dotprod
+    /// NEON with ARM's dot product and 8-bit matrix extensions (`smmla`), which speed up quantized
+    /// matmuls of several tokens further.
+    case i8mm
 
     /// The fastest SIMD instruction set that this CPU and the kernels both support.
     public static var detected: KernelLevel {
@@ -26,6 +31,8 @@ public enum KernelLevel: String, Sendable, CaseIterable {
         case .avx512: CInt(BORED_AVX512)
         case .neon: CInt(BORED_NEON)
         case .avx512bw: CInt(BORED_AVX512BW)
+        case .dotprod: CInt(BORED_DOTPROD)
+        case .i8mm: CInt(BORED_I8MM)
         }
     }
 }
@@ -103,7 +110,7 @@ public struct Kernels: Sendable {
         let isHalf = format == WeightFormat.float16.code
         let mostRows =
             switch level(rowCount: rowCount, format: format) {
-            case .scalar, .neon: isHalf ? 1 : 0
+            case .scalar, .neon, .dotprod, .i8mm: isHalf ? 1 : 0
             case .avx2: isHalf ? 4 : 6
             case .avx512, .avx512bw: isHalf ? 7 : 0
             }

@@ -15,6 +15,8 @@ enum {
     BORED_AVX512 = 2,
     BORED_NEON = 3,
     BORED_AVX512BW = 4,
+    BORED_DOTPROD = 5,
+    BORED_I8MM = 6,
     /// Outputs per weight panel, and positions per block of cached keys.
     BORED_PANEL_WIDTH = 32,
     /// Number of 8-bit quantized activations that share a scale.

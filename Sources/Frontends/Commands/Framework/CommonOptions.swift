@@ -28,8 +28,8 @@ extension OptionSpecification {
         "compute threads (default: all CPUs available to this machine or container)")
     static let kernel = OptionSpecification(
         "kernel", .value("LEVEL"),
-        "SIMD target: scalar, avx2, avx512bw, avx512 or neon (default: the best that the CPU "
-            + "supports)")
+        "SIMD target: scalar, avx2, avx512bw, avx512, neon, dotprod or i8mm (default: the best "
+            + "that the CPU supports)")
 
     static let activations = OptionSpecification(
         "activations", .value("FORMAT"),
@@ -191,7 +191,8 @@ extension Settings {
         guard let name = string("kernel") else { return .detected }
         guard let level = KernelLevel(named: name) else {
             throw UsageError(
-                "--kernel takes scalar, avx2, avx512bw, avx512 or neon, not '\(name)'.")
+                "--kernel takes scalar, avx2, avx512bw, avx512, neon, dotprod or i8mm, "
+                    + "not '\(name)'.")
         }
         guard level.isSupported else {
             throw UsageError("This CPU does not support \(name). Omit --kernel, or use scalar.")
