@@ -122,11 +122,14 @@ INLINE void add_dots(
                         int16x8_t *sum = &shorts[r][v][i];
                         *sum = t % together ? *sum + products[i] : products[i];
                         KEEP(*sum);
-                        if ((t + 1) % together) continue;
-                        longs[r][v][i] = vpadalq_s16(longs[r][v][i], *sum);
-                        KEEP(longs[r][v][i]);
                     }
                 }
+                if ((t + 1) % together) continue;
+                UNROLLED for (int v = 0; v < vectors; v++)
+                    UNROLLED for (int i = 0; i < 2; i++) {
+                        longs[r][v][i] = vpadalq_s16(longs[r][v][i], shorts[r][v][i]);
+                        KEEP(longs[r][v][i]);
+                    }
             }
     }
     UNROLLED for (int r = 0; r < rows; r++)

@@ -36,6 +36,21 @@ INLINE void tile(
             __builtin_prefetch(next + panel_stride + i * BORED_WIDTH);
         if (prefetch == PREFETCH_FAR_LINE && next)
             __builtin_prefetch(next + i * BORED_WIDTH, 0, 2);
+#if LANES == 4
+        // The registers can't hold the weights of several panels beside their accumulators.
+        if (rows == 1 && vectors > VECTORS) {
+            float input = x[i];
+            UNROLLED for (int v = 0; v < vectors; v += VECTORS) {
+                const loose_h *halves =
+                    (const loose_h *)(weights + v / VECTORS * panel_stride + i * BORED_WIDTH);
+                UNROLLED for (int j = 0; j < VECTORS; j++)
+                    sums[0][v + j] = FMA(
+                        SPLAT(input), __builtin_convertvector(halves[j], lanes_f), sums[0][v + j]);
+                UNROLLED for (int j = 0; j < VECTORS; j++) KEEP(sums[0][v + j]);
+            }
+            continue;
+        }
+#endif
         lanes_f w[STREAMS * VECTORS];
 #pragma clang loop unroll(full)
         for (int v = 0; v < vectors; v++)
