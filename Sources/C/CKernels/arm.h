@@ -5,6 +5,7 @@
 #define ALIGNED_STACK
 
 #define LOOK_UP(table, codes) ((lanes_u)vqtbl1q_u8((uint8x16_t)(table), (uint8x16_t)(codes)))
+#define SHIFT_BYTES(word, count) ((lanes_u)((lanes_bytes)(word) >> (uint8_t)(count)))
 #define OWN_DOTS "arm_dots.h"
 #define UNPACKS_ALL 1
 #define BYTES_OFFSET 0

@@ -52,9 +52,14 @@ INLINE part_factors factors_of(lanes_f scale, lanes_f minimum) {
     return factors;
 }
 
+/// Shifts a word right. A target may shift each byte by itself instead, which can save a mask.
+#ifndef SHIFT_BYTES
+#define SHIFT_BYTES(word, count) ((word) >> (count))
+#endif
+
 /// Extracts `count` bits at `position` from each of a word's four bytes.
 INLINE lanes_u bits_of_bytes(lanes_u word, int position, int count) {
-    return word >> position & EACH_BYTE((1u << count) - 1);
+    return SHIFT_BYTES(word, position) & EACH_BYTE((1u << count) - 1);
 }
 
 /// Extracts field `index` from a word that is divided into fields of `size` bits.
