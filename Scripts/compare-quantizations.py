@@ -32,7 +32,8 @@ CALIBRATION, TEXT, WINDOW = LICENSES / "GFDL-1.3", LICENSES / "GPL-3", 2_048
 
 
 def run(*words: object) -> str:
-    done = subprocess.run(list(map(str, words)), capture_output=True, text=True, errors="replace")
+    command = list(map(str, words))
+    done = subprocess.run(command, capture_output=True, text=True, errors="replace", check=False)
     if done.returncode:
         raise SystemExit(f"{words[0]} failed:\n{done.stderr[-2000:]}")
     return done.stdout or done.stderr
@@ -125,7 +126,8 @@ def main() -> int:
         path = quantized(model, folder, kind)
         theirs, size = their_perplexity(path), path.stat().st_size
         with tempfile.TemporaryDirectory() as data:
-            imported = run(bored, "model", "import", path, "--name", "sample", "--data", data, "--json")
+            options = ["--name", "sample", "--data", data, "--json"]
+            imported = run(bored, "model", "import", path, *options)
             # What loading and running the weights adds to a process that only has the tokenizer.
             memory = peak_memory(
                 bored, "model", "generate", "sample", "--tokens", "1,2", "--max-tokens", 8,

@@ -18,7 +18,8 @@ import Testing
     func `templates that ignore earlier calls get them as a list`(template: String) throws {
         let body = #"""
             {"messages":[{"role":"user","content":"a"},{"role":"assistant","tool_calls":[
-            {"id":"1","type":"function","function":{"name":"find","arguments":"{\"text\":\"b\"}"}}]},
+            {"id":"1","type":"function",
+            "function":{"name":"find","arguments":"{\"text\":\"b\"}"}}]},
             {"role":"tool","tool_call_id":"1","content":"c"}],"tools":\#(ToolReaderTests.tools)}
             """#
         let request = try TestCall("/v1/chat/completions", body).request()

@@ -17,7 +17,8 @@ struct OfferedTool {
         let tool = #"{"type":"function","function":{"name":"f","parameters":\#(schema)}}"#
         return TestCall(
             path,
-            #"{"model":"m","messages":[{"role":"user","content":"a"}],"tools":[\#(tool)]\#(others)}"#
+            #"{"model":"m","messages":[{"role":"user","content":"a"}],"#
+                + #""tools":[\#(tool)]\#(others)}"#
         )
     }
 
@@ -164,7 +165,8 @@ extension GrammarMatcher {
 
     @Test func `an unsupported keyword frees only its own argument`() throws {
         let schema = #"""
-            {"properties": {"a": {"type": "integer"}, "b": {"type": "string", "not": {"const": ""}}}}
+            {"properties": {"a": {"type": "integer"},
+            "b": {"type": "string", "not": {"const": ""}}}}
             """#
         let tool = OfferedTool(template: TestTemplate.coder, schema: schema)
         var matcher = try #require(try tool.matcher(choice: "auto"))
@@ -211,7 +213,8 @@ extension GrammarMatcher {
     @Test func `a structured output may contain the delimiters of reasoning`() throws {
         let call = TestCall(
             "/v1/chat/completions",
-            #"{"messages":[{"role":"user","content":"a"}],"response_format":{"type":"json_object"}}"#
+            #"{"messages":[{"role":"user","content":"a"}],"#
+                + #""response_format":{"type":"json_object"}}"#
         )
         let answer = #"{"a": "<|channel>thought <channel|>"}"#
         let body = try call.json(AnswerEvent.answer(answer, template: TestTemplate.gemma))

@@ -20,6 +20,18 @@ struct LevelTests {
             "needs hardware: an ARM CPU (Scripts/check-arm64.sh emulates one)"))
     func `the NEON kernels give the scalar bits`() { compare(.neon) }
 
+    @Test(
+        .enabled(
+            if: KernelLevel.dotprod.isSupported,
+            "needs hardware: ARM with dotprod (Scripts/check-arm64.sh emulates one)"))
+    func `the dotprod kernels give the scalar bits`() { compare(.dotprod) }
+
+    @Test(
+        .enabled(
+            if: KernelLevel.i8mm.isSupported,
+            "needs hardware: ARM with i8mm (Scripts/check-arm64.sh emulates one)"))
+    func `the i8mm kernels give the scalar bits`() { compare(.i8mm) }
+
     private func compare(_ level: KernelLevel) {
         var random = SeededRandom(seed: 1)
         let halves = random.numbers(33 * 64).map { Float16($0).bitPattern }
