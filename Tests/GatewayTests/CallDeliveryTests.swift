@@ -14,6 +14,21 @@ import Testing
         #expect(lines[0].at("message.tool_calls.0.function.arguments.a")?.string == "b\u{2028}")
     }
 
+    @Test(arguments: ["\n  ", " ", "\r\n", "\n\n\n"])
+    func `an argument ends although the model indents the next tag`(gap: String) throws {
+        let schema = #"{"properties":{"a":{"type":"string"},"b":{"type":"number"}}}"#
+        let tool = OfferedTool(template: TestTemplate.qwen35, schema: schema)
+        let text =
+            "<tool_call>\n<function=f>\n<parameter=a>\nx\n</parameter>\(gap)"
+            + "<parameter=b>\n9e308\n</parameter>\(gap)</function>\n</tool_call>"
+        for pieces in [[text], text.unicodeScalars.map(String.init)] {
+            let body = try tool.call().body(tool.events(pieces))
+            let call = try JSONValue(parsing: Array(body.utf8)).at("choices.0.message.tool_calls.0")
+            let arguments = try #require(call?.at("function.arguments")?.string)
+            #expect(arguments.filter { $0 != " " } == #"{"a":"x","b":9e308}"#)
+        }
+    }
+
     @Test(arguments: [CallSpelling.granite, CallSpelling.phi])
     func `templates that ignore earlier calls get them as a list`(template: String) throws {
         let body = #"""

@@ -24,6 +24,12 @@ struct ToolParameter: Sendable {
     func json(_ written: String) -> String {
         let text = written.trimmed
         let spelled = text.withJSONWords
+        // A number beyond Float64 is valid JSON, although it parses as infinity.
+        if !mayBeText, text.utf8.allSatisfy("0123456789+-.eE".utf8.contains),
+            (try? JSONValue(parsing: Array(text.utf8))) != nil
+        {
+            return text
+        }
         guard let value = JSONValue(strictly: spelled),
             !mayBeText || text == written && value.string == nil && schema.allows(value)
         else { return JSONText.quoted(written) }
@@ -45,7 +51,9 @@ struct ToolParameter: Sendable {
         var start = 0
         while let range = buffer[start...].firstRange(of: tag) {
             start = range.upperBound
-            guard let isFollowed = Self.isFollowed(buffer, at: start, tags) else {
+            let startsLine = count(before: range.lowerBound) < range.lowerBound
+            guard let isFollowed = Self.isFollowed(buffer[start...], tags, startsLine: startsLine)
+            else {
                 return (count(before: range.lowerBound), nil)
             }
             if isFollowed, !isInString(buffer[..<range.lowerBound]) {
@@ -55,13 +63,23 @@ struct ToolParameter: Sendable {
         return (count(before: buffer.count - buffer.heldCount(of: tag)), nil)
     }
 
-    /// Whether a tag that can follow a tool argument starts at `index`, or nil if more input is
-    /// needed to tell.
-    private static func isFollowed(_ buffer: [UInt8], at index: Int, _ tags: TagNotation) -> Bool? {
-        let gap = buffer[index...].prefix(TagNotation.gapCount).prefix { $0 == 0x0A }
-        let rest = buffer[gap.endIndex...]
-        if tags.followers.contains(where: { rest.starts(with: $0.utf8) }) { return true }
-        return tags.followers.contains { $0.utf8.starts(with: rest) } ? nil : false
+    /// The most whitespace that a model may put after a tool argument's closing tag, in bytes.
+    private static let spaceCount = 16
+
+    /// Whether `rest` starts with a tag that can follow a tool argument's closing tag, or nil if
+    /// more input is needed to tell.
+    ///
+    /// Models sometimes indent that tag. In an XML file within a value, an indented opening tag is
+    /// common too, so it counts only if the closing tag `startsLine` as the format prescribes.
+    private static func isFollowed(_ rest: ArraySlice<UInt8>, _ tags: TagNotation, startsLine: Bool)
+        -> Bool?
+    {
+        let gap = rest.prefix(spaceCount).prefix(while: \.isSpace)
+        let isUsual = gap.count <= TagNotation.gapCount && gap.allSatisfy { $0 == 0x0A }
+        let followers = isUsual || startsLine ? tags.followers : tags.callEnds
+        let next = rest[gap.endIndex...]
+        if followers.contains(where: { next.starts(with: $0.utf8) }) { return true }
+        return followers.contains { $0.utf8.starts(with: next) } ? nil : false
     }
 
     /// Whether the start of a tool argument is unfinished JSON that ends inside a string, where
