@@ -85,6 +85,18 @@ import Testing
         }
     }
 
+    @Test(arguments: [(ElementType.q2_K, 83), (.iq4_xs, 1), (.iq1_m, 53)])
+    func `are refused if a scale is not finite`(type: ElementType, offset: Int) throws {
+        var row = try #require(try rows().first { $0.type == type })
+        let start = 5 * type.block.byteCount + offset
+        row.bytes.replaceSubrange(start..<start + 3, with: [0xFF, 0xFF, 0xFF])
+        let source = try checkpoint(row)
+        let error = failure { () throws(CheckpointError) in
+            try source.storedBytes("made", rows: 0..<2)
+        }
+        #expect(try #require(error).description.contains("finite scales"))
+    }
+
     /// Re-encoding to any storage type other than Float16 is lossless.
     @Test func `keep their numbers in the blocks that stand for them`() throws {
         let kept: [ElementType: UInt32] = [.q4_0: 2, .q8_0: 8, .q4_K: 12, .q5_K: 13, .q6_K: 14]

@@ -16,6 +16,17 @@ extension ElementType {
         return Array(format.values(of: blocks + padding).prefix(count))
     }
 
+    /// Whether the Float16 factors of all GGML blocks of this element type are finite.
+    func hasFiniteScales(_ blocks: [UInt8]) -> Bool {
+        let (offsets, size) = (weightFormat?.factorOffsets ?? [], block.byteCount)
+        return stride(from: 0, to: blocks.count, by: size).allSatisfy { start in
+            // IQ1_M keeps only the top three bits of its exponent there, so decode the rare block
+            // in which they are all set.
+            !offsets.contains { blocks[start + $0 + 1] & 0x70 == 0x70 }
+                || values(of: Array(blocks[start..<start + size])).allSatisfy(\.isFinite)
+        }
+    }
+
     /// Losslessly re-encodes GGML blocks in the type that older nodes store them as
     /// (`compatibleStorage`), which must be a quantized one.
     func recoded(_ blocks: [UInt8]) -> [UInt8] {

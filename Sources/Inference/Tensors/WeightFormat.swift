@@ -111,6 +111,7 @@ extension WeightFormat {
 
     /// Packs GGML blocks as a matrix with one block per row, which leaves little padding.
     private func packed(_ blocks: [UInt8]) -> (panels: [UInt8], blockCount: Int) {
+        guard !blocks.isEmpty else { return ([], 0) }
         let count = blocks.count / blockByteCount
         let panels = PanelMatrix.pack(
             bytes: blocks, outputCount: count, inputCount: blockInputCount, format: self)
