@@ -71,6 +71,24 @@ import Wire
         #expect(second.output.contains("bored model remove"))
     }
 
+    @Test func `info and plan give the sizes that the import has`() throws {
+        let mesh = try ProcessMesh(named: "sizes")
+        let file = try model("Q2_K").write(in: mesh)
+        let options = ["--data", mesh.data(1), "--json"]
+        func plan(_ extra: [String]) throws -> Int32 {
+            try mesh.run(["model", "plan", file, "--alone", "--memory", "1M"] + options + extra)
+                .code
+        }
+        #expect(try plan([]) == 0 && plan(["--compatible"]) == 1)
+
+        _ = try bring(file, mesh, to: mesh.data(1))
+        let whole = try mesh.run(["model", "info", "tiny"] + options)
+        let store = ModelStore(in: try DataDirectory(mesh.data(1)))
+        try store.remove(try #require(store.models().first).manifest.piece(ofLayer: 1))
+        let partial = try mesh.run(["model", "info", "tiny"] + options)
+        #expect(whole.field("quantisation") == "\"Q2_K\"" && partial.output == whole.output)
+    }
+
     @Test(arguments: [("Q2_K", 0), ("IQ2_XXS", 4)])
     func `nodes fetch and run the new formats as one machine does`(name: String, experts: Int)
         throws

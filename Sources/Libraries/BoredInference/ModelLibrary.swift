@@ -1,3 +1,4 @@
+import Checkpoints
 import Glibc
 import Identity
 import Platform
@@ -34,10 +35,13 @@ public struct ModelLibrary: Sendable {
     public func importModel(at path: String) throws(BoredError) -> String {
         let source = ModelFiles.Source(path)
         let signed = try BoredError.catching {
-            try source.flatMap(store.model(from:))?.signed
-                ?? store.importModel(
-                    try ModelFiles.open(path), keys: try directory.keys(), isNameUnique: true,
-                    source: source)
+            if let stored = source.flatMap(store.model(from:)) { return stored.signed }
+            var checkpoint = try ModelFiles.open(path)
+            if store.hasCompatibleImport(of: checkpoint, name: nil) {
+                checkpoint.storagePolicy = .compatible
+            }
+            return try store.importModel(
+                checkpoint, keys: try directory.keys(), isNameUnique: true, source: source)
         }
         return signed.manifest.digest.description
     }

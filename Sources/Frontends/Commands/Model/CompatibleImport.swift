@@ -7,6 +7,15 @@ extension OptionSpecification {
         "compatible", .flag, "expand newer quantizations so that older nodes can serve the model")
 }
 
+extension ModelOutline {
+    /// Reads the layout that a checkpoint would have after an import with a command's options.
+    init(_ checkpoint: Checkpoint, _ settings: Settings) throws(DataError) {
+        var checkpoint = checkpoint
+        if settings.flag("compatible") { checkpoint.storagePolicy = .compatible }
+        try self.init(checkpoint)
+    }
+}
+
 extension ModelStore {
     /// Returns a checkpoint with the storage policy that an import command's options select.
     func prepared(_ checkpoint: Checkpoint, _ settings: Settings) -> Checkpoint {

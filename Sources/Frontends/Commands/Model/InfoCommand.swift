@@ -25,7 +25,7 @@ enum InfoCommand: Command {
             throw error
         }
         let shape = outline.shape
-        let layerByteCounts = outline.layouts.dropFirst().map(\.byteCount)
+        let layerByteCounts = Array(outline.pieceByteCounts.dropFirst())
         let cacheByteCount = RequestKVCache.byteCount(
             shape: shape, layers: shape.layers, positionCount: 1_024)
         if settings.wantsJSON {
@@ -47,7 +47,7 @@ enum InfoCommand: Command {
             line.add("usedExperts", shape.feedForward.experts.usedCount)
             line.add("denseLayers", shape.feedForward.experts.denseLayers.count { $0 })
             line.add("denseFeedForwardSize", shape.feedForward.experts.denseSize)
-            line.add("endsBytes", outline.layouts[0].byteCount)
+            line.add("endsBytes", outline.pieceByteCounts[0])
             line.add("layerBytes", layerByteCounts)
             if outline.mtpByteCount > 0 { line.add("mtpLayerBytes", outline.mtpByteCount) }
             line.add("cacheBytesPer1kPositions", cacheByteCount)
@@ -69,7 +69,7 @@ enum InfoCommand: Command {
                     + feedForward(shape) + ", vocabulary \(shape.vocabularySize)",
             ],
             ["context", context(shape)],
-            ["embedding and head memory", size(UInt64(outline.layouts[0].byteCount))],
+            ["embedding and head memory", size(UInt64(outline.pieceByteCounts[0]))],
             ["memory per layer", range(of: layerByteCounts)],
             ["MTP layer memory", mtpLayer(outline)],
             ["KV cache per 1024 tokens", size(UInt64(cacheByteCount))],

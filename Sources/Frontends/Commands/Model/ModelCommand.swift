@@ -96,7 +96,8 @@ enum ImportCommand: Command {
         } else if !settings.wantsJSON, settings.string("data") == nil, TargetDirectory.isServiceHere
         {
             let name = settings.string("name").map { ["--name", $0] } ?? []
-            let words = ["model", command, settings.operands[0]] + name + ["--service"]
+            let flags = (settings.flag("compatible") ? ["--compatible"] : []) + ["--service"]
+            let words = ["model", command, settings.operands[0]] + name + flags
             Console.note(
                 "Only your own commands, such as bored chat, can use this model. To add it to the "
                     + "web UI, run: \(TargetDirectory.commandForRoot(words))")

@@ -109,7 +109,9 @@ enum GetCommand: Command {
                     return !Interruption.hasCome
                 }
             }
-            let model = try desk.user.act { try DownloadCheck.inspect(name, with: download) }
+            let model = try desk.user.act {
+                try DownloadCheck.inspect(name, with: download, settings)
+            }
             if let model { try DownloadCheck.warnUnlessFitting(model, folder) }
             let streaming = StreamingImport(
                 download: download, desk: desk, folder: folder, settings: settings)

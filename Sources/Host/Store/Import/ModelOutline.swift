@@ -12,6 +12,11 @@ public struct ModelOutline: Sendable {
     /// The tensor layout of each of a model's pieces: first the piece with the embedding and output
     /// head, then one per layer.
     public let layouts: [PieceLayout]
+    /// The size of each of a model's pieces other than the MTP layer. Unlike the layouts, these are
+    /// right for pieces that are not on disk.
+    public let pieceByteCounts: [Int]
+    /// The version of a model's manifest, which tells which nodes can run it.
+    public let manifestVersion: UInt8
     /// The size in bytes of the model's multi-token prediction (MTP) layer; 0 if it has none.
     public let mtpByteCount: Int
     /// The license named in the model's files, or empty.
@@ -44,6 +49,10 @@ public struct ModelOutline: Sendable {
         } catch {
             throw DataError("Cannot read the model \(model.manifest.name): \(error).")
         }
+        pieceByteCounts = model.manifest.pieces.prefix(layouts.count).map {
+            Int(clamping: $0.byteCount)
+        }
+        manifestVersion = model.manifest.version
         license = model.manifest.license
         advisedSampling = store.advisedSampling(of: model.manifest.digest)
     }
@@ -55,6 +64,8 @@ public struct ModelOutline: Sendable {
         shape = builder.shape
         let all = (0..<builder.pieceCount).map { builder.layout(of: $0) }
         layouts = all.filter { $0.kind != .mtp }
+        pieceByteCounts = layouts.map(\.byteCount)
+        manifestVersion = builder.manifestVersion
         mtpByteCount = all.first { $0.kind == .mtp }?.byteCount ?? 0
         license = ((try? checkpoint.metadata.string("general.license")) ?? nil) ?? ""
         advisedSampling = SamplingDefaults(checkpoint)
@@ -68,10 +79,12 @@ public struct ModelOutline: Sendable {
     }
 
     /// The quantization formats of a model's weight matrices, the most common first, such as `F16`
-    /// or `Q4_K and Q6_K`.
+    /// or `Q4_K and Q6_K`. A piece that is not on disk counts only if it has the size of Float16.
     public var quantisation: String {
         var counts = OrderedTable<String, Int>()
-        for section in layouts.flatMap(\.sections) {
+        let known = zip(layouts, pieceByteCounts).filter { $0.byteCount == $1 }.map(\.0)
+        guard !known.isEmpty else { return "unknown" }
+        for section in known.flatMap(\.sections) {
             guard let name = section.format.weightFormat?.name else { continue }
             counts[name] = (counts[name] ?? 0) + section.rowCount * section.columnCount
         }

@@ -12,13 +12,15 @@ enum DownloadCheck {
 
     /// Reads a remote model's headers, and throws if this program cannot run it. Returns nil if the
     /// headers can't be read alone or there is little to download, which leaves it to the import.
-    static func inspect(_ name: String, with download: ModelDownload) throws -> PlannedModel? {
+    static func inspect(_ name: String, with download: ModelDownload, _ settings: Settings) throws
+        -> PlannedModel?
+    {
         guard let remote = try download.find(name).first, remote.missingByteCount > smallByteCount
         else { return nil }
         var attemptsLeft = 3
         while true {
             do {
-                let outline = try ModelOutline(try download.open(remote))
+                let outline = try ModelOutline(try download.open(remote), settings)
                 return PlannedModel(name, outline, remote: remote)
             } catch let error as DownloadError {
                 if error.recovery == .downloadWholeFiles { return nil }

@@ -14,6 +14,8 @@ struct MeshCapacity {
     var nodes: [PlanNode]
     /// For each node ID, the models that the node holds and the memory that each takes there.
     private var holdings: [String: [(model: Digest, byteCount: Int)]] = [:]
+    /// The IDs of the nodes that state no software version. They predate manifest version 3.
+    private var olderIDs: Set<String> = []
 
     /// Whether no node was found, so that a model would have to run on this computer.
     var isAlone: Bool { nodes.allSatisfy { $0.id == nil } }
@@ -54,6 +56,7 @@ struct MeshCapacity {
         guard report != nil else { throw ClientNode.nobodyAnswers(at: contacts) }
         guard !lines.isEmpty else { return }
         nodes = lines.map { Self.node($0, manifests) }
+        olderIDs = Set(lines.filter { $0.software == nil }.map(\.state.id.description))
         for line in lines {
             holdings[line.state.id.description] = line.state.holdings.map { holding in
                 (holding.model, manifests[holding.model]?.byteCount(of: holding.layers) ?? 0)
@@ -61,12 +64,18 @@ struct MeshCapacity {
         }
     }
 
-    /// The mesh's nodes for planning a stored model, whose own layers do not count as occupied
-    /// memory. `digest` is nil for a model that is not stored.
-    func nodes(for digest: Digest?) -> [PlanNode] {
+    /// The IDs of the mesh's nodes that are too old to run a model's weight formats.
+    func outdatedIDs(for model: PlannedModel) -> Set<String> {
+        model.outline.manifestVersion < 3 ? [] : olderIDs
+    }
+
+    /// The mesh's nodes for planning a model. A stored model's own layers do not count as occupied
+    /// memory, and a node that can't run the model offers none.
+    func nodes(for model: PlannedModel) -> [PlanNode] {
         nodes.map { node in
             var node = node
-            let own = holdings[node.id ?? ""]?.first { $0.model == digest }?.byteCount ?? 0
+            if outdatedIDs(for: model).contains(node.id ?? "") { node.memoryByteCount = 0 }
+            let own = holdings[node.id ?? ""]?.first { $0.model == model.digest }?.byteCount ?? 0
             // Nodes report their used memory in whole mebibytes, rounded up.
             let other = node.otherModelsByteCount - own
             node.otherModelsByteCount = own > 0 && other < 1 << 20 ? 0 : other

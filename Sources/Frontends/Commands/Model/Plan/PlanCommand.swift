@@ -12,7 +12,7 @@ enum PlanCommand: Command {
         operands: "SOURCE", operandCount: 1...1,
         options: OptionSpecification.joined(
             [
-                .peers, .swarm, .data,
+                .peers, .swarm, .data, .compatible,
                 .init("alone", .flag, "plan for this computer only, without a mesh"),
                 .init(
                     "memory", .value("SIZE"),
@@ -74,7 +74,7 @@ enum PlanCommand: Command {
         var found = Candidates()
         guard word.contains("/"), !GetCommand.isFile(word), !ModelFiles.isThere(word) else {
             do {
-                found.models = [try PlannedModel(try ModelSource.open(word, settings))]
+                found.models = [try PlannedModel(try ModelSource.open(word, settings), settings)]
             } catch let error as DataError {
                 found.refusals = [Refusal(source: word, reason: "\(error)")]
             }
@@ -91,7 +91,7 @@ enum PlanCommand: Command {
         }
         for remote in remotes {
             do {
-                let outline = try ModelOutline(try hub.open(remote))
+                let outline = try ModelOutline(try hub.open(remote), settings)
                 found.models.append(PlannedModel(remote.source, outline, remote: remote))
             } catch let error where !(error is DownloadError) {
                 found.refusals.append(Refusal(source: remote.source, reason: "\(error)"))

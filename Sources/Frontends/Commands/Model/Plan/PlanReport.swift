@@ -13,6 +13,8 @@ struct PlanReport {
     /// The model's expected speed; nil if it does not fit, generates no text or was not timed.
     let speed: SpeedForecast?
     private let nodes: [PlanNode]
+    /// The number of a mesh's nodes that are too old to run the planned model's weight formats.
+    private let outdatedCount: Int
     private let isAlone: Bool
 
     /// Places a model on a mesh and, if there is a `probe`, estimates its speed. An embedding model
@@ -24,7 +26,8 @@ struct PlanReport {
         let mesh = isEncoder ? try MeshCapacity(alone: settings) : mesh
         let workload = model.workload
         self.model = model
-        nodes = mesh.nodes(for: model.digest)
+        nodes = mesh.nodes(for: model)
+        outdatedCount = mesh.outdatedIDs(for: model).count
         isAlone = mesh.isAlone
         let isTimed = !isEncoder && MeshPlan(workload, nodes: nodes).fits
         let here = isTimed ? try probe?.speed(for: model.outline) : nil
@@ -52,11 +55,15 @@ struct PlanReport {
     /// Says whether a model fits, and if not, how much memory is missing and how to get it.
     var verdict: String {
         let place = isAlone ? "on this computer alone" : "this mesh"
-        let offer =
+        let outdated =
+            " The model's weight formats are too new for \(counted(outdatedCount, "node")). Upgrade, "
+            + "or import the model with --compatible."
+        var offer =
             "Its layers need \(sizeText(byteCount(of: 0..<layerCount))), and "
             + (isAlone ? "a node here would offer" : "the mesh offers")
             + " \(sizeText(offeredByteCount))"
             + (isAlone ? "." : " on \(counted(nodes.count, "node")).")
+        if outdatedCount > 0 { offer += outdated }
         guard !plan.fits else { return "The model fits \(place). \(offer)" }
         return "The model does not fit \(place): \(sizeText(plan.missingByteCount)) of memory is "
             + "missing. \(offer) Add a computer, raise --memory for bored node, or choose a "

@@ -9,8 +9,6 @@ struct PlannedModel {
     /// The command-line argument that names this model.
     let source: String
     let outline: ModelOutline
-    /// The size of each of a model's pieces after import, starting with the embedding and head.
-    let pieceByteCounts: [Int]
     /// The digest of a model that is already in the store.
     private(set) var digest: Digest?
     /// The files of a model that has yet to be downloaded.
@@ -20,13 +18,13 @@ struct PlannedModel {
         self.source = source
         self.outline = outline
         self.remote = remote
-        pieceByteCounts = outline.layouts.map(\.byteCount) + [outline.mtpByteCount]
     }
 
     /// Reads the layout of a stored model, or of a model's files on this computer.
-    init(_ source: ModelSource) throws {
+    init(_ source: ModelSource, _ settings: Settings) throws {
         switch source {
-        case .checkpoint(let checkpoint, let name): self.init(name, try ModelOutline(checkpoint))
+        case .checkpoint(let checkpoint, let name):
+            self.init(name, try ModelOutline(checkpoint, settings))
         case .stored(let model, let store):
             self.init(model.manifest, try ModelOutline(model, store: store))
         }
@@ -35,10 +33,11 @@ struct PlannedModel {
     private init(_ manifest: ModelManifest, _ outline: ModelOutline) {
         source = manifest.name
         self.outline = outline
-        pieceByteCounts = manifest.pieces.map { Int(clamping: $0.byteCount) }
         digest = manifest.digest
     }
 
+    /// The size of each of a model's pieces after import, starting with the embedding and head.
+    var pieceByteCounts: [Int] { outline.pieceByteCounts + [outline.mtpByteCount] }
     var byteCount: Int { pieceByteCounts.reduce(0, +) }
     var workload: ModelWorkload { ModelWorkload(outline, pieceByteCounts: pieceByteCounts) }
 }
