@@ -24,17 +24,19 @@ struct ToolParameter: Sendable {
     func json(_ written: String) -> String {
         let text = written.trimmed
         let spelled = text.withJSONWords
-        // A number beyond Float64 is valid JSON, although it parses as infinity.
-        if !mayBeText, text.utf8.allSatisfy("0123456789+-.eE".utf8.contains),
-            (try? JSONValue(parsing: Array(text.utf8))) != nil
-        {
-            return text
-        }
+        if !mayBeText, Self.isNumberWithExponent(text) { return text }
         guard let value = JSONValue(strictly: spelled),
             !mayBeText || text == written && value.string == nil && schema.allows(value)
         else { return JSONText.quoted(written) }
         // Keep the model's own text, because parsing rounds long numbers.
         return String(String.UnicodeScalarView(spelled.unicodeScalars.filter { $0 != "\n" }))
+    }
+
+    /// Whether text is a JSON number with an exponent, even one beyond the range of Float64.
+    private static func isNumberWithExponent(_ text: String) -> Bool {
+        let parts = text.split(omittingEmptySubsequences: false) { $0 == "e" || $0 == "E" }
+        return parts.count == 2 && Int(parts[1]) != nil && parts[0].last?.isNumber == true
+            && JSONValue(strictly: String(parts[0]))?.number != nil
     }
 
     /// Finds the end of a tagged argument's value in `buffer`, which starts within the value. A
