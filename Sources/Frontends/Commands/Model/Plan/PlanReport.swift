@@ -56,8 +56,8 @@ struct PlanReport {
     var verdict: String {
         let place = isAlone ? "on this computer alone" : "this mesh"
         let outdated =
-            " The model's weight formats are too new for \(counted(outdatedCount, "node")). Upgrade, "
-            + "or import the model with --compatible."
+            " The model's weight formats are too new for \(counted(outdatedCount, "node")). "
+            + "Upgrade, or import the model with --compatible."
         var offer =
             "Its layers need \(sizeText(byteCount(of: 0..<layerCount))), and "
             + (isAlone ? "a node here would offer" : "the mesh offers")
