@@ -43,8 +43,6 @@ func checkPurity(_ folder: String) -> [Finding] {
         return [Finding(path: folder, line: 1, message: "nm is missing: install binutils")]
     }
     var objectCount = 0
-    // Most objects import the same symbols, and matching the rules is slow.
-    var verdicts: [String: [String]] = [:]
     for module in cores.sorted() {
         let build = "\(folder)/\(module).build"
         let names = (try? FileManager.default.contentsOfDirectory(atPath: build)) ?? []
@@ -54,9 +52,7 @@ func checkPurity(_ folder: String) -> [Finding] {
             let path = build + "/" + object
             for line in output(of: tool, ["-u", path]).split(separator: "\n") {
                 let symbol = String(line.split(separator: " ").last ?? "")
-                let verdict = verdicts[symbol] ?? judge(symbol)
-                verdicts[symbol] = verdict
-                findings += verdict.map { Finding(path: path, line: 1, message: $0) }
+                findings += judge(symbol).map { Finding(path: path, line: 1, message: $0) }
             }
         }
     }
