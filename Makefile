@@ -167,8 +167,9 @@ python:
 ci: lint python build-tests reference-models
 	Scripts/check-python.sh
 	python3 -B Tests/Scripts/test_skips.py
-	$(BIN)/bored-tidy --objects $(BIN) --binary $(BIN)/bored
-	$(MAKE) test
+	@# The linter takes minutes, and the tests leave part of a core idle.
+	nice $(BIN)/bored-tidy --objects $(BIN) --binary $(BIN)/bored & tidy=$$!; \
+		$(MAKE) test; status=$$?; wait $$tidy && exit $$status
 	Scripts/check-conformance.sh $(BIN)/bored
 	Scripts/fail-on-skip.sh Scripts/measure-links.py $(BIN)/bored short
 	Scripts/fail-on-skip.sh Scripts/test-household.py $(BIN)/bored
