@@ -52,53 +52,6 @@ struct EightBitTests {
         #expect(row == [0x1p-6, -1, 4])
     }
 
-    /// Builds a directory with a 2 x 64 matrix whose second row has the given scale.
-    private static func wideFolder(scale: Float) throws(CheckpointError) -> Checkpoint {
-        let name = "model.layers.0.mlp.up_proj.weight"
-        let header =
-            "{\"\(name)\":{\"dtype\":\"F8_E4M3\",\"shape\":[2,64],\"data_offsets\":[0,128]},"
-            + "\"\(name)_scale_inv\":{\"dtype\":\"F32\",\"shape\":[2,1],"
-            + "\"data_offsets\":[128,136]}}"
-        // A group of zeros, then values of both signs.
-        var matrix = [UInt8](repeating: 0, count: 32)
-        for index in 32..<128 { matrix.append(UInt8(index * 37 % 127) | UInt8(index % 2) << 7) }
-        let bytes = matrix + [0.001, scale].flatMap { GGUFBuilder.integer($0.bitPattern) }
-        let configuration =
-            "{\"model_type\":\"llama\",\"head_dim\":4,\"num_hidden_layers\":1,"
-            + "\"quantization_config\":{\"quant_method\":\"fp8\",\"weight_block_size\":[1,64]}}"
-        let weights = Region(DirectoryBuilder.file(header: header, bytes))
-        return try SafetensorsDirectory.open(
-            [
-                NamedRegion(name: "config.json", region: Region(Array(configuration.utf8))),
-                NamedRegion(name: "model.safetensors", region: weights),
-            ], name: "made")
-    }
-
-    @Test func `a matrix is stored as Q8_0, within half a step of its values`() throws {
-        var checkpoint = try Self.wideFolder(scale: 0.0003)
-        let name = "blk.0.ffn_up.weight"
-        let conversion = try #require(checkpoint.conversions(keepsMXFP4: false).first)
-        #expect(conversion.from == .f8e4m3 && conversion.to == .q8_0 && !conversion.isExact)
-        var builder = GGUFBuilder.llama()
-        builder.addTensor("made", [64, 2], type: 8, try checkpoint.storedBytes(name, rows: 0..<2))
-        let (exact, stored) = (try checkpoint.floats(name), try builder.open().floats("made"))
-        for index in 0..<128 {
-            let top = exact[(index / 32 * 32)...].prefix(32).map(\.magnitude).max() ?? 0
-            #expect(abs(stored[index] - exact[index]) <= top / 127 * 0.501, "\(index)")
-        }
-        checkpoint.storagePolicy = .compatible
-        #expect(try checkpoint.storedBytes(name, rows: 0..<2).count == 2 * 128)
-    }
-
-    @Test(arguments: [Float.nan, .infinity, 1e6])
-    func `a scale that Q8_0 can't hold is an error that names the tensor`(scale: Float) throws {
-        let checkpoint = try Self.wideFolder(scale: scale)
-        let error = failure { () throws(CheckpointError) in
-            try checkpoint.storedBytes("blk.0.ffn_up.weight", rows: 0..<2)
-        }
-        #expect(try #require(error).description.contains("blk.0.ffn_up.weight"))
-    }
-
     @Test func `a matrix may have one scale`() throws {
         let checkpoint = try Self.folder(
             ",\"weight_block_size\":null", scaleShape: [], scales: [0.5])

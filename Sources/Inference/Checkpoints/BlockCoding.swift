@@ -45,27 +45,6 @@ extension ElementType {
         }
     }
 
-    /// Quantizes finite values to Q8_0 blocks, rounding to nearest with ties to even. Returns nil
-    /// if a block's scale does not fit in Float16.
-    static func q8Blocks(of values: [Float]) -> [UInt8]? {
-        var blocks: [UInt8] = []
-        blocks.reserveCapacity(values.count / 32 * 34)
-        for start in stride(from: 0, to: values.count, by: 32) {
-            let group = values[start..<start + 32]
-            guard group.allSatisfy(\.isFinite) else { return nil }
-            let bits = halfBits(group.reduce(0) { max($0, $1.magnitude) } / 127)
-            let scale = float(halfBits: bits)
-            guard scale.isFinite else { return nil }
-            blocks += [UInt8(truncatingIfNeeded: bits), UInt8(bits >> 8)]
-            for value in group {
-                // Adding 1.5 * 2^23 rounds to an integer, ties to even.
-                let quant = scale == 0 ? 0 : (value / scale + 0x1.8p23) - 0x1.8p23
-                blocks.append(UInt8(bitPattern: Int8(max(-127, min(127, quant)))))
-            }
-        }
-        return blocks
-    }
-
     private func eachBlock<Element>(of blocks: [UInt8], _ body: ([UInt8]) -> [Element]) -> [Element]
     {
         stride(from: 0, to: blocks.count, by: block.byteCount).flatMap {

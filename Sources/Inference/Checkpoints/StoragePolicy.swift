@@ -2,7 +2,7 @@ import Tensors
 
 /// The rule by which an import chooses the type that each weight matrix is stored in.
 public enum StoragePolicy: Hashable, Sendable {
-    /// Keeps every quantized type that has a matmul kernel, and stores FP8 as Q8_0.
+    /// Keeps every quantized type that has a matmul kernel.
     case compact
     /// Uses only the weight formats that nodes without manifest version 3 can run, which may take
     /// several times the memory.
@@ -36,7 +36,7 @@ public struct Conversion: Hashable, Sendable {
     public var tensorCount: Int
 
     /// Whether a model import converts matrices of this element type without loss.
-    public var isExact: Bool { from == to || to != .f16 && from != .f8e4m3 }
+    public var isExact: Bool { to != .f16 || from == .f16 }
 }
 
 extension Checkpoint {
@@ -45,10 +45,9 @@ extension Checkpoint {
     /// - Parameter keepsMXFP4: whether a compatible import keeps MXFP4, which it does in models
     ///   that only nodes with that kernel can run.
     public func storage(of entry: TensorEntry, keepsMXFP4: Bool = false) -> ElementType {
-        let kept = entry.typeInFile == .f8e4m3 ? .q8_0 : entry.type
         let isAllowed = storagePolicy == .compact || entry.type == .mxfp4 && keepsMXFP4
-        return isAllowed && kept.weightFormat?.holds(inputCount: entry.columnCount) == true
-            ? kept : entry.type.compatibleStorage
+        return isAllowed && entry.type.weightFormat?.holds(inputCount: entry.columnCount) == true
+            ? entry.type : entry.type.compatibleStorage
     }
 
     /// Returns the format conversions that importing a checkpoint applies to its matrices, most

@@ -54,22 +54,13 @@ extension Checkpoint {
         let entry = try require(name)
         let storage = storage(of: entry, keepsMXFP4: keepsMXFP4)
         if storage == .f16 { return try halfBytes(name, rows: rows) }
-        func invalid(expected: String) -> CheckpointError {
-            .tensor(
-                file: files[entry.fileIndex].name, name: name, expected: expected,
+        let blocks = try bytes(name, rows: rows)
+        guard storage == entry.type else { return entry.type.recoded(blocks) }
+        // A compatible import finds the same damage when it converts the type to Float16.
+        if storage.compatibleStorage == .f16, !storage.hasFiniteScales(blocks) {
+            throw .tensor(
+                file: files[entry.fileIndex].name, name: name, expected: "finite scales",
                 found: "an invalid value in rows \(rows.lowerBound) to \(rows.upperBound - 1)")
-        }
-        guard entry.typeInFile == .f8e4m3 else {
-            let blocks = try bytes(name, rows: rows)
-            guard storage == entry.type else { return entry.type.recoded(blocks) }
-            // A compatible import finds the same damage when it converts the type to Float16.
-            if storage.compatibleStorage == .f16, !storage.hasFiniteScales(blocks) {
-                throw invalid(expected: "finite scales")
-            }
-            return blocks
-        }
-        guard let blocks = ElementType.q8Blocks(of: try floats(name, rows: rows)) else {
-            throw invalid(expected: "finite values of at most 127 times 65504")
         }
         return blocks
     }
