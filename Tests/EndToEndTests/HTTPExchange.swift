@@ -25,7 +25,7 @@ struct HTTPExchange {
         _ method: String, _ path: String, at address: PeerAddress, bytes: [UInt8]?,
         headers: [String], host: String = "localhost"
     ) throws {
-        let client = socket(AF_INET, CInt(SOCK_STREAM.rawValue), 0)
+        let client = socket(AF_INET, CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         defer { close(client) }
         var place = sockaddr_in()
         place.sin_family = sa_family_t(AF_INET)

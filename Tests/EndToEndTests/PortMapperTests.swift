@@ -107,7 +107,7 @@ private final class Letterbox: Sendable {
     private let descriptor: CInt
 
     init(port: UInt16) throws {
-        descriptor = socket(AF_INET, CInt(SOCK_DGRAM.rawValue), 0)
+        descriptor = socket(AF_INET, CInt(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         let status = unsafe Self.with(PeerAddress(0, 0, 0, 0, port: port)) { [descriptor] in
             unsafe bind(descriptor, $0, $1)
         }

@@ -14,7 +14,7 @@ final class StreamingClient {
         let body = """
             {"stream":true,\(fields),"messages":[{"role":"user","content":"\(question)"}]}
             """
-        descriptor = socket(AF_INET, CInt(SOCK_STREAM.rawValue), 0)
+        descriptor = socket(AF_INET, CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         var place = sockaddr_in()
         place.sin_family = sa_family_t(AF_INET)
         place.sin_port = address.port.bigEndian

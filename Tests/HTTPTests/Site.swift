@@ -88,7 +88,7 @@ final class Client {
     /// `bufferByteCount` sets the socket's receive buffer. A small one simulates a slow reader.
     init(_ site: Site, bufferByteCount: CInt? = nil) throws {
         self.site = site
-        descriptor = socket(AF_INET, CInt(SOCK_STREAM.rawValue), 0)
+        descriptor = socket(AF_INET, CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         if var size = bufferByteCount {
             // The length passed is the value's.
             _ = unsafe setsockopt(

@@ -42,7 +42,7 @@ struct PresenceWatchTests {
 
     /// Connects a plain socket client, as a program in any language would.
     private func connect(_ directory: DataDirectory) -> CInt {
-        let client = socket(AF_UNIX, CInt(SOCK_STREAM.rawValue), 0)
+        let client = socket(AF_UNIX, CInt(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         var name = sockaddr_un()
         name.sun_family = sa_family_t(AF_UNIX)
         let path = Array((directory.path + "/presence.sock").utf8)

@@ -30,7 +30,7 @@ struct EmbeddedModelTests {
         let (store, outcome) = (ModelStore(path: path), Outcome())
         // An importing process holds a lock on this file.
         for folder in [scratch.path, path] { #expect(unsafe mkdir(folder, 0o755) == 0) }
-        let file = unsafe open(path + "/lock", O_RDWR | O_CREAT, 0o644)
+        let file = unsafe open(path + "/lock", O_RDWR | O_CREAT | O_CLOEXEC, 0o644)
         #expect(flock(file, LOCK_EX | LOCK_NB) == 0)
         let thread = try prompt(outcome, in: path)
         usleep(200_000)

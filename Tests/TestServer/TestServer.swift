@@ -66,15 +66,21 @@ public final class TestServer: Sendable {
     public init(_ answer: @escaping @Sendable (Request) -> Reply) throws {
         let bound = try BoundSocket()
         guard listen(bound.descriptor, 64) == 0 else { throw ServerError(code: errno) }
-        let descriptor = bound.descriptor
+        // The accepting thread has its own descriptor. If it shared the socket's, it could outlive
+        // the server and accept the connections of the next one to get that number.
+        let descriptor = fcntl(bound.descriptor, F_DUPFD_CLOEXEC, 0)
         socket = bound
         let state = State(answer)
         self.state = state
         startThread {
+            defer { close(descriptor) }
             while true {
                 let connection = accept(descriptor, nil, nil)
-                guard connection >= 0 else { return }
-                startThread { Self.serve(connection, state) }
+                if connection >= 0 {
+                    startThread { Self.serve(connection, state) }
+                } else if errno != EINTR, errno != ECONNABORTED {
+                    return
+                }
             }
         }
     }
@@ -85,7 +91,12 @@ public final class TestServer: Sendable {
     // MARK: connections
 
     private static func serve(_ connection: Int32, _ state: State) {
-        defer { close(connection) }
+        defer {
+            // A process that another test started may have inherited the connection, in which case
+            // closing it would not end it.
+            shutdown(connection, Int32(SHUT_RDWR))
+            close(connection)
+        }
         var time = timeval(tv_sec: 10, tv_usec: 0)
         // The length passed is the size of the struct.
         _ = unsafe setsockopt(
@@ -152,7 +163,7 @@ public final class BoundSocket: Sendable {
     fileprivate let descriptor: Int32
 
     public init() throws {
-        let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue), 0)
+        let descriptor = socket(AF_INET, Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
         self.descriptor = descriptor
         var name = sockaddr_in()
         name.sin_family = sa_family_t(AF_INET)
