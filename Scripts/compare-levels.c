@@ -94,6 +94,10 @@ static void quantized_products(int level) {
                 block[17] = (uint8_t)(round % 5 < 3 ? 122 : round % 2);
                 continue;
             }
+            if (format == BORED_F8_E4M3) {
+                block[3] = (uint8_t)(0x34 + next() % 8);
+                continue;
+            }
             block[1] = 0x24;
             if (shape.traits & BORED_MINIMUMS) block[3] = 0x23;
         }

@@ -52,6 +52,53 @@ struct EightBitTests {
         #expect(row == [0x1p-6, -1, 4])
     }
 
+    /// Builds a directory with a 2 x 128 matrix in which each scale covers `blockWidth` columns.
+    private static func wideFolder(blockWidth: Int, scales: [Float]) throws -> Checkpoint {
+        let name = "model.layers.0.mlp.up_proj.weight"
+        let header =
+            "{\"\(name)\":{\"dtype\":\"F8_E4M3\",\"shape\":[2,128],\"data_offsets\":[0,256]},"
+            + "\"\(name)_scale_inv\":{\"dtype\":\"F32\",\"shape\":[2,\(128 / blockWidth)],"
+            + "\"data_offsets\":[256,\(256 + 4 * scales.count)]}}"
+        let bytes = wideMatrix + scales.flatMap { GGUFBuilder.integer($0.bitPattern) }
+        let configuration =
+            "{\"model_type\":\"llama\",\"head_dim\":4,\"num_hidden_layers\":1,"
+            + "\"quantization_config\":{\"quant_method\":\"fp8\","
+            + "\"weight_block_size\":[1,\(blockWidth)]}}"
+        let weights = Region(DirectoryBuilder.file(header: header, bytes))
+        return try SafetensorsDirectory.open(
+            [
+                NamedRegion(name: "config.json", region: Region(Array(configuration.utf8))),
+                NamedRegion(name: "model.safetensors", region: weights),
+            ], name: "made")
+    }
+
+    private static let wideMatrix = (0..<256).map { UInt8($0 * 37 % 127 + $0 % 2 * 128) }
+    private let wideName = "blk.0.ffn_up.weight"
+
+    @Test func `a matrix keeps its bytes, and each block of 64 gets its scale`() throws {
+        var checkpoint = try Self.wideFolder(blockWidth: 128, scales: [0.25, 0.003])
+        let scale = GGUFBuilder.integer(Float(0.003).bitPattern)
+        let expected = [128..<192, 192..<256].flatMap { scale + Self.wideMatrix[$0] }
+        #expect(try checkpoint.storedBytes(wideName, rows: 1..<2) == expected)
+        #expect(checkpoint.conversions(keepsMXFP4: false).map(\.to) == [.f8e4m3])
+        checkpoint.storagePolicy = .compatible
+        #expect(checkpoint.conversions(keepsMXFP4: false).map(\.to) == [.f16])
+    }
+
+    @Test func `a matrix with a scale for fewer than 64 weights becomes Float16`() throws {
+        let checkpoint = try Self.wideFolder(blockWidth: 32, scales: (1...8).map(Float.init))
+        #expect(try checkpoint.storedBytes(wideName, rows: 0..<2).count == 2 * 256)
+    }
+
+    @Test(arguments: [Float.nan, .infinity, 1e6])
+    func `a weight that Float16 can't hold is an error that names the tensor`(scale: Float) throws {
+        let checkpoint = try Self.wideFolder(blockWidth: 128, scales: [1, scale])
+        let error = failure { () throws(CheckpointError) in
+            try checkpoint.storedBytes(wideName, rows: 0..<2)
+        }
+        #expect(try #require(error).description.contains(wideName))
+    }
+
     @Test func `a matrix may have one scale`() throws {
         let checkpoint = try Self.folder(
             ",\"weight_block_size\":null", scaleShape: [], scales: [0.5])

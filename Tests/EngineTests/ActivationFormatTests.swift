@@ -65,7 +65,7 @@ import Transformers
             )
             let packed = PackedRow(row.span, embedding: stored, scale: scale)
             #expect(try packed.unpack(width: 512) == row, "token \(id)")
-            #expect(packed.bytes.count <= (format == .float16 ? 1_031 : 600))
+            #expect(packed.bytes.count <= (format.isQuantized ? 600 : 1_031))
         }
     }
 }

@@ -172,7 +172,7 @@ private struct Scene {
     }
 }
 
-private let quantized: [WeightFormat] = WeightFormat.allCases.filter { $0 != .float16 }
+private let quantized: [WeightFormat] = WeightFormat.allCases.filter(\.isQuantized)
 
 @Suite struct `Quantised weights` {
     @Test(arguments: quantized)

@@ -1,6 +1,6 @@
 """Writes weight-formats.json: the IQ codebooks, and a panel and a matmul for each interleaved weight
-format. The blocks are read as Protocol.md describes them, and checked against the gguf library,
-which also supplies the codebooks.
+format and for FP8. The blocks are read as Protocol.md describes them, and checked against the gguf
+library, which also supplies the codebooks.
 
 Run after `make reference-models` with:
 PYTHONPATH=Scripts:.build/reference-tools/llama.cpp/gguf-py .build/reference-tools/bin/python \
@@ -12,7 +12,8 @@ import struct
 
 import gguf
 import numpy
-from exact_1 import Numbers, add, bits, fma, half_bits, multiply, of_half, round_row
+import torch
+from exact_1 import Numbers, add, bits, chain, fma, half_bits, multiply, of_half, round_row
 
 # Inputs per block, bytes per block, inputs per scale, and the offsets of the Float16 factors.
 FORMATS = {
@@ -177,10 +178,35 @@ def vector(numbers, kind):
     }
 
 
+def float8_vector(numbers):
+    """An FP8 matrix with every finite byte value. PyTorch decodes and rounds its weights."""
+    outputs, rows, count, width = 3, 2, 2, 128
+    codes = bytes(n * 37 % 256 for n in range(outputs * width)).translate(
+        bytes(0 if n % 128 == 127 else n for n in range(256))
+    )
+    # The last scale makes many weights subnormal.
+    scales = [*numbers.floats(outputs * count - 1, 0.02), 2.0**-19 * 1.375]
+    decoded = torch.tensor(list(codes), dtype=torch.uint8).view(torch.float8_e4m3fn).float()
+    values = (decoded.view(-1, 64) * torch.tensor(scales)[:, None]).half().view(outputs, -1)
+    weights, x = values.tolist(), numbers.floats(rows * width, 3.0)
+    y = bits(chain(zip(x[r * width :], w)) for r in range(rows) for w in weights)
+    blocks = [struct.pack("<f", s) + codes[64 * n :][:64] for n, s in enumerate(scales)]
+    panel = b""
+    for n in range(count):
+        lanes = blocks[n::count] + [bytes(68)] * (32 - outputs)
+        panel += b"".join(block[:4] for block in lanes)
+        panel += bytes(block[i] for i in range(4, 68) for block in lanes)
+    return {
+        "format": "F8_E4M3", "outputs": outputs, "inputs": width, "rows": rows,
+        "weights": b"".join(blocks).hex(), "x": bits(x), "y": y, "twoTerms": y,
+        "first": bits(weights[0]), "panel": panel.hex(),
+    }
+
+
 if __name__ == "__main__":
     seeded = Numbers(2)
     books = {
         name: [" ".join(map(str, entry)) for entry in book] for name, book in CODEBOOKS.items()
     }
-    vectors = [vector(seeded, kind) for kind in FORMATS]
+    vectors = [vector(seeded, kind) for kind in FORMATS] + [float8_vector(seeded)]
     print(json.dumps({"quantized": vectors, "codebooks": books}, indent=0))

@@ -81,17 +81,17 @@ __attribute__((constructor)) static void detect_gathers(void) {
 #endif
 
 void bored_multiply(int level, const struct bored_product *product) {
-    int is_float16 = product->format == BORED_FLOAT16;
-    const struct bored_kernels *kernels = (is_float16 ? kernels_of : quantized_kernels_of)(level);
+    int is_float = bored_describe_format(product->format).traits & BORED_FLOATS;
+    const struct bored_kernels *kernels = (is_float ? kernels_of : quantized_kernels_of)(level);
     if (kernels != &bored_scalar_kernels) {
-        (is_float16 ? kernels->multiply : kernels->multiply_quantized)(product);
+        (is_float ? kernels->multiply : kernels->multiply_quantized)(product);
         return;
     }
     // The scalar kernels handle one stream at a time.
     struct bored_product part = *product;
     size_t streams = product->stream_count > 1 ? product->stream_count : 1;
     for (part.stream_count = 1; streams > 0; streams--) {
-        (is_float16 ? kernels->multiply : kernels->multiply_quantized)(&part);
+        (is_float ? kernels->multiply : kernels->multiply_quantized)(&part);
         part.panel_begin += product->stream_distance;
         part.panel_end += product->stream_distance;
     }

@@ -2,7 +2,7 @@
 #include "formats.h"
 
 #define FORMAT_NAME(name, ...) #name,
-static const char *const names[] = {"F16", BORED_QUANTIZED_FORMATS(FORMAT_NAME)};
+static const char *const names[] = {"F16", BORED_ALL_FORMATS(FORMAT_NAME)};
 
 const char *bored_format_name(int format) { return names[format]; }
 struct bored_format bored_describe_format(int format) { return bored_formats[format]; }
@@ -83,6 +83,18 @@ void bored_read_group(
     }
 }
 
+uint16_t bored_read_half(int format, const uint8_t *panel, size_t input, size_t lane) {
+    if (format == BORED_FLOAT16)
+        return (uint16_t)little_endian(panel + input * HALVES + 2 * lane, 2);
+    panel_block block = {panel + input / F8_INPUTS * F8_BLOCK, (int)lane};
+    uint32_t byte = signed_byte_at(block, WORDS + (int)(input % F8_INPUTS) * ROW_OF_BYTES);
+    float scale = float_of_bits(word_at(block, 0)) * F8_SHRINKAGE;
+    float weight = float_of_half(shrunk_half_of_f8(byte)) * scale;
+    uint16_t half;
+    bored_scalar_kernels.half_from_float(&weight, 1, &half);
+    return half;
+}
+
 static const uint8_t *panel_of(
     int format, const uint8_t *panels, size_t input_count, size_t output) {
     return panels + output / BORED_WIDTH * bored_panel_bytes(format, input_count);
@@ -92,9 +104,9 @@ void bored_unpack_row(
     int format, const uint8_t *panels, size_t input_count, size_t output, float *y) {
     const uint8_t *panel = panel_of(format, panels, input_count, output);
     size_t lane = output % BORED_WIDTH;
-    if (format == BORED_FLOAT16) {
+    if (bored_formats[format].traits & BORED_FLOATS) {
         for (size_t i = 0; i < input_count; i++)
-            y[i] = half_at((panel_block){panel + i * HALVES, (int)lane}, 0);
+            y[i] = float_of_half(bored_read_half(format, panel, i, lane));
         return;
     }
     for (size_t index = 0; index < input_count / GROUP; index++) {
@@ -107,10 +119,11 @@ void bored_unpack_row(
     }
 }
 
-void bored_stored_halves(const uint8_t *panels, size_t input_count, size_t output, uint16_t *y) {
-    const uint8_t *lane =
-        panel_of(BORED_FLOAT16, panels, input_count, output) + 2 * (output % BORED_WIDTH);
-    for (size_t i = 0; i < input_count; i++) y[i] = (uint16_t)little_endian(lane + i * HALVES, 2);
+void bored_stored_halves(
+    int format, const uint8_t *panels, size_t input_count, size_t output, uint16_t *y) {
+    const uint8_t *panel = panel_of(format, panels, input_count, output);
+    for (size_t i = 0; i < input_count; i++)
+        y[i] = bored_read_half(format, panel, i, output % BORED_WIDTH);
 }
 
 void bored_stored_quants(

@@ -42,6 +42,8 @@ struct bored_group {
 /// Reads group `index` of output `lane` from a quantized panel.
 void bored_read_group(
     int format, const uint8_t *panel, size_t index, size_t lane, struct bored_group *group);
+/// Reads one weight of output `lane` from a Float16 or FP8 panel, as Float16 bits.
+uint16_t bored_read_half(int format, const uint8_t *panel, size_t input, size_t lane);
 
 extern const struct bored_kernels bored_scalar_kernels;
 extern const struct bored_kernels bored_avx2_kernels;

@@ -78,6 +78,7 @@ enum { STRETCH = 128, PAIR_STRETCH = 512, LONG_STRETCH = 1024, TURN = 32 };
 
 #ifndef QUANTIZED_ONLY
 #include "lanes_product.h"
+#include "lanes_float8.h"
 #include "lanes_functions.h"
 #include "lanes_attention.h"
 #include "lanes_recurrence.h"

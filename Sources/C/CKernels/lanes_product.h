@@ -274,7 +274,7 @@ FUNCTION void rows_by_streams(
 // Maximum number of rows in one pass over two panels.
 enum { STREAM_ROWS = PAIR_ROWS > 1 ? PAIR_ROWS : 1 };
 
-FUNCTION void multiply(const struct bored_product *p) {
+FUNCTION void multiply_halves(const struct bored_product *p) {
     size_t begin = p->panel_begin, end = p->panel_end;
     if (p->stream_count > 1) {
         rows_by_streams(p, begin, end, p->stream_count, p->stream_distance);

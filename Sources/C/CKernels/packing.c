@@ -71,6 +71,11 @@ static void pack_q6_k(const uint8_t *block, size_t lane, uint8_t *target) {
     }
 }
 
+static void pack_f8(const uint8_t *block, size_t lane, uint8_t *target) {
+    memcpy(target + 4 * lane, block, 4);
+    for (size_t i = 0; i < F8_INPUTS; i++) target[WORDS + i * ROW_OF_BYTES + lane] = block[4 + i];
+}
+
 /// Interleaves a GGML block with the panel's other 31, word by word. If its size is not a multiple
 /// of four, the Float16 scale is taken out and follows the words.
 static void interleave(
@@ -122,6 +127,7 @@ void bored_pack(
             case BORED_Q5_K: pack_q4_k(block, lane, target, 1); break;
             case BORED_Q6_K: pack_q6_k(block, lane, target); break;
             case BORED_MXFP4: pack_mxfp4(block, lane, target); break;
+            case BORED_F8_E4M3: pack_f8(block, lane, target); break;
             default: interleave(shape, block, lane, target); break;
             }
         }

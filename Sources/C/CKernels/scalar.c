@@ -92,15 +92,26 @@ static void chain(const uint16_t *weights, const float *x, size_t count, float *
                 x[i], float_from_half(weights[i * BORED_WIDTH + lane]), sums[lane]);
 }
 
+/// Like `chain`, for an FP8 panel.
+static void chain_f8(const uint8_t *panel, const float *x, size_t count, float *sums) {
+    for (size_t i = 0; i < count; i++) {
+        uint16_t weights[BORED_WIDTH];
+        for (size_t lane = 0; lane < BORED_WIDTH; lane++)
+            weights[lane] = bored_read_half(BORED_F8_E4M3, panel, i, lane);
+        chain(weights, x + i, 1, sums);
+    }
+}
+
 static void multiply(const struct bored_product *p) {
     for (size_t panel = p->panel_begin; panel < p->panel_end; panel++) {
         size_t first = panel * BORED_WIDTH;
         size_t left = p->output_count - first, count = left < BORED_WIDTH ? left : BORED_WIDTH;
         for (size_t row = 0; row < p->row_count; row++) {
             float sums[BORED_WIDTH] = {0};
-            chain(
-                (const uint16_t *)(p->panels + panel * p->panel_stride), p->x + row * p->x_stride,
-                p->input_count, sums);
+            const uint8_t *weights = p->panels + panel * p->panel_stride;
+            const float *x = p->x + row * p->x_stride;
+            if (p->format == BORED_F8_E4M3) chain_f8(weights, x, p->input_count, sums);
+            else chain((const uint16_t *)weights, x, p->input_count, sums);
             memcpy(p->y + row * p->y_stride + first, sums, count * sizeof(float));
         }
     }

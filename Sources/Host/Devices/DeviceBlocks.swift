@@ -196,7 +196,7 @@ struct DeviceBlocks {
         let plain = DeviceWork.Rows(place: numbers(rows)[0], stride: rows.stride)
         let rounded = DeviceWork.Rows(
             place: places[Self.rounded], stride: DeviceWork.roundedWidth(of: rows.width))
-        if matrices.contains(where: { $0.format != .float16 }) {
+        if matrices.contains(where: { $0.format.isQuantized }) {
             try commands.launch(
                 bored_device_quantize, numbers(rows) + [rows.width / 32, rounded.place],
                 width: rows.width / 32, height: step.rowCount)
@@ -204,7 +204,7 @@ struct DeviceBlocks {
         var outputs = DeviceWork.Rows(place: numbers(results)[0], stride: results.stride)
         for matrix in matrices {
             try work.multiply(
-                matrix, in: takeSlot(), by: matrix.format == .float16 ? plain : rounded,
+                matrix, in: takeSlot(), by: matrix.format.isQuantized ? rounded : plain,
                 rowCount: step.rowCount, to: outputs, &commands)
             outputs.place += matrix.outputCount
         }

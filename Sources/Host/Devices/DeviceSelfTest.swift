@@ -47,7 +47,7 @@ struct DeviceSelfTest: Sendable {
 
     /// Estimates a matmul's duration as the longer of reading its weights and doing its arithmetic.
     func seconds(_ speed: (DeviceSpeed) -> Double, _ matrix: PanelMatrix, rowCount: Int) -> Double {
-        let first = matrix.format == .float16 ? 0 : 2
+        let first = matrix.format.isQuantized ? 2 : 0
         return Double(matrix.outputCount * matrix.inputCount)
             * max(1 / speed(speeds[first]), Double(rowCount) / speed(speeds[first + 1]))
     }
@@ -76,9 +76,15 @@ extension PanelMatrix {
         var rows = (0..<byteCount).map { _ in UInt8(truncatingIfNeeded: random.next()) }
         // The offsets of the bytes in a block that hold the top bit of an exponent.
         let (places, mask): ([Int], UInt8) =
-            format == .mxfp4 ? ([0, 17], 0x7F) : (format.factorOffsets.map { $0 + 1 }, 0xBF)
+            switch format {
+            case .mxfp4: ([0, 17], 0x7F)
+            case .float8: ([3], 0xBF)
+            default: (format.factorOffsets.map { $0 + 1 }, 0xBF)
+            }
         for block in stride(from: 0, to: byteCount, by: format.blockByteCount) {
             for place in places { rows[block + place] &= mask }
+            // Keep FP8's weights from rounding to zero.
+            if format == .float8 { rows[block + 3] |= 0x38 }
         }
         let panels = pack(
             bytes: rows, outputCount: outputCount, inputCount: inputCount, format: format)

@@ -32,7 +32,7 @@ extension Kernels {
         var quickest = ProductKind.allCases.map { _ in (level: levels[0], time: Interval.hours(1)) }
         for rowCount in rowCounts {
             for (half, format) in [WeightFormat.float16, .q4K].enumerated() {
-                let kind = ProductKind(isQuantized: format != .float16, rowCount: rowCount)
+                let kind = ProductKind(isQuantized: format.isQuantized, rowCount: rowCount)
                 for part in 0..<partCount {
                     let matrix = PanelMatrix(
                         bytes: bytes, byteOffset: (half * partCount + part) * partByteCount,

@@ -3,8 +3,9 @@ import Tensors
 /// Decoding and re-encoding of GGML's quantized blocks during an import. The kernels' decoders do
 /// most of the work.
 extension ElementType {
-    /// The weight format that the matmul kernels have for a tensor element type, if any.
-    var weightFormat: WeightFormat? { WeightFormat(named: rawValue) }
+    /// The weight format whose blocks are those of a tensor element type, if any. FP8 has none,
+    /// because checkpoints keep its scales in another tensor.
+    var weightFormat: WeightFormat? { self == .f8e4m3 ? nil : WeightFormat(named: rawValue) }
 
     /// Dequantizes whole GGML blocks of this element type. Traps if it is not decodable.
     func values(of blocks: [UInt8]) -> [Float] {

@@ -2,7 +2,7 @@ import Tensors
 
 /// The rule by which an import chooses the type that each weight matrix is stored in.
 public enum StoragePolicy: Hashable, Sendable {
-    /// Keeps every quantized type that has a matmul kernel.
+    /// Keeps FP8 and every quantized type that has a matmul kernel.
     case compact
     /// Uses only the weight formats that nodes without manifest version 3 can run, which may take
     /// several times the memory.
@@ -27,6 +27,16 @@ extension TensorEntry {
     /// The element type of a tensor's bytes in its file. FP8 with scales is otherwise presented as
     /// Float32.
     var typeInFile: ElementType { scales?.block == nil ? type : .f8e4m3 }
+
+    /// Whether a tensor is an FP8 matrix in which the weights of each stored block share a scale.
+    var fitsFloat8Blocks: Bool {
+        guard let block = scales?.block, change == .none else { return false }
+        let runs = arrangement?.columns.runs(count: columnCount) ?? []
+        let edges =
+            [columnCount, block.columnCount, block.matrixColumnCount, arrangement?.rows.unit ?? 0]
+            + runs.flatMap { [$0.lowerBound, $0.upperBound] }
+        return edges.allSatisfy { $0 % WeightFormat.float8.blockInputCount == 0 }
+    }
 }
 
 /// A conversion that an import applies to matrices of one element type.
@@ -45,6 +55,7 @@ extension Checkpoint {
     /// - Parameter keepsMXFP4: whether a compatible import keeps MXFP4, which it does in models
     ///   that only nodes with that kernel can run.
     public func storage(of entry: TensorEntry, keepsMXFP4: Bool = false) -> ElementType {
+        if storagePolicy == .compact, entry.fitsFloat8Blocks { return .f8e4m3 }
         let isAllowed = storagePolicy == .compact || entry.type == .mxfp4 && keepsMXFP4
         return isAllowed && entry.type.weightFormat?.holds(inputCount: entry.columnCount) == true
             ? entry.type : entry.type.compatibleStorage

@@ -54,6 +54,11 @@ extension Checkpoint {
         let entry = try require(name)
         let storage = storage(of: entry, keepsMXFP4: keepsMXFP4)
         if storage == .f16 { return try halfBytes(name, rows: rows) }
+        if storage == .f8e4m3 {
+            // The kernels round each weight to Float16, so this check applies too.
+            _ = try halves(name, rows: rows)
+            return rows.flatMap(StoredRows(of: entry, in: self).float8Blocks(ofRow:))
+        }
         let blocks = try bytes(name, rows: rows)
         guard storage == entry.type else { return entry.type.recoded(blocks) }
         // A compatible import finds the same damage when it converts the type to Float16.
@@ -230,124 +235,4 @@ func halfBits(_ value: Float) -> UInt16 {
     let odd = (magnitude >> 13) & 1
     let rounded = magnitude &- 0x3800_0000 &+ 0xFFF &+ odd
     return sign | UInt16(truncatingIfNeeded: rounded >> 13)
-}
-
-// MARK: bytes
-
-/// Reads a tensor's rows as bytes of its element type, undoing any reordering in the file.
-struct StoredRows {
-    private let entry: TensorEntry
-    private let region: Region
-    /// The contiguous ranges of a row's elements in the file, relative to the row's offset. Empty
-    /// if the whole row is contiguous.
-    private let runs: [Range<Int>]
-    private let scales: Region?
-
-    init(of entry: TensorEntry, in checkpoint: Checkpoint) {
-        self.entry = entry
-        region = checkpoint.files[entry.fileIndex].region
-        scales = entry.scales.map { checkpoint.files[$0.fileIndex].region }
-        runs = entry.arrangement.map { $0.columns.runs(count: entry.columnCount) } ?? []
-    }
-
-    /// Calls `body` with the bytes of one row of a checkpoint tensor. The pointer must not escape.
-    func withBytes<Result>(
-        ofRow row: Int, _ body: (UnsafeRawBufferPointer) -> Result
-    ) -> Result {
-        if let scales, let own = entry.scales {
-            if let block = own.block {
-                let row = scaled(row, scales, own.byteRange.lowerBound, block)
-                return unsafe row.withUnsafeBytes(body)
-            }
-            let row = joined(row, scales, own.byteRange.lowerBound)
-            return unsafe row.withUnsafeBytes(body)
-        }
-        let block = entry.type.block
-        let byteCount = entry.rowByteCount
-        var start = entry.byteRange.lowerBound
-        if let rows = entry.arrangement?.rows {
-            start += rows(row) / block.elementCount * block.byteCount
-        } else {
-            start += row * byteCount
-        }
-        guard !runs.isEmpty else {
-            return unsafe region.withUnsafeBytes(in: start..<start + byteCount, body)
-        }
-        var gathered: [UInt8] = []
-        gathered.reserveCapacity(byteCount)
-        for run in runs {
-            let first = start + run.lowerBound * block.byteCount
-            region.append(bytesIn: first..<first + run.count * block.byteCount, to: &gathered)
-        }
-        return unsafe gathered.withUnsafeBytes(body)
-    }
-
-    /// Dequantizes an FP8 row by multiplying each element by its block's scale.
-    private func scaled(
-        _ row: Int, _ scales: Region, _ scaleStart: Int, _ block: StoredScales.Block
-    ) -> [UInt32] {
-        let start = entry.arrangement?.rows(row) ?? row * entry.columnCount
-        var values: [UInt32] = []
-        values.reserveCapacity(entry.columnCount)
-        for run in runs.isEmpty ? [0..<entry.columnCount] : runs {
-            var place = start + run.lowerBound
-            let end = start + run.upperBound
-            while place < end {
-                let (index, count) = block.scale(at: place)
-                let scale =
-                    block.type == .f32
-                    ? Float(bitPattern: scales.integer(UInt32.self, at: scaleStart + 4 * index))
-                    : Float(
-                        bitPattern: UInt32(scales.integer(UInt16.self, at: scaleStart + 2 * index))
-                            << 16)
-                let first = entry.byteRange.lowerBound + place
-                let next = min(place + count, end)
-                for byte in region.bytes(in: first..<first + next - place) {
-                    values.append((eightBitFloats[Int(byte)] * scale).bitPattern.littleEndian)
-                }
-                place = next
-            }
-        }
-        return values
-    }
-
-    /// Repacks an MXFP4 row in GGUF's layout: each block has its scale, then 16 bytes with elements
-    /// 0 … 15 in the low nibbles and 16 … 31 in the high ones. Hugging Face checkpoints pack
-    /// adjacent elements into each byte instead.
-    private func joined(_ row: Int, _ scales: Region, _ scaleStart: Int) -> [UInt8] {
-        let first = (entry.arrangement?.rows(row) ?? row * entry.columnCount) / 32
-        let count = entry.columnCount / 32
-        let start = entry.byteRange.lowerBound + 16 * first
-        let numbers = region.bytes(in: start..<start + 16 * count)
-        let own = scales.bytes(in: scaleStart + first..<scaleStart + first + count)
-        var row: [UInt8] = []
-        row.reserveCapacity(17 * count)
-        for block in 0..<count {
-            row.append(own[block])
-            for pair in 16 * block..<16 * block + 8 {
-                let (low, high) = (numbers[pair], numbers[pair + 8])
-                row.append(low & 15 | high << 4)
-                row.append(low >> 4 | high & 0xF0)
-            }
-        }
-        return row
-    }
-}
-
-extension Places {
-    /// Returns the file offsets of a reordered tensor's first `count` columns as contiguous ranges,
-    /// or an empty array if the columns are not reordered.
-    fileprivate func runs(count: Int) -> [Range<Int>] {
-        guard self != Places() else { return [] }
-        var runs: [Range<Int>] = []
-        for index in 0..<count {
-            let place = self(index)
-            if let last = runs.last, last.upperBound == place {
-                runs[runs.count - 1] = last.lowerBound..<place + 1
-            } else {
-                runs.append(place..<place + 1)
-            }
-        }
-        return runs
-    }
 }

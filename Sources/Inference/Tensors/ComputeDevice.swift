@@ -57,12 +57,12 @@ extension Kernels {
         rowCount = unsafe product.row_count
         let groupByteCount = MemoryLayout<bored_input_group>.stride
         rowByteCount =
-            matrix.format == .float16
-            ? 4 * matrix.inputCount : matrix.inputCount / Int(BORED_GROUP) * groupByteCount
+            matrix.format.isQuantized
+            ? matrix.inputCount / Int(BORED_GROUP) * groupByteCount : 4 * matrix.inputCount
     }
 
     public func row(_ index: Int) -> UnsafeRawPointer {
-        if matrix.format == .float16 {
+        if !matrix.format.isQuantized {
             return unsafe UnsafeRawPointer(product.x + index * product.x_stride)
         }
         return unsafe UnsafeRawPointer(product.groups + index * product.group_stride)

@@ -86,7 +86,9 @@ public struct Kernels: Sendable {
     }
 
     func level(rowCount: Int, format: CInt) -> KernelLevel {
-        level(for: .init(isQuantized: format != WeightFormat.float16.code, rowCount: rowCount))
+        level(
+            for: .init(isQuantized: WeightFormat(code: Int(format)).isQuantized, rowCount: rowCount)
+        )
     }
 
     var code: CInt { level.code }
@@ -107,6 +109,7 @@ public struct Kernels: Sendable {
     /// registers and, for quantized weights, only where that measured faster. Matches STREAMS,
     /// ROW_STREAMS and PASS_STREAMS in each SIMD target's C file.
     func streamCount(rowCount: Int, format: CInt) -> Int {
+        guard format != WeightFormat.float8.code else { return 1 }
         let isHalf = format == WeightFormat.float16.code
         let mostRows =
             switch level(rowCount: rowCount, format: format) {

@@ -17,12 +17,12 @@ extension Kernels {
         nonisolated(unsafe) var product = unsafe product(
             matrix, by: x, inputLayout ?? RowLayout(stride: matrix.inputCount),
             rowCount: rowCount, into: &y, outputLayout ?? RowLayout(stride: matrix.outputCount))
-        if matrix.format != .float16, scratch.isTwoTerm {
+        if matrix.format.isQuantized, scratch.isTwoTerm {
             unsafe multiplyTwoTerms(
                 &product, of: matrix, scratch: &scratch, pool: pool)
             return
         }
-        if matrix.format != .float16 {
+        if matrix.format.isQuantized {
             let groups = unsafe scratch.groups(rowCount: rowCount, inputCount: matrix.inputCount)
             unsafe product.groups = UnsafePointer(groups)
             unsafe quantize(product, into: groups, pool: pool)
@@ -288,10 +288,10 @@ extension Kernels {
             let (matrix, rowCount) = (entry.matrix, entry.rowCount)
             var product = unsafe product(
                 matrix, by: x, entry.input, rowCount: rowCount, into: &y, entry.output)
-            let isRounded = matrix.format != .float16
+            let isRounded = matrix.format.isQuantized
             let isAgain =
                 index > 0 && entry.readsSameRows(as: list.entries[index - 1])
-                && list.entries[index - 1].matrix.format != .float16
+                && list.entries[index - 1].matrix.format.isQuantized
             if isRounded, isAgain {
                 unsafe product.groups = list.cuts[index - 1].product.groups
             } else if isRounded {

@@ -7,9 +7,9 @@ extension PanelMatrix {
     public func storedRow(_ row: Int) -> StoredEmbedding {
         precondition(row >= 0 && row < outputCount)
         // Each array has exactly the length that the kernel writes.
-        guard format != .float16 else {
+        guard format.isQuantized else {
             var halves = [UInt16](repeating: 0, count: inputCount)
-            unsafe bored_stored_halves(base, inputCount, row, &halves)
+            unsafe bored_stored_halves(format.code, base, inputCount, row, &halves)
             return .float16(halves)
         }
         var quants = [Int8](repeating: 0, count: inputCount)

@@ -1,6 +1,6 @@
 import CKernels
 
-/// The storage format of a weight matrix: Float16, or a GGML quantization type with its values
+/// The storage format of a weight matrix: Float16, FP8, or a GGML quantization type with its values
 /// unchanged. The formats are the rows of the kernels' table (`weight_formats.h`), and Protocol.md
 /// defines each one under `exact-1`.
 public struct WeightFormat: RawRepresentable, Hashable, Sendable, CaseIterable {
@@ -18,12 +18,13 @@ public struct WeightFormat: RawRepresentable, Hashable, Sendable, CaseIterable {
         self = format
     }
 
-    private init(code: Int) { rawValue = UInt8(code + 1) }
+    init(code: Int) { rawValue = UInt8(code + 1) }
 
     public static let allCases = (0..<BORED_FORMAT_COUNT).map(WeightFormat.init(code:))
     private static let byName = Dictionary(uniqueKeysWithValues: allCases.map { ($0.name, $0) })
 
     public static var float16: WeightFormat { .init(code: BORED_FLOAT16) }
+    public static var float8: WeightFormat { .init(code: BORED_F8_E4M3) }
     public static var q8: WeightFormat { .init(code: BORED_Q8_0) }
     public static var q4: WeightFormat { .init(code: BORED_Q4_0) }
     public static var q4K: WeightFormat { .init(code: BORED_Q4_K) }
@@ -47,15 +48,20 @@ public struct WeightFormat: RawRepresentable, Hashable, Sendable, CaseIterable {
     /// checkpoint and in a packed matrix.
     public var blockByteCount: Int { Int(row.block_bytes) }
 
+    /// Whether a weight format holds integers, whose matmuls quantize the activations to 8 bits.
+    /// False for Float16 and FP8.
+    public var isQuantized: Bool { Int(row.traits) & BORED_FLOATS == 0 }
+
     /// The number of consecutive weights that share a scale in a quantized weight format.
     public var scaleInputCount: Int { Int(row.traits) & BORED_HALF_SCALES == 0 ? 32 : 16 }
     /// Whether a quantized weight format subtracts a minimum from its scaled quants.
     public var hasMinimums: Bool { Int(row.traits) & BORED_MINIMUMS != 0 }
 
     /// The byte offsets of the Float16 factors in a quantization block: the scale, then the factor
-    /// of the minimums if there are any. Empty for MXFP4, whose scales are powers of two.
+    /// of the minimums if there are any. Empty for MXFP4 and FP8, whose scales have other types.
     public var factorOffsets: [Int] {
-        self == .mxfp4 ? [] : [Int(row.scale_at)] + (hasMinimums ? [Int(row.scale_at) + 2] : [])
+        guard self != .mxfp4, self != .float8 else { return [] }
+        return [Int(row.scale_at)] + (hasMinimums ? [Int(row.scale_at) + 2] : [])
     }
 
     /// Whether a matrix row of `inputCount` weights divides into whole blocks of this weight
@@ -96,7 +102,7 @@ extension WeightFormat {
     /// Returns the signed integers that consecutive GGML blocks of this quantized weight format
     /// multiply by their scales. Traps if the last block is incomplete.
     public func quants(of blocks: [UInt8]) -> [Int8] {
-        precondition(self != .float16)
+        precondition(isQuantized)
         let (panels, count) = packed(blocks)
         var quants = [Int8](repeating: 0, count: blockInputCount)
         var scales = [Float](repeating: 0, count: blockInputCount / 16)

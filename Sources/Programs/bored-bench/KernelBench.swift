@@ -144,7 +144,7 @@ enum KernelBench {
             var count = 0
             let probe = seconds {
                 count = kernels.multiplyProbe(
-                    isQuantized: format != .float16, roundCount: 200)
+                    isQuantized: format.isQuantized, roundCount: 200)
             }
             peak = max(peak, Double(2 * count) / probe)
         }

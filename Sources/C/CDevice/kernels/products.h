@@ -2,12 +2,13 @@
 // its code in the macro FORMAT. One work-group covers one panel, so its reads are coalesced.
 //
 // Every output is one chain of fused multiply-adds in input order. A step of the chain is one input
-// for Float16 weights, and a group of 32 inputs otherwise.
+// for Float16 and FP8 weights, and a group of 32 inputs otherwise.
 
 #define SHAPE bored_formats[FORMAT]
-enum { MOST_ROWS = 8, STEP_INPUTS = FORMAT == BORED_FLOAT16 ? 1 : GROUP, MOST_STEP_TERMS = 4 };
+#define IS_FLOAT (FORMAT == BORED_FLOAT16 || FORMAT == BORED_F8_E4M3)
+enum { MOST_ROWS = 8, STEP_INPUTS = IS_FLOAT ? 1 : GROUP, MOST_STEP_TERMS = 4 };
 // The number of steps that a work-item of the single-row kernel loads at once.
-enum { RUN_STEPS = FORMAT == BORED_FLOAT16 ? RUN_TERMS : 4 };
+enum { RUN_STEPS = IS_FLOAT ? RUN_TERMS : 4 };
 
 // Adds the dot product of two quadruples of signed bytes to `sum`. serve.c chooses the variant.
 INLINE int add_dot(uint u, uint v, int sum) {
@@ -35,12 +36,19 @@ typedef struct {
 } step_weights;
 
 INLINE float read_half(bytes panel, int index, int lane) {
-    return vload_half(0, (__global const half *)panel + (long)index * LANES + lane);
+    if (FORMAT == BORED_FLOAT16)
+        return vload_half(0, (__global const half *)panel + (long)index * LANES + lane);
+    panel_block block = {panel + (size_t)(index / F8_INPUTS) * F8_BLOCK, lane};
+    uint byte = signed_byte_at(block, WORDS + index % F8_INPUTS * ROW_OF_BYTES);
+    float scale = as_float(word_at(block, 0)) * F8_SHRINKAGE;
+    ushort rounded;
+    vstore_half_rte(float_of_half(shrunk_half_of_f8(byte)) * scale, 0, (__private half *)&rounded);
+    return float_of_half(rounded);
 }
 
 INLINE step_weights read_step(bytes panel, uint index, int lane) {
     step_weights weights = {{0}, {{0, 0}, {0, 0}}};
-    if (FORMAT == BORED_FLOAT16) {
+    if (IS_FLOAT) {
         weights.factors[0].scale = read_half(panel, index, lane);
         return weights;
     }
@@ -73,7 +81,7 @@ INLINE int terms_per_step(void) {
 // Writes the pairs of factors that one step adds to an output's chain. They do not depend on the
 // chain's sum, so steps can be prepared in any order.
 INLINE void find_terms(const step_weights *weights, bytes row, uint index, float2 *terms) {
-    if (FORMAT == BORED_FLOAT16) {
+    if (IS_FLOAT) {
         terms[0] = (float2)(((__global const float *)row)[index], weights->factors[0].scale);
         return;
     }
@@ -129,7 +137,7 @@ PRODUCT(FORMAT, 1) {
     uint output = get_group_id(0) * LANES + lane;
     if (slice > 0 || output >= n.s7) return;
     float sum = sums[lane];
-    if (FORMAT == BORED_FLOAT16 || SHAPE.block_inputs / GROUP % RUN_STEPS != 0) {
+    if (IS_FLOAT || SHAPE.block_inputs / GROUP % RUN_STEPS != 0) {
 #pragma unroll 1
         for (uint index = run_count * RUN_STEPS; index < step_count; index++) {
             step_weights weights = read_step(panel, index, lane);
@@ -158,7 +166,7 @@ PRODUCT(FORMAT, 8) {
         // Rows past the end recompute the last row, and their results are discarded.
         rows[r] = (bytes)(work + n.s3 + min(first + r, n.s4 - 1) * n.s5);
     }
-    if (FORMAT == BORED_FLOAT16) {
+    if (IS_FLOAT) {
         // These steps are so short that unrolling keeps more loads in flight than prefetching.
 #pragma unroll 8
         for (int i = 0; i < (int)step_count; i++) {

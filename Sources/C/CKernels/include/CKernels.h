@@ -173,7 +173,8 @@ void bored_unpack_row(
     int format, const uint8_t *panels, size_t input_count, size_t output, float *y);
 /// Extract one weight row without dequantizing it. In a quantized format, weight i is scales[i /
 /// 16] * quants[i] - minimums[i / 16].
-void bored_stored_halves(const uint8_t *panels, size_t input_count, size_t output, uint16_t *y);
+void bored_stored_halves(
+    int format, const uint8_t *panels, size_t input_count, size_t output, uint16_t *y);
 void bored_stored_quants(
     int format, const uint8_t *panels, size_t input_count, size_t output, int8_t *quants,
     float *scales, float *minimums);

@@ -1,5 +1,5 @@
-// The quantized weight formats, which are the GGML types of the same name. The CPU kernels, the
-// OpenCL kernels and Swift all take their formats from this table.
+// The weight formats after Float16. The quantized ones are the GGML types of the same name. The CPU
+// kernels, the OpenCL kernels and Swift all take their formats from this table.
 //
 // To add a format, append a row here and write its decoder in decoders.h. A format's position in
 // the table is its number in a piece header (Protocol.md), so rows are never reordered.
@@ -16,13 +16,16 @@ enum {
     BORED_CODEBOOK = 8,
     /// Panels have a layout of the format's own (packing.c) instead of interleaved GGML blocks.
     BORED_REGROUPED = 16,
+    /// Weights decode to Float16, and multiply activations that are not quantized.
+    BORED_FLOATS = 32,
 };
 
 // A weight is scale * (quant - zero point) - minimum. "Scale at" is the byte offset of the Float16
-// that scales a whole GGML block. Two MXFP4 blocks count as one, to fill whole cache lines.
+// that scales a whole GGML block. Two MXFP4 blocks count as one, to fill whole cache lines. X marks
+// the quantized formats, and F those with floating-point weights.
 //
 //    name     inputs bytes scale at  zero point largest  traits
-#define BORED_QUANTIZED_FORMATS(X)                                                             \
+#define BORED_FORMATS(X, F)                                                                    \
     X(Q8_0,        32,  34,        0,          0,    127, BORED_REGROUPED | BORED_SIGNED)      \
     X(Q4_0,        32,  18,        0,          8,     15, BORED_REGROUPED)                     \
     X(Q4_K,       256, 144,        0,          0,     15, BORED_REGROUPED | BORED_MINIMUMS)    \
@@ -46,10 +49,15 @@ enum {
     X(TQ1_0,      256,  54,       52,          1,      2, 0)                                   \
     X(TQ2_0,      256,  66,       64,          1,      3, 0)                                   \
     X(Q1_0,       128,  18,        0,          1,      2, 0)                                   \
-    X(Q2_0,        64,  18,        0,          1,      3, 0)
+    X(Q2_0,        64,  18,        0,          1,      3, 0)                                   \
+    F(F8_E4M3,     64,  68,        0,          0,      0, BORED_REGROUPED | BORED_FLOATS)
+
+#define BORED_NO_FORMAT(...)
+#define BORED_QUANTIZED_FORMATS(X) BORED_FORMATS(X, BORED_NO_FORMAT)
+#define BORED_ALL_FORMATS(X) BORED_FORMATS(X, X)
 
 #define BORED_FORMAT_NUMBER(name, ...) BORED_##name,
-enum { BORED_FLOAT16, BORED_QUANTIZED_FORMATS(BORED_FORMAT_NUMBER) BORED_FORMAT_COUNT };
+enum { BORED_FLOAT16, BORED_ALL_FORMATS(BORED_FORMAT_NUMBER) BORED_FORMAT_COUNT };
 
 /// One row of the table of weight formats.
 struct bored_format {

@@ -37,7 +37,7 @@ public struct LocalModel: Sendable {
     }
 
     /// Whether the model is quantized, meaning that most matmuls use weights of 8 bits or fewer.
-    public var isQuantized: Bool { layers.first.map { $0.output.format != .float16 } ?? false }
+    public var isQuantized: Bool { layers.first.map { $0.output.format.isQuantized } ?? false }
 
     /// Loads a model straight from a checkpoint, by building the same pieces in memory that
     /// importing it would store.

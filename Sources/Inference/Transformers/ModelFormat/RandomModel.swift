@@ -93,6 +93,9 @@ enum RandomBlocks {
             // Two MXFP4 blocks. The largest integer value is 12, in units of one half.
             let exponent = UInt8(clamping: Int((top / 12).exponent) + 128)
             for start in [0, 17] { bytes[start] = exponent }
+        case .float8:
+            let scale = (top / 480).bitPattern
+            for index in 0..<4 { bytes[index] = UInt8(truncatingIfNeeded: scale >> (8 * index)) }
         case .q4K, .q5K:
             // Quants go up to 15 or 31, and scales and mins up to 63.
             let most: Float = format == .q4K ? 15 : 31
