@@ -130,6 +130,8 @@ let package = Package(
                 "Trust", "Circle", "Tensors", "Checkpoints", "Tokenizers", "Transformers",
                 "Platform", "Networking", "CModel",
             ]),
+        module("Host/Database", ["Platform", "CSQLite"]),
+        module("Host/Ledger", ["Primitives", "Identity", "Wire", "Platform", "Database"]),
         module("Host/Sensors", ["JSON", "Presence", "Primitives", "Platform", "Store"]),
         module(
             "Host/Engine",
@@ -142,7 +144,7 @@ let package = Package(
             [
                 "Primitives", "Identity", "Wire", "JSON", "Presence", "Pieces", "Pipelines",
                 "Trust", "Circle", "MeshNode", "Tensors", "Transformers", "Mailboxes", "Platform",
-                "Networking", "Store", "Sensors", "Engine", "CLinux",
+                "Networking", "Store", "Sensors", "Engine", "Ledger", "CLinux",
             ]),
         module(
             "Host/Devices",
@@ -166,7 +168,7 @@ let package = Package(
                 "Primitives", "Identity", "Wire", "JSON", "Presence", "Pieces", "Pipelines",
                 "Trust", "Circle", "MeshNode", "Tensors", "Templates", "Tokenizers", "Grammars",
                 "Transformers", "Mailboxes", "Platform", "Store", "Sensors", "Engine", "Runtime",
-                "TextGeneration", "Gateway", "HTTP",
+                "TextGeneration", "Gateway", "HTTP", "Database", "Ledger",
             ]),
         module(
             "Frontends/Commands",
@@ -175,7 +177,8 @@ let package = Package(
                 "Pieces", "Pipelines", "Trust", "Circle", "MeshNode", "Simulation", "Tensors",
                 "Checkpoints", "Templates", "Tokenizers", "Transformers", "Mailboxes", "Platform",
                 "Networking", "Store", "Sensors", "Engine", "Runtime", "Devices", "Downloads",
-                "TextGeneration", "Gateway", "HTTP", "Service", "CUTF8Proc", "CEdit", "CQRCode",
+                "TextGeneration", "Gateway", "HTTP", "Service", "Database", "Ledger", "CUTF8Proc",
+                "CEdit", "CQRCode",
             ]),
 
         // MARK: Libraries: the API for other Swift packages
@@ -231,6 +234,7 @@ let package = Package(
         library("CLZ4", package: "liblz4", debian: "liblz4-dev"),
         library("CPCRE2", package: "libpcre2-8", debian: "libpcre2-dev"),
         library("CEvent", package: "libevent", debian: "libevent-dev"),
+        library("CSQLite", package: "sqlite3", debian: "libsqlite3-dev"),
         // Its pkg-config file has a flag that SwiftPM warns about.
         library("CUTF8Proc", debian: "libutf8proc-dev"),
         // These two are loaded on demand, which saves a millisecond at every start.
@@ -326,7 +330,8 @@ let package = Package(
                 "Primitives", "Identity", "Wire", "JSON", "Discovery", "Sessions", "Pipelines",
                 "MeshNode", "Tensors", "Checkpoints", "Tokenizers", "Transformers", "Platform",
                 "Networking", "Store", "Sensors", "Engine", "Runtime", "Devices", "Commands",
-                "BoredInference", "BoredClient", "TestServer", "TestModels", "Trust",
+                "BoredInference", "BoredClient", "TestServer", "TestModels", "Trust", "Database",
+                "Ledger",
             ]),
     ]
 )

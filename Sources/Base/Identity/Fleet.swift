@@ -110,6 +110,8 @@ public struct FleetAdmission: Sendable {
 
     public let fleet: Fleet
     public let pass: [UInt8]
+    /// The keys of the fleet member as which this node or client has joined.
+    public let member: NodeKeys
     public private(set) var revocations = RevocationHistory()
     /// The current time in Unix seconds, against which fleet certificates are checked for expiry.
     public var calendarSeconds: UInt64
@@ -120,6 +122,7 @@ public struct FleetAdmission: Sendable {
         calendarSeconds: UInt64
     ) {
         (self.fleet, self.calendarSeconds, suite) = (fleet, calendarSeconds, keys.suite)
+        member = keys
         var writer = ByteWriter()
         writer.write(certificate.encoded)
         writer.write(keys.signingKey)

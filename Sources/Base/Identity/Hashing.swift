@@ -21,11 +21,17 @@ public enum HashPurpose: Int, Sendable, CaseIterable {
     /// the prefix cache.
     case prefix
     case simulated
+    case tab
+    case policy
+    case apiKey
 
     private var name: String {
         switch self {
         case .nodeWork: "bored work"
         case .nodeID: "bored node id"
+        case .tab: "bored tab"
+        case .policy: "bored policy"
+        case .apiKey: "bored api key"
         case .swarm: "bored swarm"
         case .manifest: "bored manifest"
         case .piece: "bored piece"

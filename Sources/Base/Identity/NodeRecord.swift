@@ -10,6 +10,12 @@ public struct RecordFlags: OptionSet, Hashable, Sendable {
     /// The node is an ephemeral client that exists for one prompt or query. It holds no layers and
     /// is not added to peers' tables.
     public static let transient = RecordFlags(rawValue: 1 << 1)
+    /// A node record flag: the node claims its work as a stage, and signs vouchers as a client.
+    public static let keepsAccounts = RecordFlags(rawValue: 1 << 2)
+    /// A node record flag: the node applies and forwards its fleet's policy, and reports its status.
+    public static let followsPolicies = RecordFlags(rawValue: 1 << 3)
+    /// A node record flag: the node keeps a separate prefix cache for each of a client's customers.
+    public static let separatesCaches = RecordFlags(rawValue: 1 << 4)
     /// A node record flag: the node supports the protocol extensions for slow links, such as
     /// reduced-precision activations. See the section on versioning in Protocol.md.
     public static let linkAware = RecordFlags(rawValue: 1 << 6)

@@ -77,8 +77,26 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
     case keepPiece = 0x74
     case pieceKept = 0x75
 
+    // Accounting
+    case claim = 0x80
+    case voucher = 0x81
+
+    // Collection
+    case askVouchers = 0x88
+    case vouchers = 0x89
+
+    // Policies
+    case policyVersion = 0x90
+    case askPolicy = 0x91
+    case policy = 0x92
+    case askStatus = 0x93
+    case status = 0x94
+
     /// The protocol modules to which a node dispatches incoming messages.
-    public enum Module: Sendable { case kademlia, gossip, pieces, pipelines, reachability, circle }
+    public enum Module: Sendable {
+        case kademlia, gossip, pieces, pipelines, reachability, circle
+        case accounting, collection, policies
+    }
 
     /// The protocol that handles this kind of message.
     public var module: Module {
@@ -100,6 +118,9 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
             .reachability
         case .circleHello, .circleMembers, .serveModel, .modelPins, .keepPiece, .pieceKept:
             .circle
+        case .claim, .voucher: .accounting
+        case .askVouchers, .vouchers: .collection
+        case .policyVersion, .askPolicy, .policy, .askStatus, .status: .policies
         }
     }
 }

@@ -343,16 +343,19 @@ extension Node {
             accounts.answered(kind, byteCount: outgoing.sentByteCount - before, to: party, at: now)
         }
         switch kind.module {
+        case .policies: break
         case .kademlia: kademlia.receive(bytes, from: peer, at: now, into: &outgoing)
         case .gossip: gossip.receive(bytes, from: peer, at: now, into: &outgoing)
         case .pieces where kind == .askManifest && asksStore(for: bytes, from: peer): break
         case .pieces: pieceCore.receive(bytes, from: peer, at: now, into: &outgoing)
         case .circle: receiveCircleMessage(bytes, from: peer, at: now)
+        case .collection: break
         case .pipelines:
             let isRefused = reasonToRefuseOutsiders != nil && !circle.contains(peer)
             pipelines.server.refusedEntry = isRefused ? peer : nil
             pipelines.receive(
                 bytes, from: party, paths: { sessions.path(to: $0) }, at: now, into: &outgoing)
+        case .accounting: break
         // The sender only needs the transport's acknowledgments.
         case .reachability where kind == .uplinkProbe: break
         case .reachability where kind == .revocations:

@@ -43,13 +43,16 @@ public struct ModuleTraffic: NamedCounters, Hashable {
     public private(set) var pipelines: UInt64 = 0
     public private(set) var reachability: UInt64 = 0
     public private(set) var circle: UInt64 = 0
+    public private(set) var accounting: UInt64 = 0
+    public private(set) var policies: UInt64 = 0
 
     public init() {}
 
     public var named: KeyValuePairs<String, UInt64> {
         [
             "kademlia": kademlia, "gossip": gossip, "shards": pieces, "pipelines": pipelines,
-            "reachability": reachability, "circle": circle,
+            "reachability": reachability, "circle": circle, "accounting": accounting,
+            "policies": policies,
         ]
     }
 
@@ -63,6 +66,8 @@ public struct ModuleTraffic: NamedCounters, Hashable {
         case .pipelines: pipelines += count
         case .reachability: reachability += count
         case .circle: circle += count
+        case .accounting, .collection: accounting += count
+        case .policies: policies += count
         }
     }
 
@@ -73,5 +78,7 @@ public struct ModuleTraffic: NamedCounters, Hashable {
         pipelines += other.pipelines
         reachability += other.reachability
         circle += other.circle
+        accounting += other.accounting
+        policies += other.policies
     }
 }

@@ -65,8 +65,7 @@ private func closingLine(from start: Int, in code: [String]) -> Int? {
 let cores: Set<String> = [
     "Primitives", "Identity", "Wire", "Discovery", "Sessions", "Reachability", "Kademlia", "Gossip",
     "Presence", "Placement", "Pieces", "Pipelines", "Trust", "Circle", "MeshNode", "Simulation",
-    "Tensors",
-    "JSON",
+    "Accounting", "Policies", "Tensors", "JSON",
     "Checkpoints", "Templates", "Tokenizers", "Transformers", "Grammars", "Gateway",
 ]
 
@@ -118,7 +117,7 @@ private let wrappers: [String: Set<String>] = [
     "CLinux": ["Mailboxes", "Platform", "Networking", "Engine", "Runtime"],
     "CCurl": ["Downloads"], "CEvent": ["HTTP"], "CEdit": ["Commands"],
     "CPage": ["Gateway"], "CMulticast": ["Networking"], "CRouter": ["Networking"],
-    "CQRCode": ["Commands"], "CDecompress": ["HTTP"],
+    "CQRCode": ["Commands"], "CDecompress": ["HTTP"], "CSQLite": ["Database"],
 ]
 
 /// Checks that each C module is imported only by the Swift modules allowed to wrap it, and that C

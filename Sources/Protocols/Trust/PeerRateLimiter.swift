@@ -67,19 +67,23 @@ extension MessageKind {
         case .openStage, .relinkStage, .putAd, .join, .forwardJoin, .neighbor, .shuffle, .states,
             .channelOpened:
             30 + byteCount / 2
-        case .revocations: 100 + byteCount / 100
+        case .revocations, .policy: 100 + byteCount / 100
+        case .claim, .voucher: 100
+        case .askVouchers: 1_000
+        case .policyVersion, .askPolicy, .askStatus: 30
         case .nodes, .adStored, .ads, .neighborReply, .disconnect, .shuffleReply, .probe,
             .probeReply, .probeRequest, .leave, .manifest, .chunkList, .chunk, .pieceRefused,
             .stageOpened, .stageRefused, .step, .stepDone, .stepFailed, .closeStage, .stageReceipt,
             .cancel, .stageRelinked, .askStage, .stageStatus, .replay, .replayTaken, .hashedStep,
             .stageLeaving, .beginMigration, .cachePart, .cacheTaken, .endMigration, .rowsWanted,
             .askTestimony, .testimony, .packedStep, .hopReport, .keepAlive, .askKnock, .uplinkProbe,
-            .pieceKept:
+            .pieceKept, .vouchers, .status:
             nil
         }
     }
 
     fileprivate var hasLongAnswer: Bool {
         self == .findNodes || self == .findAds || self == .askStates || self == .askManifest
+            || self == .askPolicy
     }
 }

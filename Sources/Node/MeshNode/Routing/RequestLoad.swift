@@ -6,6 +6,8 @@ public struct RequestLoad: Hashable, Sendable {
     public var activations: ActivationFormat
     public var promptTokenCount: Int
     public var responseTokenCount: Int
+    /// The customer that a request's work is billed to.
+    public var customer = CustomerID.owner
 
     public init(
         activations: ActivationFormat = .f32, promptTokenCount: Int = 0, responseTokenCount: Int = 1

@@ -1,0 +1,138 @@
+import CSQLite
+import Glibc
+public import Platform
+
+/// A connection to an SQLite file with a versioned schema. Use it from one thread at a time.
+///
+/// It uses a rollback journal with full sync, because a data directory may be on a network share,
+/// where write-ahead logging doesn't work.
+@safe public final class Database {
+    public let path: String
+    private let handle: OpaquePointer
+    /// The compiled SQL statements of a database connection that are not running, by their text.
+    private var statements: [String: OpaquePointer] = unsafe [:]
+
+    /// How long a database connection waits for another process's lock, in milliseconds.
+    private static let lockWait: CInt = 10_000
+
+    /// Opens a database and brings its schema up to date. A new file is private to its owner.
+    ///
+    /// - Parameters:
+    ///   - migrations: The SQL that leads to each version of the schema, starting with version 1.
+    ///   - isReadOnly: Whether the file must exist, and is neither migrated nor changed.
+    public init(path: String, migrations: [String], isReadOnly: Bool = false) throws(DataError) {
+        if !isReadOnly {
+            // Fails if the file exists. Closing a file that is in use would release its locks.
+            let file = unsafe open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+            if file >= 0 { close(file) }
+        }
+        var opened: OpaquePointer?
+        // Even a reader may have to roll back the journal of a writer that crashed. SQLite falls
+        // back to read-only access if the file is not writable.
+        let status = unsafe sqlite3_open_v2(path, &opened, SQLITE_OPEN_READWRITE, nil)
+        guard status == SQLITE_OK, let opened = unsafe opened else {
+            unsafe sqlite3_close(opened)
+            throw Self.error(status, at: path)
+        }
+        self.path = path
+        unsafe handle = opened
+        unsafe sqlite3_busy_timeout(handle, Self.lockWait)
+        try execute("PRAGMA synchronous = FULL; PRAGMA query_only = \(isReadOnly)")
+        guard try version(of: migrations) < migrations.count, !isReadOnly else { return }
+        try transaction { () throws(DataError) in
+            for migration in migrations[try version(of: migrations)...] { try execute(migration) }
+            try execute("PRAGMA user_version = \(migrations.count)")
+        }
+    }
+
+    deinit {
+        unsafe statements.values.forEach { unsafe sqlite3_finalize($0) }
+        unsafe sqlite3_close(handle)
+    }
+
+    private func version(of migrations: [String]) throws(DataError) -> Int {
+        let version = Int(try rows("PRAGMA user_version").first?[0].integer ?? 0)
+        guard (0...migrations.count).contains(version) else {
+            throw DataError("\(path) was written by a newer version. Upgrade bored.")
+        }
+        return version
+    }
+
+    /// Runs SQL statements that have no parameters and return no rows.
+    public func execute(_ sql: String) throws(DataError) {
+        try check(unsafe sqlite3_exec(handle, sql, nil, nil, nil))
+    }
+
+    /// Runs one SQL statement, and returns how many rows it changed.
+    @discardableResult
+    public func run(_ sql: String, _ values: [SQLValue] = []) throws(DataError) -> Int {
+        try forEachRow(sql, values) { _ in }
+        return Int(unsafe sqlite3_changes(handle))
+    }
+
+    /// Runs an SQL query whose result is small, and returns its rows.
+    public func rows(_ sql: String, _ values: [SQLValue] = []) throws(DataError) -> [[SQLValue]] {
+        var rows: [[SQLValue]] = []
+        try forEachRow(sql, values) { rows.append($0) }
+        return rows
+    }
+
+    /// Runs an SQL query, and passes its rows to `body` one at a time.
+    public func forEachRow(
+        _ sql: String, _ values: [SQLValue] = [], _ body: ([SQLValue]) throws(DataError) -> Void
+    ) throws(DataError) {
+        var compiled = unsafe statements.removeValue(forKey: sql)
+        if unsafe compiled == nil {
+            try check(unsafe sqlite3_prepare_v2(handle, sql, -1, &compiled, nil))
+        }
+        guard let statement = unsafe compiled else { return }
+        defer {
+            unsafe sqlite3_reset(statement)
+            unsafe sqlite3_finalize(statements.updateValue(statement, forKey: sql))
+        }
+        for (index, value) in values.enumerated() {
+            try check(unsafe value.bind(to: statement, at: CInt(index + 1)))
+        }
+        while true {
+            let status = unsafe sqlite3_step(statement)
+            guard status == SQLITE_ROW else { return try check(status) }
+            let columns = 0..<(unsafe sqlite3_column_count(statement))
+            try body(columns.map { unsafe SQLValue(column: $0, of: statement) })
+        }
+    }
+
+    /// Runs `body` with a database's write lock. Its changes are all saved, or none if it throws.
+    @discardableResult
+    public func transaction<Result>(_ body: () throws(DataError) -> Result) throws(DataError)
+        -> Result
+    {
+        try execute("BEGIN IMMEDIATE")
+        do {
+            let result = try body()
+            try execute("COMMIT")
+            return result
+        } catch {
+            // This fails if SQLite has already rolled back, as it does when the disk is full.
+            try? execute("ROLLBACK")
+            throw error
+        }
+    }
+
+    private func check(_ status: CInt) throws(DataError) {
+        guard status != SQLITE_OK, status != SQLITE_DONE else { return }
+        throw Self.error(status, at: path, detail: unsafe String(cString: sqlite3_errmsg(handle)))
+    }
+
+    private static func error(_ status: CInt, at path: String, detail: String? = nil) -> DataError {
+        let reason = detail ?? (unsafe String(cString: sqlite3_errstr(status)))
+        return switch status {
+        case SQLITE_FULL: DataError("The disk with \(path) is full. Free up some space.")
+        case SQLITE_CORRUPT, SQLITE_NOTADB:
+            DataError("\(path) is damaged. Restore a backup, or move it away to start a new one.")
+        case SQLITE_BUSY: DataError("Another program keeps \(path) locked. Try again later.")
+        case SQLITE_CANTOPEN, SQLITE_READONLY, SQLITE_PERM:
+            DataError("\(path): \(reason). Check its permissions and those of its directory.")
+        default: DataError("\(path): \(reason).")
+        }
+    }
+}
