@@ -83,6 +83,7 @@ let package = Package(
         module("Protocols/Placement", ["Primitives", "Identity", "Wire"]),
         module("Protocols/Pieces", ["Primitives", "Identity", "Wire"]),
         module("Protocols/Pipelines", ["Primitives", "Identity", "Wire"]),
+        module("Protocols/Accounting", ["Primitives", "Identity", "Wire"]),
         module("Protocols/Trust", ["Primitives", "Wire"]),
         module("Protocols/Circle", ["Primitives", "Identity", "Wire"]),
 
@@ -91,13 +92,13 @@ let package = Package(
             "Node/MeshNode",
             [
                 "Primitives", "Identity", "Wire", "Sessions", "Reachability", "Kademlia", "Gossip",
-                "Placement", "Pieces", "Pipelines", "Trust", "Circle",
+                "Placement", "Pieces", "Pipelines", "Accounting", "Trust", "Circle",
             ]),
         module(
             "Node/Simulation",
             [
                 "Primitives", "Identity", "Wire", "Sessions", "Kademlia", "Gossip", "Pipelines",
-                "Trust", "MeshNode",
+                "Accounting", "Trust", "MeshNode",
             ]),
 
         // MARK: Inference: from model files to tokens, without I/O

@@ -10,7 +10,8 @@ import Testing
         (.piece, "piece"), (.chunk, "chunk"), (.layerTopic, "layerTopic"),
         (.nameTopic, "nameTopic"), (.signature, "signatureHash"), (.token, "token"),
         (.handshakeMAC, "handshakeMAC"), (.cookieKey, "cookieKey"), (.entropy, "entropy"),
-        (.prefix, "prefix"), (.simulated, "simulated"),
+        (.prefix, "prefix"), (.simulated, "simulated"), (.tab, "tab"), (.policy, "policy"),
+        (.apiKey, "apiKey"),
     ]
 
     @Test func `each purpose hashes as another library does`() throws {

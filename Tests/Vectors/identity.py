@@ -75,6 +75,8 @@ def identity():
         "swarm": blake(b"abc", "bored swarm"), "manifest": blake(b"abc", "bored manifest"),
         "piece": blake(b"abc", "bored piece"), "chunk": blake(b"abc", "bored chunk"),
         "layerTopic": blake(b"abc", "bored layers"), "nameTopic": blake(b"abc", "bored name"),
+        "tab": blake(b"abc", "bored tab"), "policy": blake(b"abc", "bored policy"),
+        "apiKey": blake(b"abc", "bored api key"),
         "signatureHash": blake(b"abc", "bored signature"), "token": blake(b"abc", "bored token"),
         "handshakeMAC": blake(b"abc", "bored mac1"), "cookieKey": blake(b"abc", "bored cookie"),
         "entropy": blake(b"abc", "bored entropy"), "prefix": blake(b"abc", "bored prefix"),

@@ -162,6 +162,7 @@ public struct NodeLoop: ~Copyable {
         warn = settings.warn
         var nodeSettings = settings.node
         nodeSettings.trust.tiebreakByteLimit = MachineMemory.byteCount / 2
+        nodeSettings.layerWork = { try? ModelShape(decoding: $0.shape).layerWork }
         node = Node(
             keys: keys, addresses: reachableAddresses(of: socket.address),
             settings: nodeSettings, entropy: Bytes32(SystemEntropy.bytes(32)),
@@ -322,6 +323,10 @@ public struct NodeLoop: ~Copyable {
         }
         while node.stageCount > 0, SystemClock.now() < migrated {
             for event in try turn(until: migrated) { tell(event) }
+        }
+        let settled = SystemClock.now() + RuntimeSettings.leaveSettlementTime
+        while node.hasUnsettledWork, SystemClock.now() < settled {
+            for event in try turn(until: settled) { tell(event) }
         }
         with { node, now, outbox in node.leave(at: now, into: &outbox) }
         let end = SystemClock.now() + NodeSettings.leaveTime

@@ -20,4 +20,6 @@ public enum RuntimeSettings {
     /// as that took before it does so again, and at least the time that follows.
     static let weightCheckRestFactor = 50
     static let weightCheckRestLowest = Interval.seconds(60)
+    /// How long a leaving node or client waits for the last claims and vouchers of its requests.
+    static let leaveSettlementTime = Interval.milliseconds(500)
 }

@@ -1,3 +1,4 @@
+internal import Accounting
 internal import Circle
 internal import Gossip
 public import Identity
@@ -198,6 +199,8 @@ extension Node {
             route(message.bytes, from: id, at: now, into: &outbox)
             return
         }
+        // A voucher for a stage that has gone stays in this node's ledger, and is sent if it returns.
+        if message.module == .accounting, !sessions.isEstablished(peer) { return }
         if !sessions.isKnown(peer) {
             guard let record = knownRecord(of: peer) else {
                 counters.messagesWithoutRecord += 1
@@ -271,6 +274,7 @@ extension Node {
     ) {
         directory.sessionEstablished(with: record)
         circle.peerEstablished(record.id, into: &outgoing)
+        accounting.client.peerEstablished(record.id, accounting.books, into: &outgoing)
         let roundTrip = sessions.roundTrip(to: record.id)
         kademlia.peerEstablished(
             record, address: address, roundTrip: roundTrip, at: now, into: &outgoing)
@@ -351,11 +355,13 @@ extension Node {
         case .circle: receiveCircleMessage(bytes, from: peer, at: now)
         case .collection: break
         case .pipelines:
-            let isRefused = reasonToRefuseOutsiders != nil && !circle.contains(peer)
-            pipelines.server.refusedEntry = isRefused ? peer : nil
+            if kind == .openStage {
+                let isOutsider = reasonToRefuseOutsiders != nil && !circle.contains(peer)
+                pipelines.server.refusalOfEntry = isOutsider ? .leaving : unpaidRefusal(of: peer)
+            }
             pipelines.receive(
                 bytes, from: party, paths: { sessions.path(to: $0) }, at: now, into: &outgoing)
-        case .accounting: break
+        case .accounting: receiveAccounting(kind, bytes, from: peer, at: now)
         // The sender only needs the transport's acknowledgments.
         case .reachability where kind == .uplinkProbe: break
         case .reachability where kind == .revocations:
@@ -365,7 +371,7 @@ extension Node {
     }
 
     mutating func changeRecord(addresses: [PeerAddress], at now: Instant) {
-        var flags = settings.flags.union(.linkAware)
+        var flags = settings.recordFlags
         if isLineSpared { flags.insert(.metered) }
         record = NodeRecord(
             keys: keys, sequence: record.sequence + 1, addresses: addresses, flags: flags,

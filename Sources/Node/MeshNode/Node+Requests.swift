@@ -1,3 +1,4 @@
+internal import Accounting
 internal import Circle
 internal import Gossip
 internal import Identity
@@ -93,10 +94,7 @@ extension Node {
     public mutating func closeRequest(
         _ id: RequestID, at now: Instant, into outbox: inout Outbox
     ) {
-        for lane in endCheck(of: id, at: now) {
-            router.remove(lane)
-            pipelines.client.close(lane, paths: { sessions.path(to: $0) }, at: now, into: &outgoing)
-        }
+        for lane in endCheck(of: id, at: now) { endRequest(lane, isCanceled: false, at: now) }
         settle(at: now, into: &outbox)
     }
 
@@ -104,7 +102,7 @@ extension Node {
     public mutating func cancelRequest(
         _ id: RequestID, at now: Instant, into outbox: inout Outbox
     ) {
-        for lane in endCheck(of: id, at: now) { drop(lane) }
+        for lane in endCheck(of: id, at: now) { endRequest(lane, isCanceled: true, at: now) }
         settle(at: now, into: &outbox)
     }
 
@@ -182,11 +180,17 @@ extension Node {
             guard router.contains(step.request) else { return }
             router.stepDone(in: step.request)
             report(.stepDone(step), of: step.request)
+        case .stepDelivered(let id, let index, let positions):
+            account(forDelivered: positions, stepIndex: index, of: id, at: now)
+        case .ended(let id):
+            accounting.client.close(id.number, &accounting.books, at: now, into: &outgoing)
+        case .stepComputed(let step): account(forComputed: step, at: now)
         case .receipt(let receipt): emit(event: .receiptArrived(receipt))
         case .hopReport(let report): emit(event: .hopMeasured(report))
         case .testimony(let attestation, let peer):
             apply(verifier.receive(attestation, from: peer, suite: settings.suite), at: now)
         case .stage(let asked):
+            account(for: asked, at: now)
             let work = aliases.resolve(asked)
             noteStage(work, at: now)
             emit(.stage(work))

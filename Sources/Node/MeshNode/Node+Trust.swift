@@ -1,3 +1,4 @@
+internal import Accounting
 internal import Identity
 internal import Pipelines
 public import Primitives
@@ -11,6 +12,7 @@ extension Node {
     public mutating func setCalendar(seconds: UInt64, at now: Instant, into outbox: inout Outbox) {
         guard seconds != verifier.policy.calendarSeconds else { return }
         verifier.setCalendar(seconds: seconds)
+        accounting.books.today = CalendarDay(unixSeconds: seconds)
         sessions.setCalendar(seconds: seconds, at: now, into: &outbox)
         settle(at: now, into: &outbox)
     }

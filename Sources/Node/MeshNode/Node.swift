@@ -1,3 +1,4 @@
+internal import Accounting
 internal import Circle
 internal import Gossip
 public import Identity
@@ -28,6 +29,7 @@ public struct Node: ~Copyable, Core {
     var placement: PlacementCore
     var pieceCore: PieceCore
     var pipelines: PipelineCore
+    var accounting: NodeAccounts
     var circle: CircleCore
     /// For each shared model, the member of the circle that last asked for it and may have it.
     var sponsors = OrderedTable<Digest, NodeID>()
@@ -74,7 +76,7 @@ public struct Node: ~Copyable, Core {
             local: addresses, advertised: settings.advertisedAddresses)
         let record = NodeRecord(
             keys: keys, sequence: settings.firstSequence, addresses: reachability.addresses,
-            flags: settings.flags.union(.linkAware), region: settings.region, reach: Reach(),
+            flags: settings.recordFlags, region: settings.region, reach: Reach(),
             software: settings.software)
         self.reachability = reachability
         self.keys = keys
@@ -104,6 +106,9 @@ public struct Node: ~Copyable, Core {
         directory = PeerDirectory(
             random: random.split(), isClient: settings.flags.contains(.transient))
         self.random = random.split()
+        accounting = NodeAccounts(
+            books: Books(keys: keys, member: settings.sessions.door?.member, swarm: settings.swarm),
+            stage: StageAccounts(settings.accounting), client: ClientAccounts(seed: random.next()))
         catalog = ModelCatalog(
             diskByteLimit: settings.diskByteLimit, firstSequence: settings.firstSequence)
         verifier = Verifier(own: keys.id, settings: settings.trust, entropy: entropy)
@@ -142,6 +147,7 @@ public struct Node: ~Copyable, Core {
         if pipelines.nextDeadline <= now {
             pipelines.fire(at: now, paths: { sessions.path(to: $0) }, into: &outgoing)
         }
+        if accounting.nextDeadline <= now { fireAccounting(at: now) }
         fireOwn(at: now, into: &outbox)
         settle(at: now, into: &outbox)
     }
@@ -150,7 +156,7 @@ public struct Node: ~Copyable, Core {
         var earliest = min(sessions.nextDeadline, kademlia.nextDeadline)
         earliest = min(earliest, min(gossip.nextDeadline, placement.nextDeadline))
         earliest = min(earliest, min(pieceCore.nextDeadline, pipelines.nextDeadline))
-        earliest = min(earliest, directory.nextDeadline)
+        earliest = min(earliest, min(directory.nextDeadline, accounting.nextDeadline))
         return min(earliest, min(searchDeadline, deadlines.earliest))
     }
 

@@ -1,3 +1,4 @@
+public import Accounting
 internal import Gossip
 internal import Kademlia
 internal import Pieces
@@ -14,6 +15,7 @@ public struct NodeMetrics: Sendable {
     let gossip: GossipCounters
     let pieces: PieceCounters
     let pipelines: PipelineCounters
+    public let accounting: AccountingCounters
 
     /// A node's counters as names and values, grouped by module for display.
     public var modules: [ModuleCounters] {
@@ -21,7 +23,7 @@ public struct NodeMetrics: Sendable {
             ModuleCounters("sessions", sessions), ModuleCounters("kademlia", kademlia),
             ModuleCounters("gossip", gossip), ModuleCounters("shards", pieces),
             ModuleCounters("pipelines", pipelines), ModuleCounters("node", node),
-            ModuleCounters("sent", node.sent),
+            ModuleCounters("accounting", accounting), ModuleCounters("sent", node.sent),
         ]
     }
 }
@@ -31,7 +33,8 @@ extension Node {
     public var metrics: NodeMetrics {
         NodeMetrics(
             node: counters, sessions: sessions.counters, kademlia: kademlia.counters,
-            gossip: gossip.counters, pieces: pieceCore.counters, pipelines: pipelines.counters)
+            gossip: gossip.counters, pieces: pieceCore.counters, pipelines: pipelines.counters,
+            accounting: accounting.books.counters)
     }
 }
 

@@ -1,3 +1,4 @@
+public import Accounting
 public import Circle
 public import Gossip
 public import Identity
@@ -6,6 +7,7 @@ public import Placement
 public import Primitives
 public import Sessions
 public import Trust
+public import Wire
 
 /// A node's configuration. It consists of plain values, so that simulated nodes use it too.
 public struct NodeSettings: Sendable {
@@ -46,11 +48,18 @@ public struct NodeSettings: Sendable {
     public var kademlia: KademliaSettings
     public var gossip: GossipSettings
     public var placement: PlacementSettings
+    public var accounting = AccountingSettings()
+    /// Derives the work of each of a model's layers from its manifest. If it returns nil, the node
+    /// neither claims nor pays for work on that model.
+    public var layerWork: @Sendable (ModelManifest) -> [LayerWork]? = { _ in nil }
     public var trust = TrustSettings()
     public var circle = CircleSettings()
     /// A number above every state sequence and request number that this identity has used: the
     /// wall-clock time at startup, in milliseconds.
     public var firstSequence: UInt64
+
+    /// The flags of a node's record: the configured ones, and the extensions that it implements.
+    var recordFlags: RecordFlags { flags.union([.linkAware, .keepsAccounts]) }
 
     /// The maximum number of peers whose gossiped state is kept. A client that surveys a whole
     /// swarm needs more than an ordinary node.

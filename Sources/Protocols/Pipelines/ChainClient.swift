@@ -160,6 +160,7 @@ public struct ChainClient: ~Copyable {
 
     private mutating func remove(_ number: UInt64) -> ClientRequest? {
         senders[number] = nil
+        if let id = requests[number]?.id { emit(.ended(id)) }
         return requests.remove(number)
     }
 
@@ -254,7 +255,9 @@ public struct ChainClient: ~Copyable {
                 request.timeout.add(now.since(oldest.sentAt))
                 request.rowsPerSecond = now.since(oldest.sentAt).rate(of: oldest.rowsInFlight)
             }
+            let positions = oldest.position..<oldest.position + oldest.rowCount
             emit(.stepDone(done))
+            emit(.stepDelivered(step.request, index: oldest.index, positions))
         }
         request.proveAlive(by: step.index, at: now)
         requests[step.request.number] = request

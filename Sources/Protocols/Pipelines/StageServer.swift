@@ -25,9 +25,9 @@ public struct StageServer: ~Copyable {
     /// leaving.
     var acceptsStages = true
     private var servesOthers = true
-    /// An entry whose offer to run a stage is refused, because the node currently serves only its
-    /// circle. The node sets this before it passes on each offer.
-    public var refusedEntry: NodeID?
+    /// Why the node refuses the next offer to run a stage, whatever it asks for: its entry is outside
+    /// the circle or doesn't pay. The node sets this before it passes on each offer.
+    public var refusalOfEntry: RefusalReason?
     /// The memory budget for the output activations that this node's stages keep for failover
     /// replay. `PipelineCore` sets it before each input.
     var budget = RowBudget(perRequest: 0, left: 0)
@@ -217,7 +217,8 @@ public struct StageServer: ~Copyable {
     }
 
     private func refusalReason(for offer: StageOffer) -> RefusalReason? {
-        guard acceptsStages, offer.request.entry != refusedEntry else { return .leaving }
+        guard acceptsStages else { return .leaving }
+        if let refusalOfEntry { return refusalOfEntry }
         let known = requests[offer.request]
         // A node appears once per chain. It can be its own neighbor only as the entry.
         guard known.map({ $0.seat < offer.seat }) ?? true,
@@ -419,6 +420,7 @@ public struct StageServer: ~Copyable {
         }
         precondition(output.count == step.outputCount * request.offer.hiddenSize * 4)
         counters.stepsRun += 1
+        emit(.stepComputed(step))
         requests.update(id) { request in
             request.transcript.add(step, output: output)
             request.receipt.add(step, request.transcript, microseconds: microseconds)
@@ -663,7 +665,7 @@ public struct StageServer: ~Copyable {
     }
 
     /// Ends this node's part in a request and tells the entry why.
-    mutating func abort(
+    public mutating func abort(
         _ id: RequestID, reason: RefusalReason, into outgoing: inout MessageQueue
     ) {
         guard let seat = requests[id]?.seat else { return }

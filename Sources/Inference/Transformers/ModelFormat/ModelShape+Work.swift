@@ -1,0 +1,27 @@
+public import Primitives
+
+extension ModelShape {
+    /// The multiply-adds per token of each of a model's layers, by which a stage's work is credited.
+    public var layerWork: [LayerWork] { (0..<layerCount).map(work(ofLayer:)) }
+
+    private func work(ofLayer layer: Int) -> LayerWork {
+        let usedCount = max(1, feedForward.experts.usedCount)
+        let matrices = PieceLayout.layer(layer, of: self).sections.filter {
+            $0.format.weightFormat != nil && $0.expert < usedCount
+        }
+        var work = LayerWork(
+            weightCount: matrices.reduce(0) { $0 + UInt64($1.rowCount * $1.columnCount) })
+        switch mixer(ofLayer: layer) {
+        case .attention:
+            work.attentionCount = UInt64(2 * attention.heads(ofLayer: layer).querySize)
+            work.window = attention.hasWindow(layer: layer) ? attention.window : nil
+        case .latentAttention(let latent):
+            work.attentionCount = UInt64(attention.headCount * (2 * latent.rank + rotatedSize))
+        case .deltaNet(let net):
+            // Each token reads the state twice and updates it once.
+            work.weightCount += UInt64(3 * net.valueSize * net.headSize)
+        case .convolution: break
+        }
+        return work
+    }
+}

@@ -1,0 +1,168 @@
+internal import Accounting
+internal import Identity
+internal import Pieces
+internal import Pipelines
+internal import Primitives
+internal import Sessions
+public import Wire
+
+/// Connects a node's pipelines to its accounts, and hands the driver what belongs in the ledger.
+extension Node {
+    // MARK: driver interface
+
+    /// Whether a node has work or vouchers to add to its ledger.
+    public var hasBookings: Bool { !accounting.books.isEmpty }
+
+    /// Removes and returns the work and the vouchers that a node has to add to its ledger.
+    public mutating func takeBookings() -> Bookings { accounting.books.take() }
+
+    /// Tells a node what its fleet pays for work, or that nobody pays.
+    public mutating func setPaymentTerms(_ terms: PaymentTerms?) { accounting.books.terms = terms }
+
+    /// Whether claims or vouchers for a node's ended requests are still on their way. A driver
+    /// should wait briefly for them before the node leaves.
+    public var hasUnsettledWork: Bool {
+        accounting.stage.awaitsVouchers || accounting.client.awaitsClaims
+            || !accounting.draining.isEmpty
+    }
+
+    // MARK: both sides
+
+    /// The ID under which a peer pays and is paid: its fleet member, or else its own.
+    private func member(of peer: NodeID) -> NodeID { certificate(of: peer)?.member ?? peer }
+
+    private mutating func layerWork(of model: Digest) -> [LayerWork] {
+        if let known = accounting.models[model] { return known }
+        let signed = pieceCore.manifest(model) ?? pieceCore.manifest(aliases.resolve(model))
+        guard let layers = signed.flatMap({ settings.layerWork($0.manifest) }) else { return [] }
+        if accounting.models.count == Limits.modelsPerNode { accounting.models = OrderedTable() }
+        accounting.models[model] = layers
+        return layers
+    }
+
+    mutating func receiveAccounting(
+        _ kind: MessageKind, _ bytes: [UInt8], from peer: NodeID, at now: Instant
+    ) {
+        guard kind == .claim else {
+            let payer = member(of: peer)
+            return accounting.stage.receive(
+                bytes, from: peer, payer: payer, &accounting.books, at: now)
+        }
+        // A stage may claim before any step has come back through it.
+        if let number = try? Claim(decoding: bytes).number {
+            noteChain(of: RequestID(entry: id, number: number))
+        }
+        accounting.client.receive(bytes, from: peer, &accounting.books, at: now, into: &outgoing)
+    }
+
+    mutating func fireAccounting(at now: Instant) {
+        accounting.stage.fire(&accounting.books, at: now, into: &outgoing)
+        accounting.client.fire(at: now)
+        for id in accounting.draining.keys {
+            guard let request = accounting.draining[id], request.deadline <= now else { continue }
+            endChain(of: id, isCanceled: request.isCanceled, at: now)
+        }
+    }
+
+    // MARK: as a stage
+
+    /// Why this node refuses to run a stage for a client under its fleet's terms, if it does.
+    mutating func unpaidRefusal(of peer: NodeID) -> RefusalReason? {
+        guard peer != id else { return nil }
+        let signs = sessions.record(of: peer)?.flags.contains(.keepsAccounts) == true
+        return
+            switch accounting.stage.admission(of: member(of: peer), signs: signs, accounting.books)
+        {
+        case .accepted: nil
+        case .unpaid: .leaving
+        case .overdrawn: .busy
+        }
+    }
+
+    /// Opens or closes a stage's account of a request together with its KV cache.
+    mutating func account(for work: StageWork, at now: Instant) {
+        switch work {
+        case .openCache(let offer) where offer.request.entry != id:
+            let layers = layerWork(of: offer.model)
+            guard offer.layers.upper <= layers.count else { return }
+            let signs = offer.entryRecord.flags.contains(.keepsAccounts)
+            let payer = signs ? member(of: offer.request.entry) : nil
+            accounting.stage.open(
+                .init(offer.request), seat: offer.seat, payer: payer,
+                meter: WorkMeter(layers[offer.layers.range]))
+        case .closeCache(let request):
+            accounting.stage.close(
+                .init(request), isConnected: sessions.isEstablished(request.entry),
+                &accounting.books, at: now, into: &outgoing)
+        default: break
+        }
+    }
+
+    mutating func account(forComputed step: Step, at now: Instant) {
+        let pass: WorkMeter.Pass = step.isReplay ? .replay : step.isHashed ? .cacheHit : .step
+        let goesOn = accounting.stage.add(
+            step.position..<step.position + step.rowCount, as: pass, stepIndex: step.index,
+            of: .init(step.request), &accounting.books, at: now, into: &outgoing)
+        if !goesOn { pipelines.server.abort(step.request, reason: .busy, into: &outgoing) }
+    }
+
+    // MARK: as a client
+
+    /// Tells the client's accounts about a request's current stages, and returns those stages.
+    @discardableResult
+    private mutating func noteChain(of request: RequestID) -> [SeatedStage] {
+        let stages = pipelines.client.seatedStages(of: request).filter { $0.record.id != id }
+        guard !stages.isEmpty else { return [] }
+        if !accounting.client.isOpen(request.number), let routed = router[request] {
+            let layers = layerWork(of: routed.model)
+            accounting.client.open(request.number, customer: routed.load.customer, layers: layers)
+        }
+        let paid = stages.map {
+            ClientAccounts.Stage(
+                seat: $0.seat, record: $0.record, payee: member(of: $0.record.id),
+                layers: $0.layers,
+                firstStepIndex: $0.firstStepIndex, replayCount: $0.replayCount)
+        }
+        accounting.client.setChain(paid, of: request.number)
+        return stages
+    }
+
+    mutating func account(
+        forDelivered positions: Range<Int>, stepIndex: Int, of id: RequestID, at now: Instant
+    ) {
+        let proven = noteChain(of: id).filter(\.isProven).map(\.seat)
+        accounting.client.delivered(
+            positions, stepIndex: stepIndex, of: id.number, provenSeats: proven, &accounting.books,
+            at: now, into: &outgoing)
+        if let request = accounting.draining[id],
+            pipelines.client.lastStepIndex(of: id) == stepIndex
+        {
+            endChain(of: id, isCanceled: request.isCanceled, at: now)
+        }
+    }
+
+    /// Closes or cancels one of this node's requests on its stages. A gateway first lets the steps in
+    /// flight come back, so that it can pay for them.
+    mutating func endRequest(_ id: RequestID, isCanceled: Bool, at now: Instant) {
+        let isPaid = !noteChain(of: id).isEmpty && accounting.books.isPaying
+        router.remove(id)
+        guard isPaid, pipelines.client.hasStepsInFlight(id) else {
+            return endChain(of: id, isCanceled: isCanceled, at: now)
+        }
+        accounting.draining[id] =
+            accounting.draining[id] ?? (isCanceled, now + NodeAccounts.drainTime)
+    }
+
+    private mutating func endChain(of id: RequestID, isCanceled: Bool, at now: Instant) {
+        accounting.draining[id] = nil
+        if isCanceled {
+            pipelines.client.cancel(id, into: &outgoing)
+        } else {
+            pipelines.client.close(id, paths: { sessions.path(to: $0) }, at: now, into: &outgoing)
+        }
+    }
+}
+
+extension StageAccounts.Request {
+    fileprivate init(_ id: RequestID) { self.init(client: id.entry, number: id.number) }
+}

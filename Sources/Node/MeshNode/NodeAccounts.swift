@@ -1,0 +1,25 @@
+internal import Accounting
+internal import Pipelines
+internal import Primitives
+
+/// A node's accounting state: its accounts as a stage and as a client, and what they need to know
+/// about its requests and models.
+struct NodeAccounts: Sendable {
+    var books: Books
+    var stage: StageAccounts
+    var client: ClientAccounts
+    /// A gateway's ended requests that still have steps in flight. Their stages could not be paid for
+    /// those steps if the results never came back, and would hold that against the gateway.
+    var draining = OrderedTable<RequestID, (isCanceled: Bool, deadline: Instant)>()
+    /// The work of each layer of the models that a node has recently used.
+    var models = OrderedTable<Digest, [LayerWork]>()
+
+    /// How long a gateway keeps an ended request open for its steps in flight to come back.
+    static let drainTime = Interval.seconds(30)
+
+    var nextDeadline: Instant {
+        draining.values.reduce(min(stage.nextDeadline, client.nextDeadline)) {
+            min($0, $1.deadline)
+        }
+    }
+}

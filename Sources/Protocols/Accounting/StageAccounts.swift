@@ -1,0 +1,273 @@
+internal import Identity
+public import Primitives
+internal import Wire
+
+/// A stage's side of accounting: counts its work for each request, claims it from the client, checks
+/// the client's vouchers, and limits the work that a paying client leaves unsigned.
+public struct StageAccounts: Sendable {
+    /// A request as a stage knows it: its client, and that client's number for it.
+    public struct Request: Hashable, Comparable, Sendable {
+        public var client: NodeID
+        public var number: UInt64
+
+        public init(client: NodeID, number: UInt64) {
+            (self.client, self.number) = (client, number)
+        }
+
+        public static func < (one: Request, other: Request) -> Bool {
+            (one.client, one.number) < (other.client, other.number)
+        }
+    }
+
+    /// A stage's work on one request, and how much of it is claimed and signed for.
+    private struct Account: Sendable {
+        let request: Request
+        let seat: Int
+        /// The fleet member, or else the node, that signs for a request. Nil for an older client,
+        /// which signs nothing.
+        let payer: NodeID?
+        var meter: WorkMeter
+        var nextStepIndex = 0
+        var tokenCount = 0
+        var replayedCount = 0
+        var claimedTokenCount = 0
+        var largestStep = 0
+        /// The tokens after which a stage sends its next claim for a request.
+        var increment = AccountingSettings.claimTokenCounts.first
+        var paid: UInt64 = 0
+        /// When a running request's next claim is due, or when an ended request's account closes.
+        var deadline = Instant.never
+
+        var unsignedTokenCount: Int {
+            let all = meter.milliunits
+            return all == 0 ? 0 : Int(UInt128(tokenCount) * UInt128(all - paid) / UInt128(all))
+        }
+    }
+
+    /// The highest total that a stage has seen on a tab, and how much of it has paid for requests.
+    private struct Tab: Sendable {
+        var total: UInt64
+        var spent: UInt64
+        var usedAt: Instant
+    }
+
+    private let settings: AccountingSettings
+    private var running = OrderedTable<Request, Account>()
+    /// The accounts of ended requests that await their last voucher, oldest first.
+    private var ended: [Account] = []
+    private var tabs = OrderedTable<Digest, Tab>()
+    /// For each of the fleet's gateways, the tokens of its ended requests that it never signed for.
+    private var debts = OrderedTable<NodeID, Int>()
+    private var forgivenOn = CalendarDay.first
+    /// When a stage next has to send a claim or close an account. It may be early.
+    public private(set) var nextDeadline = Instant.never
+
+    public init(_ settings: AccountingSettings) { self.settings = settings }
+
+    /// Whether a stage is still waiting for the last voucher of an ended request.
+    public var awaitsVouchers: Bool { !ended.isEmpty }
+
+    // MARK: the window
+
+    /// A stage's decision on whether to accept a request, given its fleet's terms of payment.
+    public enum Admission: Sendable {
+        case accepted
+        /// A stage refuses a request because the fleet serves only its gateways.
+        case unpaid
+        /// A stage refuses a request because its client has too much unsigned work.
+        case overdrawn
+    }
+
+    /// Decides whether a stage accepts a new request from a fleet member.
+    ///
+    /// - Parameter signs: Whether the member's client is new enough to sign vouchers.
+    public mutating func admission(of member: NodeID, signs: Bool, _ books: Books) -> Admission {
+        guard let terms = books.terms, member != books.member.id else { return .accepted }
+        guard signs, books.isGateway(member) else {
+            return terms.servesOnlyGateways ? .unpaid : .accepted
+        }
+        if forgivenOn != books.today {
+            forgivenOn = books.today
+            for debtor in debts.keys { forgive(settings.windowTokenCount, of: debtor) }
+        }
+        return isOverdrawn(member) ? .overdrawn : .accepted
+    }
+
+    private func isOverdrawn(_ payer: NodeID) -> Bool {
+        let unsigned = [running.values, ended].joined().reduce(debts[payer] ?? 0) {
+            $0 + ($1.payer == payer ? $1.unsignedTokenCount : 0)
+        }
+        return unsigned >= settings.windowTokenCount
+    }
+
+    private mutating func forgive(_ tokenCount: Int, of payer: NodeID) {
+        debts[payer] = debts[payer].flatMap { $0 > tokenCount ? $0 - tokenCount : nil }
+    }
+
+    // MARK: work
+
+    /// Starts to count a stage's work on a request.
+    public mutating func open(_ request: Request, seat: Int, payer: NodeID?, meter: WorkMeter) {
+        running[request] = Account(request: request, seat: seat, payer: payer, meter: meter)
+    }
+
+    /// Counts tokens that a stage has processed, and claims its work if enough has accumulated.
+    ///
+    /// - Returns: False if the stage should end the request, because its client has stopped signing.
+    public mutating func add(
+        _ positions: Range<Int>, as pass: WorkMeter.Pass, stepIndex: Int, of request: Request,
+        _ books: inout Books, at now: Instant, into outgoing: inout MessageQueue
+    ) -> Bool {
+        guard var account = running[request] else { return true }
+        var tally = WorkTally()
+        let before = account.meter.milliunits
+        account.meter.add(positions, as: pass)
+        tally.requestCount = account.tokenCount == 0 ? 1 : 0
+        (tally.tokenCount, tally.milliunits) = (
+            UInt64(positions.count), account.meter.milliunits - before
+        )
+        books.add(tally)
+        account.tokenCount += positions.count
+        account.largestStep = max(account.largestStep, positions.count)
+        if pass == .replay {
+            account.replayedCount += positions.count
+        } else {
+            account.nextStepIndex = stepIndex + 1
+        }
+        account.deadline = min(account.deadline, now + AccountingSettings.claimInterval)
+        if account.tokenCount - account.claimedTokenCount >= account.increment {
+            claim(&account, isFinal: false, &books, into: &outgoing)
+            let most = AccountingSettings.claimTokenCounts.most
+            account.increment = min(most, account.increment * 3 / 2)
+        }
+        running[request] = account
+        nextDeadline = min(nextDeadline, account.deadline)
+        // An honest client can't have signed yet for the steps under way, or for a replay.
+        let excused =
+            account.increment + (Limits.stepsInFlight + 1) * account.largestStep
+            + account.replayedCount
+        guard account.unsignedTokenCount > excused, let payer = account.payer,
+            books.isGateway(payer), isOverdrawn(payer)
+        else { return true }
+        books.counters.requestsStopped += 1
+        return false
+    }
+
+    private func claim(
+        _ account: inout Account, isFinal: Bool, _ books: inout Books,
+        into outgoing: inout MessageQueue
+    ) {
+        (account.claimedTokenCount, account.deadline) = (account.tokenCount, .never)
+        guard account.payer != nil else { return }
+        let claim = Claim(
+            number: account.request.number, seat: account.seat,
+            nextStepIndex: account.nextStepIndex, milliunits: account.meter.milliunits,
+            isFinal: isFinal)
+        let client = account.request.client
+        outgoing.send(claim.encode(for: client, keys: books.keys), to: client)
+        books.counters.claimsSent += 1
+    }
+
+    /// Claims the rest of a stage's work on a request that has ended here.
+    ///
+    /// - Parameter isConnected: Whether the client is still there to receive the claim.
+    public mutating func close(
+        _ request: Request, isConnected: Bool, _ books: inout Books, at now: Instant,
+        into outgoing: inout MessageQueue
+    ) {
+        guard var account = running.remove(request), account.payer != nil,
+            account.paid < account.meter.milliunits
+        else { return }
+        if isConnected { claim(&account, isFinal: true, &books, into: &outgoing) }
+        account.deadline = now + AccountingSettings.settlementTime
+        nextDeadline = min(nextDeadline, account.deadline)
+        if ended.count == Limits.requestAccountCount { writeOff(ended.removeFirst(), books) }
+        ended.append(account)
+    }
+
+    private mutating func writeOff(_ account: Account, _ books: Books) {
+        guard let payer = account.payer, books.isGateway(payer) else { return }
+        debts[payer] = (debts[payer] ?? 0) + account.unsignedTokenCount
+    }
+
+    /// Sends the claims that are due, and closes the accounts whose last voucher never came.
+    public mutating func fire(
+        _ books: inout Books, at now: Instant, into outgoing: inout MessageQueue
+    ) {
+        while let first = ended.first, first.deadline <= now {
+            writeOff(ended.removeFirst(), books)
+        }
+        nextDeadline = ended.first?.deadline ?? .never
+        for var account in running.values {
+            if account.deadline <= now {
+                claim(&account, isFinal: false, &books, into: &outgoing)
+                running[account.request] = account
+            }
+            nextDeadline = min(nextDeadline, account.deadline)
+        }
+    }
+
+    // MARK: vouchers
+
+    /// Handles a voucher from a client, whose fleet member or own ID is `payer`.
+    public mutating func receive(
+        _ bytes: [UInt8], from client: NodeID, payer: NodeID, _ books: inout Books, at now: Instant
+    ) {
+        guard let payment = try? Payment(decoding: bytes), isValid(payment.voucher, payer, books)
+        else {
+            books.counters.rejected += 1
+            return
+        }
+        let request = Request(client: client, number: payment.number)
+        var confirmed: UInt64 = 0
+        if var account = running[request], account.seat == payment.seat {
+            confirmed = apply(payment, to: &account, at: now)
+            running[request] = account
+        } else if let index = ended.firstIndex(where: {
+            $0.request == request && $0.seat == payment.seat
+        }) {
+            var account = ended[index]
+            confirmed = apply(payment, to: &account, at: now)
+            ended[index] = account
+            if account.paid == account.meter.milliunits { ended.remove(at: index) }
+        }
+        var tally = WorkTally()
+        tally.confirmedMilliunits = confirmed
+        books.add(tally)
+        // Other members must not fill the ledger with vouchers that pay for nothing.
+        if confirmed > 0 || books.isGateway(payer) { books.keep(payment.voucher) }
+    }
+
+    private func isValid(_ voucher: Voucher, _ payer: NodeID, _ books: Books) -> Bool {
+        let tab = voucher.tab
+        // A gateway could otherwise sign for a day on which the fleet pays nothing.
+        let isPaid = !books.isGateway(payer) || books.terms?.rate(of: payer, on: tab.day) != nil
+        return voucher.payer == payer && tab.payee == books.member.id && tab.stage == books.keys.id
+            && isPaid && voucher.isSigned(in: books.swarm, suite: books.keys.suite)
+    }
+
+    /// Counts as much of a request's work as signed for as its voucher's total has room for, and
+    /// returns that amount.
+    private mutating func apply(_ payment: Payment, to account: inout Account, at now: Instant)
+        -> UInt64
+    {
+        let (id, total) = (payment.voucher.tabID, payment.voucher.milliunits)
+        let due =
+            max(account.paid, min(payment.milliunits, account.meter.milliunits)) - account.paid
+        if !tabs.contains(id), tabs.count == Limits.tabCount {
+            let oldest = tabs.values.indices.min { tabs.values[$0].usedAt < tabs.values[$1].usedAt }
+            _ = oldest.map { tabs.remove(tabs.keys[$0]) }
+        }
+        // A tab that is new here may have been paid on before this node restarted.
+        var tab = tabs[id] ?? Tab(total: total, spent: total - min(total, due), usedAt: now)
+        tab.total = max(tab.total, total)
+        let amount = min(due, tab.total - tab.spent)
+        (tab.spent, tab.usedAt) = (tab.spent + amount, now)
+        tabs[id] = tab
+        let unsigned = account.unsignedTokenCount
+        account.paid += amount
+        let signed = unsigned - account.unsignedTokenCount
+        forgive(signed / AccountingSettings.signedTokensPerForgivenToken, of: payment.voucher.payer)
+        return amount
+    }
+}
