@@ -2,6 +2,8 @@
 # their object files.
 SWIFT ?= swift
 MODE = -c release --explicit-target-dependency-import-check error
+# DEBUG_INFO=none builds faster, but backtraces then have no line numbers.
+MODE += $(if $(DEBUG_INFO),-debug-info-format $(DEBUG_INFO))
 BIN = $(shell $(SWIFT) build -c release --show-bin-path)
 SOURCES = Package.swift Sources Tests Examples/Hello/Package.swift Examples/Hello/Sources
 # What `bored --version` shows.
@@ -167,13 +169,13 @@ python:
 ci: lint python build-tests reference-models
 	Scripts/check-python.sh
 	python3 -B Tests/Scripts/test_skips.py
-	@# The linter takes minutes, and the tests leave part of a core idle.
-	nice $(BIN)/bored-tidy --objects $(BIN) --binary $(BIN)/bored & tidy=$$!; \
-		$(MAKE) test; status=$$?; wait $$tidy && exit $$status
+	$(BIN)/bored-tidy --objects $(BIN) --binary $(BIN)/bored
+	@# The tests leave part of a core idle.
+	nice Scripts/fail-on-skip.sh Scripts/check-arm64.sh & arm=$$!; \
+		$(MAKE) test; status=$$?; wait $$arm && exit $$status
 	Scripts/check-conformance.sh $(BIN)/bored
 	Scripts/fail-on-skip.sh Scripts/measure-links.py $(BIN)/bored short
 	Scripts/fail-on-skip.sh Scripts/test-household.py $(BIN)/bored
-	Scripts/fail-on-skip.sh Scripts/check-arm64.sh
 
 clean:
 	$(SWIFT) package clean

@@ -49,10 +49,21 @@ func support(_ name: String, _ imports: [Target.Dependency]) -> Target {
     .target(name: name, dependencies: imports, path: "Tests/" + name, swiftSettings: settings)
 }
 
+/// The modules whose tests have hot loops of their own. Optimizing the other tests takes more time
+/// than it saves.
+let optimizedTests: Set = [
+    "Primitives", "Sessions", "Kademlia", "Gossip", "Placement", "Pieces", "Pipelines", "MeshNode",
+    "Tensors", "Checkpoints", "Tokenizers", "Grammars", "Transformers", "Engine",
+]
+
 /// The tests of one module.
 func tests(_ name: String, _ imports: [Target.Dependency]) -> Target {
-    .testTarget(
-        name: name + "Tests", dependencies: imports + ["TestFigures"], swiftSettings: settings)
+    let speed: [SwiftSetting] =
+        optimizedTests.contains(name)
+        ? [] : [.unsafeFlags(["-Onone"], .when(configuration: .release))]
+    return .testTarget(
+        name: name + "Tests", dependencies: imports + ["TestFigures"],
+        swiftSettings: settings + speed)
 }
 
 let commit = Context.environment["BORED_COMMIT"] ?? ""
@@ -202,7 +213,8 @@ let package = Package(
             "bored-bench",
             [
                 "Primitives", "Identity", "Wire", "JSON", "Sessions", "Gossip", "Pieces",
-                "Pipelines", "Trust", "MeshNode", "Simulation", "Tensors", "Transformers",
+                "Pipelines", "Accounting", "Trust", "MeshNode", "Simulation", "Tensors",
+                "Transformers",
                 "Mailboxes", "Platform", "Engine", "Devices", "CAllocations",
             ]),
         program("bored-tidy", []),
@@ -263,6 +275,7 @@ let package = Package(
         tests("Placement", ["Primitives", "Identity", "Wire", "Placement", "TestNetwork"]),
         tests(
             "Pieces", ["Primitives", "Identity", "Wire", "Pieces", "TestNetwork", "TestVectors"]),
+        tests("Accounting", ["Primitives", "Identity", "Wire", "Accounting", "TestVectors"]),
         tests("Trust", ["Primitives", "Trust"]),
         tests("Circle", ["Primitives", "Identity", "Wire", "Circle", "TestVectors"]),
         tests("Pipelines", ["Primitives", "Identity", "Wire", "Pipelines", "TestNetwork"]),
@@ -272,7 +285,9 @@ let package = Package(
                 "Primitives", "Identity", "Wire", "Sessions", "Gossip", "Pieces", "Pipelines",
                 "Trust", "Circle", "MeshNode", "Simulation", "TestNetwork",
             ]),
-        tests("Simulation", ["Primitives", "Identity", "Wire", "Trust", "MeshNode", "Simulation"]),
+        tests(
+            "Simulation",
+            ["Primitives", "Identity", "Wire", "Accounting", "Trust", "MeshNode", "Simulation"]),
         tests("Tensors", ["Primitives", "Tensors", "TestModels"]),
         tests("Grammars", ["Primitives", "JSON", "Grammars"]),
         tests("Gateway", ["Primitives", "JSON", "Grammars", "Transformers", "Gateway"]),

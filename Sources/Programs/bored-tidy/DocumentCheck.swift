@@ -65,6 +65,7 @@ struct DocumentCheck {
     // MARK: links and names of files
 
     private func checkLinks(_ line: String, in path: String) -> [String] {
+        guard line.mentions("](") else { return [] }
         let folder = path.split(separator: "/").dropLast().joined(separator: "/")
         // Text between backticks is code, not a link.
         let text = line.replacing(/`[^`]*`/, with: "")

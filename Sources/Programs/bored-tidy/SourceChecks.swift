@@ -27,7 +27,8 @@ func checkFunctions(_ source: Source) -> [Finding] {
         (?: func\b | init [?]? [\(<] | deinit\b | subscript\b )
         /#
     var findings: [Finding] = []
-    for (start, line) in source.code.enumerated() where line.contains(head) {
+    for (start, line) in source.code.enumerated()
+    where line.mentions("func", "init", "subscript") && line.prefixMatch(of: head) != nil {
         guard let end = closingLine(from: start, in: source.code), end - start >= 70 else {
             continue
         }
@@ -125,7 +126,8 @@ private let wrappers: [String: Set<String>] = [
 func checkImports(_ source: Source) -> [Finding] {
     var findings: [Finding] = []
     for (index, line) in source.code.enumerated() {
-        if let match = line.firstMatch(of: /^\s*(?:public |internal |private )?import (\w+)/),
+        if line.mentions("import "),
+            let match = line.firstMatch(of: /^\s*(?:public |internal |private )?import (\w+)/),
             let allowed = wrappers[String(match.1)], let module = source.module,
             !allowed.contains(module)
         {
@@ -185,7 +187,7 @@ func checkOrder(_ source: Source) -> [Finding] {
           | = \s* (?: \[ [^\[\]\(]+ : \s [^\[\]]+ \] \( | Set< | Set\( ) )
         /#
     var names: Set<String> = []
-    for line in source.code {
+    for line in source.code where line.mentions("var", "let") && line.mentions("[", "Set", "Dict") {
         for match in line.matches(of: declaration) { names.insert(String(match.1)) }
     }
     // Indexes the lines by name first, because matching every name against every line is slow.
@@ -215,4 +217,12 @@ func checkOrder(_ source: Source) -> [Finding] {
         }
     }
     return findings
+}
+
+extension StringProtocol {
+    /// Whether a line contains any of the given texts. This is a hundred times faster than a regular
+    /// expression, so checks use it to skip most lines.
+    func mentions(_ texts: String...) -> Bool {
+        unsafe withCString { line in texts.contains { unsafe strstr(line, $0) != nil } }
+    }
 }
