@@ -1,3 +1,4 @@
+internal import Accounting
 internal import Gossip
 internal import Identity
 internal import MeshNode
@@ -84,6 +85,8 @@ extension World {
         settings.memoryByteCount = simulated.memoryByteCount
         settings.layerLimit = simulated.layerLimit
         settings.trust = self.settings.trust
+        settings.accounting = accounts.settings
+        settings.layerWork = simulated.bookkeeping.layerWork
         if let count = self.settings.activeViewCount { settings.gossip.activeLimit = count }
         if let count = self.settings.neighbourhoodCount {
             settings.gossip.neighbourhoodLimit = count
@@ -93,6 +96,7 @@ extension World {
                 keys: simulated.keys, addresses: [simulated.address], settings: settings,
                 entropy: Bytes32(random: &random), seed: random.next(), at: now))
         simulated.downloads = []
+        simulated.machine?.node.setPaymentTerms(accounts.terms)
         simulated.machine?.node.addModel(
             model.manifest, pieces: pieceStatuses(of: simulated), isServed: true, at: now,
             into: &outbox)

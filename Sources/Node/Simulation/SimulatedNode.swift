@@ -36,6 +36,7 @@ final class SimulatedNode {
     var isMetered = false
     /// The share of steps whose result a dishonest simulated node falsifies, per million.
     var liesPerMillion = 0
+    var bookkeeping = Bookkeeping.honest
     /// The traffic that a simulated computer has sent and received so far.
     var traffic = LinkTraffic()
     /// Whether the computer is frozen. Nothing runs, and incoming datagrams wait in `inbox`.
@@ -45,7 +46,7 @@ final class SimulatedNode {
     var keptPeers: [NodeRecord] = []
     let layerMicroseconds: Int
     /// The memory that the node offers, and the maximum number of layers that it holds.
-    let memoryByteCount: UInt64
+    var memoryByteCount: UInt64
     let layerLimit: Int?
     /// Whether each piece of the model is on disk.
     var hasPiece: [Bool] = []

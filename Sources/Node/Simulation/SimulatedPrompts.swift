@@ -118,7 +118,8 @@ extension World {
             let isSent = simulated.machine?.node.step(
                 ticket, position: step.position, rowCount: step.rowCount,
                 resultCount: step.resultCount, rows: step.rows,
-                mayBeCached: prompt.sentCount < prompt.promptStepCount, at: now, into: &outbox)
+                mayBeCached: settings.allowsPrefixCache
+                    && prompt.sentCount < prompt.promptStepCount, at: now, into: &outbox)
             guard isSent == true else { return }
             simulated.prompts.update(ticket) { $0.sentCount += 1 }
         }

@@ -11,6 +11,7 @@ extension World {
     func performEffects(of index: Int) {
         let simulated = nodes[index]
         while let effect = simulated.machine?.node.nextEffect() { perform(effect, for: index) }
+        if accounts.terms != nil { writeLedger(of: index) }
         sendDatagrams(of: index)
     }
 

@@ -83,6 +83,7 @@ public final class World {
     var wrongTextCount: Int?
     /// The total work done by all nodes, in tokens times layers.
     var layerRowCount = 0
+    var accounts = SimulatedAccounts()
     /// An observer that is called with each effect and its node's index, before the effect is
     /// performed.
     var watch: ((NodeEffect, Int) -> Void)?

@@ -46,6 +46,8 @@ public struct WorldSettings: Sendable {
     public var hasAccessLinks = true
     /// The settings with which simulated nodes verify the results of their own requests.
     public var trust = TrustSettings()
+    /// Whether simulated requests may be served from the stages' prefix caches.
+    public var allowsPrefixCache = true
 
     public init(nodeCount: Int, seed: UInt64) {
         self.nodeCount = nodeCount

@@ -15,7 +15,7 @@ enum TrustBench {
             let rows = [UInt8](repeating: 1, count: 4 * hiddenSize)
             let step = Step(request: id, index: 0, position: 0, rowCount: 1, rows: rows)
             var (accounts, transcript) = (PeerRateLimiter(), Transcript())
-            let keeping = best {
+            let keeping = best(of: 200) {
                 _ = accounts.admits(
                     .step, byteCount: rows.count, from: Party(id.entry), at: .origin)
                 transcript.add(step, output: rows)
@@ -25,22 +25,13 @@ enum TrustBench {
             let x = FloatBuffer(count: hiddenSize)
             var y = FloatBuffer(count: matrix.outputCount)
             var scratch = ProductScratch(rowCount: 1, inputCount: hiddenSize)
-            let computing = best {
+            let computing = best(of: 200) {
                 Kernels(level: .detected).multiply(
                     matrix, by: x, rowCount: 1, into: &y, scratch: &scratch, pool: SerialFor())
             }
             print(
                 "trust, hidden size \(hiddenSize): \(decimal(keeping * 1e6, 1)) µs per step, "
                     + "\(decimal(100 * keeping / computing, 1)) % of one layer")
-        }
-    }
-
-    /// Returns the shortest time of 200 runs of `body`, in seconds.
-    private static func best(_ body: () -> Void) -> Double {
-        (0..<200).reduce(.infinity) { least, _ in
-            let start = SystemClock.now()
-            body()
-            return min(least, SystemClock.now().since(start).seconds)
         }
     }
 }

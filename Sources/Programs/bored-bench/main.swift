@@ -8,6 +8,7 @@ case nil:
     KernelBench.run()
     SessionBench.run()
     TrustBench.run()
+    AccountingBench.run()
     AllocationBench.run()
     try ServingBench.run()
 case "kernels": KernelBench.run()
@@ -18,6 +19,7 @@ case "devices" where words.count == 3:
     exit(DeviceDescription.serve(number: Int(words[2]) ?? 0))
 case "devices": try DeviceBench.run()
 case "trust": TrustBench.run()
+case "accounting": AccountingBench.run()
 case "serving": try ServingBench.run()
 case "abandon": try AbandonBench.run()
 case "allocations": AllocationBench.run()
@@ -39,6 +41,6 @@ case "worlds":
 default:
     print(
         "bored-bench [kernels | threads | sessions | allocations | serving | abandon | fuzz | "
-            + "trust | devices | worlds]")
+            + "trust | accounting | devices | worlds]")
     exit(64)
 }
