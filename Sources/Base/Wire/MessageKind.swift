@@ -67,6 +67,7 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
     case keepAlive = 0x62
     case revocations = 0x63
     case askKnock = 0x64
+    case certificates = 0x65
     case uplinkProbe = 0x6F
 
     // Circle
@@ -114,7 +115,8 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
             .endMigration, .layersWanted, .rowsWanted, .askTestimony, .testimony, .packedStep,
             .hopReport:
             .pipelines
-        case .openChannel, .channelOpened, .keepAlive, .revocations, .askKnock, .uplinkProbe:
+        case .openChannel, .channelOpened, .keepAlive, .revocations, .askKnock, .uplinkProbe,
+            .certificates:
             .reachability
         case .circleHello, .circleMembers, .serveModel, .modelPins, .keepPiece, .pieceKept:
             .circle

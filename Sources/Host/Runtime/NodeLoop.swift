@@ -401,6 +401,10 @@ extension NodeLoop {
         case .keepReputation(let reputation): try? directory?.keep(reputation)
         case .keepRevocations(let list): try? directory?.keep(list)
         case .keepEvidence(let evidence): keep(evidence)
+        case .keepCertificate(let certificate):
+            do { try directory?.keep(certificate) } catch {
+                warn("the renewed fleet certificate will be lost on restart: \(error)")
+            }
         case .event(let event):
             if case .manifestFound(let signed) = event { warnOfOrigin(of: signed) }
             pendingEvents.append(event)

@@ -6,7 +6,8 @@ import Primitives
 /// the administrator's machine, and on every member the newest revocation list in `revoked` and
 /// older ones that still matter in `revoked-earlier`.
 extension DataDirectory {
-    private static let rosterVersion: UInt8 = 1
+    /// The file format of a roster with the fleet key, and that of a delegated administrator's.
+    private static let rosterVersions: (own: UInt8, delegated: UInt8) = (1, 2)
 
     public static func rosterPath(in folder: String) -> String { folder + "/fleet/roster" }
     public var rosterPath: String { Self.rosterPath(in: path) }
@@ -22,10 +23,17 @@ extension DataDirectory {
         guard Files.byteCount(rosterPath) != nil else { return nil }
         var reader = ByteReader(try FileBytes.read(rosterPath, limit: Limits.fleetFileByteCount))
         do throws(WireError) {
-            guard try reader.readUInt8() == Self.rosterVersion else { throw .invalid }
+            let version = try reader.readUInt8()
             let limit = Limits.clientNameByteCount
             var roster = Roster(
                 name: try reader.readString(limit: limit), seed: Bytes32(try reader.readBytes(32)))
+            if version != Self.rosterVersions.own {
+                guard version == Self.rosterVersions.delegated else { throw .invalid }
+                roster = Roster(
+                    name: roster.name, seed: roster.keys.signingSeed,
+                    of: Fleet(key: try reader.read32(PublicKey.self)),
+                    under: try Delegation(decoding: try reader.readBytes(Delegation.byteCount)))
+            }
             roster.sequence = try reader.readUInt64()
             for _ in 0..<(try reader.readCount(limit: reader.remaining)) {
                 var member = Roster.Member(
@@ -50,9 +58,13 @@ extension DataDirectory {
 
     public func keep(_ roster: Roster, holding lock: borrowing DataLock) throws(DataError) {
         var writer = ByteWriter()
-        writer.write(Self.rosterVersion)
+        writer.write(
+            roster.delegation == nil ? Self.rosterVersions.own : Self.rosterVersions.delegated)
         writer.writeString(roster.name)
         writer.write(roster.keys.signingSeed.bytes)
+        if let delegation = roster.delegation {
+            writer.write(roster.fleet.key.bytes + delegation.encoded)
+        }
         writer.write(roster.sequence)
         writer.writeVarint(roster.members.count)
         for member in roster.members {

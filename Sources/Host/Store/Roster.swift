@@ -25,7 +25,11 @@ public struct Roster: Sendable {
     }
 
     public let name: String
+    public let fleet: Fleet
+    /// The fleet's secret key, or that of the administrator who keeps this roster.
     public let keys: NodeKeys
+    /// The permission of the administrator who keeps this roster, or nil if it has the fleet key.
+    public let delegation: Delegation?
     /// The sequence number of the fleet's latest certificate revocation list.
     public var sequence: UInt64 = 0
     public var members: [Member] = []
@@ -33,9 +37,17 @@ public struct Roster: Sendable {
     public init(name: String, seed: Bytes32) {
         self.name = name
         keys = NodeKeys(onlySigningWith: seed)
+        (fleet, delegation) = (Fleet(key: keys.signingKey), nil)
     }
 
-    public var fleet: Fleet { Fleet(key: keys.signingKey) }
+    /// Creates the roster of an administrator to whom a fleet's key has delegated.
+    public init(name: String, seed: Bytes32, of fleet: Fleet, under delegation: Delegation) {
+        (self.name, self.fleet, self.delegation) = (name, fleet, delegation)
+        keys = NodeKeys(onlySigningWith: seed)
+    }
+
+    /// The key with which a roster's holder signs for the fleet.
+    public var signer: any FleetSigner { delegation.map { Delegate(keys, $0) } ?? keys }
 
     /// Records that a node presented a fleet member's certificate. A member that a restored roster
     /// lacks is added without a name.
@@ -85,9 +97,14 @@ public struct Roster: Sendable {
     }
 
     /// Brings a fleet's roster, which may be a restored backup, up to date with the revocation
-    /// lists that the fleet's key has signed. Other lists are ignored.
+    /// lists that were signed in the fleet's name. Other lists are ignored.
     public mutating func catchUp(with lists: [Revocations]) {
-        let history = RevocationHistory(lists.filter { $0.isOf(fleet, suite: keys.suite) })
+        let revoked = Set(members.lazy.filter(\.isRevoked).map(\.id))
+        let history = RevocationHistory(
+            lists.filter { list in
+                list.signature.delegation.map { !revoked.contains($0.id) } ?? true
+                    && list.isOf(fleet, suite: keys.suite)
+            })
         sequence = max(sequence, history.sequence)
         revoke(history.members.union(members.filter(\.isRevoked).map(\.id)))
     }
@@ -104,7 +121,7 @@ public struct Roster: Sendable {
         }
         // Use the clock, so that even an old copy of the roster produces the newest list.
         sequence = max(sequence + 1, now)
-        return Revocations(sequence: sequence, members: ids.sorted(), fleet: keys)
+        return Revocations(sequence: sequence, members: ids.sorted(), fleet: signer)
     }
 }
 

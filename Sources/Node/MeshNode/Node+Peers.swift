@@ -242,6 +242,7 @@ extension Node {
         switch event {
         case .established(let record, let address):
             tellRevocations(to: record.id, at: now, into: &outbox)
+            passOnRenewal(to: record.id)
             established(record, address, at: now)
         case .recordChanged(let record): kademlia.learn(record, at: now, into: &outgoing)
         case .message(let peer, let bytes): route(bytes, from: peer, at: now, into: &outbox)
@@ -366,6 +367,7 @@ extension Node {
         case .reachability where kind == .uplinkProbe: break
         case .reachability where kind == .revocations:
             receiveRevocations(bytes, from: peer, at: now, into: &outbox)
+        case .reachability where kind == .certificates: receiveCertificates(bytes, from: peer)
         case .reachability: receiveChannelMessage(bytes, from: peer, at: now, into: &outbox)
         }
     }

@@ -37,6 +37,8 @@ public struct Node: ~Copyable, Core {
         didSet { catalog.depositedByteCount = deposits.byteCount }
     }
     var aliases = ModelAliases()
+    /// The renewed certificates that this node holds for other fleet members.
+    var heldRenewals = OrderedTable<NodeID, Certificate>()
     var outgoing = MessageQueue()
     var effects = Ring<NodeEffect>(capacity: Limits.nodeEffectCount)
     var directory: PeerDirectory

@@ -27,6 +27,8 @@ public enum NodeEffect: Sendable {
     case keepReputation(Reputation)
     /// Persist proof that a node signed a wrong result.
     case keepEvidence(Evidence)
+    /// Persist this member's renewed fleet certificate.
+    case keepCertificate(Certificate)
     case keepRevocations(Revocations)
     /// Persist the list of models that the node has on behalf of its circle.
     case keepSharedModels(SharedModels)

@@ -36,6 +36,7 @@ extension World {
                 manifest.manifest.digest, pieces: pieceStatuses(of: simulated), at: now,
                 into: &outbox)
         case .event(let event): handle(event, for: index)
+        case .keepCertificate: break
         case .storeManifest, .storeChunkList, .storeChunk, .removePiece, .unload, .keepReputation,
             .keepEvidence, .keepRevocations, .keepSharedModels, .findStoredModel, .checkDeposit,
             .discardDeposit:

@@ -26,6 +26,7 @@ public enum InvitationError: Error, Hashable, Sendable {
 ///         5  the seed of the member's signing key, if the member is not a node yet
 ///         6  the 16-byte secret of the inviting node's circle, outside a fleet
 ///         7  the fleet member's name in UTF-8
+///         8  a fleet's delegation to the key in field 5, instead of a certificate
 ///         unknown kinds are skipped
 ///     4   the first bytes of the BLAKE2b-256 hash of everything before
 public struct Invitation: Hashable, Sendable {
@@ -46,6 +47,18 @@ public struct Invitation: Hashable, Sendable {
     public var circleSecret: [UInt8]?
     /// The name under which the recipient was admitted to a fleet, if it has one.
     public var memberName: String?
+    /// A fleet's permission for the key in `secret`, if the code is an enrollment token or appoints
+    /// an administrator.
+    public var delegation: Delegation?
+
+    /// Whether an invite code lets its recipient join a fleet, with a certificate or by enrolling.
+    public var admitsToFleet: Bool { certificate != nil || delegation?.role == .enrollment }
+
+    /// The key and permission in an enrollment token or an administrator's code.
+    public var delegate: Delegate? {
+        guard let secret, let delegation else { return nil }
+        return Delegate(NodeKeys(onlySigningWith: secret), delegation)
+    }
 
     public init(swarm: String, addresses: [PeerAddress]) {
         self.swarm = swarm
@@ -65,6 +78,7 @@ public struct Invitation: Hashable, Sendable {
         case secret = 5
         case circleSecret = 6
         case memberName = 7
+        case delegation = 8
     }
 
     // MARK: writing
@@ -75,7 +89,7 @@ public struct Invitation: Hashable, Sendable {
         let credentials = [
             (Field.fleet, fleet?.key.bytes), (.certificate, certificate?.encoded),
             (.secret, secret?.bytes), (.circleSecret, circleSecret),
-            (.memberName, memberName.map { Array($0.utf8) }),
+            (.memberName, memberName.map { Array($0.utf8) }), (.delegation, delegation?.encoded),
         ]
         for case (let field, let bytes?) in credentials {
             fields.write(field.rawValue)
@@ -188,6 +202,7 @@ public struct Invitation: Hashable, Sendable {
                     $0.isPlain ? $0 : nil
                 }
             case .certificate: certificate = try Certificate(decoding: bytes)
+            case .delegation: delegation = try Delegation(decoding: bytes)
             case nil: continue
             }
         }

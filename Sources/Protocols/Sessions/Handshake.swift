@@ -141,7 +141,10 @@ extension SessionCore {
     mutating func receiveResponse(
         _ bytes: Span<UInt8>, from source: PeerAddress, at now: Instant, into outbox: inout Outbox
     ) {
-        guard ProtocolConstants.responseByteCounts.contains(bytes.count - pass.count) else {
+        let sizes = ProtocolConstants.responseByteCounts
+        guard
+            passByteCounts.contains(where: { [count = bytes.count] in sizes.contains(count - $0) })
+        else {
             context.counters.droppedWrongSize += 1
             return
         }
@@ -158,15 +161,14 @@ extension SessionCore {
             context.counters.droppedUnauthentic += 1
             return
         }
-        let certificate = context.door?.admits(
-            Array(payload.prefix(pass.count)), of: sessions.entries[slot].id)
-        guard context.door == nil || certificate != nil,
-            let answer = openAnswer(Array(payload.dropFirst(pass.count)), slot: slot)
+        let admitted = context.door?.admits(payload: payload, of: sessions.entries[slot].id)
+        guard context.door == nil || admitted != nil,
+            let answer = openAnswer(admitted?.rest ?? payload, slot: slot)
         else {
             context.counters.droppedWrongRecord += 1
             return
         }
-        sessions.entries[slot].certificate = certificate
+        sessions.entries[slot].certificate = admitted?.0
         let (initiatorKey, responderKey) = noise.split()
         let newKeys = SessionKeys(
             localIndex: index, remoteIndex: readUInt32(bytes, at: 4), sendKey: initiatorKey,
@@ -223,7 +225,7 @@ extension SessionCore {
     mutating func receiveInitiation(
         _ bytes: Span<UInt8>, from address: PeerAddress, at now: Instant, into outbox: inout Outbox
     ) {
-        guard bytes.count == ProtocolConstants.initiationByteCount + pass.count else {
+        guard passByteCounts.contains(bytes.count - ProtocolConstants.initiationByteCount) else {
             context.counters.droppedWrongSize += 1
             return
         }
@@ -259,7 +261,8 @@ extension SessionCore {
             context.counters.droppedUnauthentic += 1
             return nil
         }
-        var reader = ByteReader(payload.dropFirst(pass.count))
+        let passByteCount = packet.count - ProtocolConstants.initiationByteCount
+        var reader = ByteReader(payload.dropFirst(passByteCount))
         guard let counter = try? reader.readUInt64(), let continued = try? reader.readUInt32(),
             let record = try? reader.readRecord(), reader.readRemaining().allSatisfy({ $0 == 0 }),
             record.agreementKey == noise.remoteStatic, record.id != keys.id
@@ -274,7 +277,7 @@ extension SessionCore {
         }
         let known = sessions.slot(of: record.id).flatMap { sessions.entries[$0].record }
         let isKnownRecord = known?.encoded == record.encoded
-        let certificate = context.door?.admits(Array(payload.prefix(pass.count)), of: record.id)
+        let certificate = context.door?.admits(Array(payload.prefix(passByteCount)), of: record.id)
         guard context.door == nil || certificate != nil,
             isKnownRecord
                 || record.isAuthentic(

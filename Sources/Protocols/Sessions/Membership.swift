@@ -8,6 +8,25 @@ extension SessionCore {
     /// fleet.
     var pass: [UInt8] { context.door?.pass ?? [] }
 
+    /// The sizes that the proof of fleet membership in a peer's handshake may have.
+    var passByteCounts: [Int] { context.door == nil ? [0] : FleetAdmission.passByteCounts }
+
+    /// This node's fleet membership and its checks of other members; nil outside a fleet.
+    public var door: FleetAdmission? { context.door }
+
+    /// Presents a renewed fleet certificate in all later handshakes, if it is a valid renewal.
+    public mutating func renew(_ certificate: Certificate) -> Bool {
+        context.door?.renew(certificate) == true
+    }
+
+    /// Replaces the fleet certificate of a connected peer, if this is a valid renewal of it.
+    public mutating func renew(_ renewed: Certificate, of peer: NodeID) {
+        guard let slot = sessions.slot(of: peer), let old = certificate(of: peer),
+            renewed.renews(old), context.door?.accepts(renewed) == true
+        else { return }
+        sessions.entries[slot].certificate = renewed
+    }
+
     /// The fleet's revocation lists that this node enforces; empty outside a fleet.
     public var revocations: RevocationHistory { context.door?.revocations ?? RevocationHistory() }
 

@@ -65,7 +65,7 @@ extension MessageKind {
             30
         // These carry a signature about every 150 bytes, and each takes about 70 µs to verify.
         case .openStage, .relinkStage, .putAd, .join, .forwardJoin, .neighbor, .shuffle, .states,
-            .channelOpened:
+            .channelOpened, .certificates:
             30 + byteCount / 2
         case .revocations, .policy: 100 + byteCount / 100
         case .claim, .voucher: 100

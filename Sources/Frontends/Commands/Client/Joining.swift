@@ -66,7 +66,7 @@ enum Joining {
             let configured = try ServiceFollowing.configured(readFile)
         {
             values["swarm"] = [configured.swarm]
-            if configured.certificate != nil { return use(configured, &values, of: command) }
+            if configured.admitsToFleet { return use(configured, &values, of: command) }
         }
         if let invitation = try saved(in: folder, readFile),
             values["swarm"]?.last ?? invitation.swarm == invitation.swarm
@@ -143,7 +143,7 @@ extension Settings {
 
     /// The bootstrap peers for a fleet member that runs no node.
     var fleetContacts: [PeerAddress] {
-        joined().flatMap { $0.certificate == nil ? nil : $0.addresses } ?? []
+        joined().flatMap { $0.admitsToFleet ? $0.addresses : nil } ?? []
     }
 
     /// Settings for a short-lived client of a swarm, using the data directory's membership.

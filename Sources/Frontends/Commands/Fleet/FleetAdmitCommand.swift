@@ -65,17 +65,14 @@ enum Admission {
             var roster = try directory.currentRoster()
             let visit = try FleetVisit(to: roster, from: directory, settings, looksAround: false)
             if secret != nil {
-                try requireUnusedName(in: roster, settings)
+                try requireUnused(name(settings.string("name") ?? ""), in: roster)
             } else if !roster.members.contains(where: { $0.ids.contains(member) }) {
                 // The node may be in the fleet already, with an invite code.
                 try? visit.update(&roster, seeking: member.description)
             }
             var invitation = try admit(member, to: &roster, settings)
             invitation.secret = secret
-            invitation.addresses =
-                settings.list("peer").isEmpty
-                ? (try? InviteCommand.addresses(ofOwnNode: visit.settings)) ?? []
-                : Array(try settings.contacts(exitCode: 1).prefix(Limits.directAddressCount))
+            invitation.addresses = try addresses(settings, visit)
             try directory.keep(roster, holding: lock)
             return invitation
         }
@@ -101,8 +98,43 @@ enum Admission {
         return name
     }
 
-    private static func requireUnusedName(in roster: Roster, _ settings: Settings) throws {
-        let (wanted, now) = (try name(settings.string("name") ?? ""), WallTime.now().seconds)
+    /// The region that `--region` gives a fleet's member, if the option was typed.
+    static func region(_ settings: Settings) throws -> String? {
+        // A region from the config file or the environment describes this machine, not the member.
+        guard settings.typedNames.contains("region"),
+            let region = settings.string("region")?.trimmingSpaces.lowercased()
+        else { return nil }
+        guard region.utf8.count <= Certificate.regionByteCount,
+            region.utf8.allSatisfy({ (32..<127).contains($0) })
+        else {
+            throw UsageError("--region takes at most eight printable ASCII characters.")
+        }
+        return region
+    }
+
+    /// The expiry that `--until` asks for, in Unix seconds, or the end of the administrator's own
+    /// term if that is earlier.
+    static func until(_ settings: Settings, in roster: Roster, years: UInt64 = 1) throws -> UInt64 {
+        let now = WallTime.now().seconds
+        let day = settings.string("until") ?? Day.text(now + years * 365 * 86_400)
+        guard let until = Day.seconds(day.trimmingSpaces), until > now else {
+            throw UsageError(
+                "--until takes a date after \(Day.text(now)), in that format, not '\(day)'.")
+        }
+        guard let end = roster.delegation?.until, end < until else { return until }
+        Console.note("(Your term as administrator ends on \(Day.text(end)), and so does this.)")
+        return end
+    }
+
+    /// The addresses for a fleet's invite code: those of `--peer`, or else the local node's.
+    static func addresses(_ settings: Settings, _ visit: FleetVisit) throws -> [PeerAddress] {
+        settings.list("peer").isEmpty
+            ? (try? InviteCommand.addresses(ofOwnNode: visit.settings)) ?? []
+            : Array(try settings.contacts(exitCode: 1).prefix(Limits.directAddressCount))
+    }
+
+    static func requireUnused(_ wanted: String, in roster: Roster) throws {
+        let now = WallTime.now().seconds
         guard roster.members(named: wanted).contains(where: { !$0.isRevoked && $0.until > now })
         else { return }
         throw CommandError(
@@ -129,19 +161,8 @@ enum Admission {
                     + "fleet invite.")
         }
         let known = own ?? related.last
-        // A region from the config file or the environment describes this machine, not the member.
-        let typed = settings.typedNames.contains("region") ? settings.string("region") : nil
-        let region = typed?.trimmingSpaces.lowercased() ?? known?.region ?? ""
-        guard region.utf8.count <= Certificate.regionByteCount,
-            region.utf8.allSatisfy({ (32..<127).contains($0) })
-        else {
-            throw UsageError("--region takes at most eight printable ASCII characters.")
-        }
-        let day = settings.string("until") ?? Day.text(now + 365 * 86_400)
-        guard let until = Day.seconds(day.trimmingSpaces), until > now else {
-            throw UsageError(
-                "--until takes a date after \(Day.text(now)), in that format, not '\(day)'.")
-        }
+        let region = try region(settings) ?? known?.region ?? ""
+        let until = try until(settings, in: roster)
         var member = Roster.Member(
             id: id, name: typedName ?? known?.name ?? "", region: region,
             until: max(until, own?.until ?? 0))
@@ -151,7 +172,7 @@ enum Admission {
         var invitation = Invitation(swarm: roster.fleet.swarmName, addresses: [])
         invitation.memberName = member.name.isEmpty ? nil : member.name
         invitation.certificate = Certificate(
-            member: id, region: region, until: until, fleet: roster.keys)
+            member: id, region: region, until: until, fleet: roster.signer)
         return invitation
     }
 }

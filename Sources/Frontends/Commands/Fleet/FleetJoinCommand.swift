@@ -17,13 +17,9 @@ enum FleetJoinCommand: Command {
 
     static func run(_ settings: Settings) throws -> Int32 {
         let service = settings.flag("service") ? try ServiceMembership(settings) : nil
-        var text = settings.operands[0]
-        while settings.operands[0] == "-", text.utf8.count < Limits.invitationCharacterCount,
-            let line = readLine()
-        {
-            text += line
+        let invitation = try code(settings.operands[0]).enrolling {
+            try (service?.keys() ?? settings.dataDirectory().keys()).id
         }
-        let invitation = try Joining.read(text)
         if let service {
             try service.join(invitation)
         } else {
@@ -39,6 +35,17 @@ enum FleetJoinCommand: Command {
         line.add("swarm", invitation.swarm)
         Console.line(settings.wantsJSON ? line.text : sentence)
         return 0
+    }
+
+    /// Decodes the invite code in an operand, or on standard input if the operand is `-`.
+    static func code(_ operand: String) throws -> Invitation {
+        var text = operand
+        while operand == "-", text.utf8.count < Limits.invitationCharacterCount,
+            let line = readLine()
+        {
+            text += line
+        }
+        return try Joining.read(text)
     }
 
     private static func join(_ invitation: Invitation, _ settings: Settings) throws {

@@ -1,3 +1,4 @@
+import Identity
 import Platform
 import Store
 
@@ -36,6 +37,15 @@ extension DataDirectory {
                 "This computer has no fleet key. Create one with bored fleet new NAME.")
         }
         roster.catchUp(with: Self.revocations(in: path))
+        if let own = roster.delegation {
+            let isRevoked = roster.members.contains { $0.id == own.id && $0.isRevoked }
+            guard !isRevoked, own.until > WallTime.now().seconds else {
+                let how = isRevoked ? "was revoked" : "ended on \(Day.text(own.until))"
+                throw CommandError(
+                    "Your term as administrator \(how). Ask the holder of the fleet key for a new "
+                        + "code, and pass it to bored fleet accept.")
+            }
+        }
         return roster
     }
 }

@@ -16,15 +16,18 @@ struct FleetMembership {
     ///
     /// - Parameter nonce: The proof-of-work nonce of the key in the code, if that is a node's key.
     init?(_ invitation: Invitation, nonce: UInt64 = 0, in directory: DataDirectory) throws {
-        guard let fleet = Fleet(swarm: invitation.swarm), let certificate = invitation.certificate
+        let invitation = try invitation.enrolling { try directory.keys().id }
+        guard let fleet = Fleet(swarm: invitation.swarm), let issued = invitation.certificate
         else { return nil }
-        (self.fleet, self.certificate) = (fleet, certificate)
+        self.fleet = fleet
         member =
             try invitation.secret.map {
                 NodeKeys(signingSeed: $0, agreementSecret: .zero, puzzleNonce: nonce)
             } ?? directory.keys()
-        revocations = [directory.path, ControlClient.service.path].flatMap {
-            DataDirectory.revocations(in: $0)
+        let folders = [directory.path, ControlClient.service.path]
+        revocations = folders.flatMap { DataDirectory.revocations(in: $0) }
+        certificate = folders.compactMap(DataDirectory.renewedCertificate).reduce(issued) {
+            $1.renews($0) && $1.isOf(fleet, suite: .sodium) ? $1 : $0
         }
     }
 
@@ -45,6 +48,8 @@ struct FleetMembership {
             case _ where member.id != certificate.member:
                 "is for node \(certificate.member.short), but this is node \(member.id.short)"
             case .expired: "expired on \(Day.text(certificate.until))"
+            case .revoked where !door.trusts(certificate.signature):
+                "is from an administrator or an enrollment token that was revoked"
             case .revoked where !door.revocations.members.contains(certificate.member):
                 "is valid, but this node's key was revoked. Delete the file 'key' in its data "
                     + "directory to get a new one"
@@ -62,5 +67,20 @@ struct FleetMembership {
             calendarSeconds: WallTime.now().seconds)
         for list in revocations { door.take(list) }
         return door
+    }
+}
+
+extension Invitation {
+    /// Turns an enrollment token into an invite code with a certificate for one node's own key. Other
+    /// codes are returned as they are, except an administrator's, which is an error.
+    func enrolling(_ node: () throws -> NodeID) throws -> Invitation {
+        guard let delegate, let delegation else { return self }
+        guard delegation.role == .enrollment else {
+            throw UsageError("This code appoints an administrator. Pass it to bored fleet accept.")
+        }
+        var own = Invitation(swarm: swarm, addresses: addresses)
+        own.certificate = Certificate(
+            member: try node(), region: delegation.region, until: delegation.until, fleet: delegate)
+        return own
     }
 }

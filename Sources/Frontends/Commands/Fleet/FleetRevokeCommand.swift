@@ -64,7 +64,7 @@ enum FleetRevokeCommand: Command {
 
     /// All IDs of the one fleet member that a name or an ID prefix stands for. A full ID needs no
     /// entry in the roster, which may be a backup from before the member joined.
-    private static func meant(by word: String, in roster: Roster, at now: UInt64) throws
+    static func meant(by word: String, in roster: Roster, at now: UInt64) throws
         -> Set<NodeID>
     {
         let named = roster.members(named: word)

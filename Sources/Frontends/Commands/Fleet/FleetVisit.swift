@@ -26,7 +26,7 @@ struct FleetVisit {
         invitation.secret = secret
         invitation.certificate = Certificate(
             member: NodeKeys(onlySigningWith: secret).id, region: "",
-            until: WallTime.now().seconds + 86_400, fleet: roster.keys)
+            until: WallTime.now().seconds + 86_400, fleet: roster.signer)
         var arguments = ["--join", invitation.text, "--data", directory.path]
         arguments += ["--wait", given.string("wait") ?? "5"]
         arguments += given.list("peer").flatMap { ["--peer", $0] }
@@ -73,6 +73,20 @@ struct FleetVisit {
             }
         }
         try loop.leave()
+    }
+
+    /// Joins a fleet as a temporary member, and finds all the nodes that can be reached. Throws if
+    /// none responds.
+    func survey() throws -> NodeLoop {
+        let contacts = try ClientNode.contacts(settings, directory)
+        var loop = try ClientNode.start(
+            settings, store: nil, contacts: contacts.addresses,
+            neighbourhoodLimit: Limits.surveyNodeCount, isObserver: true)
+        let patience = try settings.seconds("wait")
+        guard try HealthCommand.look(&loop, patience: patience, isSurvey: true) != nil else {
+            throw ClientNode.nobodyAnswers(at: contacts)
+        }
+        return loop
     }
 
     /// Connects to the nodes whose IDs start with `word`, and returns those IDs.

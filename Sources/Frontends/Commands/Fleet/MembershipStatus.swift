@@ -28,8 +28,8 @@ enum MembershipStatus: Hashable {
 
     init(_ certificate: Certificate, of node: NodeID, _ history: RevocationHistory, at now: UInt64)
     {
-        let isRevoked =
-            history.members.contains(certificate.member) || history.members.contains(node)
+        let ids = [certificate.member, node, certificate.signature.delegation?.id ?? node]
+        let isRevoked = !history.members.isDisjoint(with: ids)
         self.init(until: certificate.until, isRevoked: isRevoked, at: now)
     }
 
@@ -66,7 +66,8 @@ enum MembershipStatus: Hashable {
     var remedy: String {
         switch self {
         case .valid: ""
-        case .expiring, .expired:
+        case .expiring: "To renew it, have an administrator run bored fleet renew."
+        case .expired:
             "To renew it, run bored fleet admit NODE where the fleet key is, with the ID from "
                 + "bored key. Then pass the code to bored fleet join here."
         case .revoked:
@@ -78,16 +79,12 @@ enum MembershipStatus: Hashable {
 /// Logs a node's fleet membership when it starts, daily in the weeks before it expires, and when it
 /// has ended.
 struct MembershipLog {
-    private let certificate: Certificate?
     private var logged: MembershipStatus?
-
-    /// - Parameter certificate: The node's fleet certificate, or nil outside a fleet.
-    init(_ certificate: Certificate?) { self.certificate = certificate }
 
     /// Logs the state of a node's fleet membership if it has changed, and returns when to call this
     /// again.
     mutating func write(_ node: borrowing Node, to log: NodeLog) -> Instant {
-        guard let certificate else { return .never }
+        guard let certificate = node.ownCertificate else { return .never }
         let now = SystemClock.wallSeconds()
         let status = MembershipStatus(certificate, of: node.id, node.revocations, at: now)
         if status != logged {

@@ -30,6 +30,8 @@ public enum Program {
         DemoCommand.self, PromptCommand.self, ChatCommand.self, BatchCommand.self,
         ServeCommand.self, PageCommand.self, NodeCommand.self, InviteCommand.self,
         FleetNewCommand.self, FleetInviteCommand.self, FleetAdmitCommand.self,
+        FleetTokenCommand.self, FleetDelegateCommand.self, FleetAcceptCommand.self,
+        FleetRenewCommand.self,
         FleetJoinCommand.self, FleetLeaveCommand.self, FleetListCommand.self,
         FleetRevokeCommand.self,
         ServiceSetCommand.self, ServiceUnsetCommand.self, ServiceShowCommand.self,

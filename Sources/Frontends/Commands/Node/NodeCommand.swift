@@ -118,7 +118,7 @@ enum NodeCommand: Command {
         }
         let local = localNetwork(settings, swarm: swarm, log: log, loop)
         try serve(
-            &contacts, local, certificate: settings.joined()?.certificate, directory: directory,
+            &contacts, local, directory: directory,
             log: log, metrics: metrics, loop: &loop
         ) {
             try? directory.noteSequence(first + SystemClock.now().since(startedAt).milliseconds)
@@ -281,12 +281,12 @@ enum NodeCommand: Command {
     }
 
     private static func serve(
-        _ contacts: inout ContactSearch, _ local: LocalNetwork?, certificate: Certificate?,
+        _ contacts: inout ContactSearch, _ local: LocalNetwork?,
         directory: DataDirectory,
         log: NodeLog, metrics: MetricsServer?, loop: inout NodeLoop, noteSequence: () -> Void
     ) throws {
         var surroundings = NetworkChangeLog(loop.node)
-        var membership = MembershipLog(certificate)
+        var membership = MembershipLog()
         while !loop.isSignalled {
             if surroundings.write(loop.node, to: log) { contacts.hurry() }
             metrics?.update(loop.node, at: SystemClock.now())

@@ -1,0 +1,127 @@
+import Discovery
+import Identity
+import JSON
+import Platform
+import Primitives
+import Store
+
+/// `bored fleet delegate`: appoints an administrator, who can act for the fleet key.
+enum FleetDelegateCommand: Command {
+    static let specification = CommandSpecification(
+        "fleet delegate", "appoint an administrator, so that the fleet key can stay offline",
+        operands: "NAME", operandCount: 1...1,
+        options: [
+            .init("until", .value("DAY"), "the end of the term (default: in three years)"), .data,
+            .config, .json,
+        ],
+        notes: [
+            "Prints a code for bored fleet accept. Treat it as a password. An administrator can do "
+                + "everything but delegate, until you run bored fleet revoke NAME."
+        ])
+
+    static func run(_ settings: Settings) throws -> Int32 {
+        try Appointment.run(.administrator, years: 3, settings)
+    }
+}
+
+/// `bored fleet token`: prints an enrollment token, with which many machines can join a fleet.
+enum FleetTokenCommand: Command {
+    static let specification = CommandSpecification(
+        "fleet token", "print one code that gives each machine a certificate of its own",
+        operands: "NAME", operandCount: 1...1,
+        options: [
+            .init("region", .value("NAME"), "the machines' region, up to 8 characters"),
+            .init("until", .value("DAY"), "date the token expires (default: in a year)"),
+        ] + Admission.ways,
+        notes: [
+            "Set BORED_JOIN to the token in a disk image that has no data directory yet. Anyone "
+                + "who has it can add machines. When it expires or is revoked, so are their "
+                + "certificates, unless bored fleet renew has replaced them."
+        ])
+
+    static func run(_ settings: Settings) throws -> Int32 {
+        try Appointment.run(.enrollment, years: 1, settings)
+    }
+}
+
+/// Creates a key that acts for a fleet's key, lists it in the roster, and prints its code.
+private enum Appointment {
+    static func run(_ role: Delegation.Role, years: UInt64, _ settings: Settings) throws -> Int32 {
+        let name = try Admission.name(settings.operands[0])
+        let keys = NodeKeys(onlySigningWith: Bytes32(SystemEntropy.bytes(32)))
+        let code = try FleetKeyDirectory(settings).use { directory in
+            let lock = try directory.lockRoster()
+            var roster = try directory.currentRoster()
+            guard roster.delegation == nil else {
+                throw CommandError("An administrator can't do this. Run it where the fleet key is.")
+            }
+            try Admission.requireUnused(name, in: roster)
+            let delegation = Delegation(
+                to: keys.signingKey, role: role, region: try Admission.region(settings) ?? "",
+                until: try Admission.until(settings, in: roster, years: years), fleet: roster.keys)
+            var code = Invitation(swarm: roster.fleet.swarmName, addresses: [])
+            (code.secret, code.delegation) = (keys.signingSeed, delegation)
+            if role == .enrollment {
+                let visit = try FleetVisit(
+                    to: roster, from: directory, settings, looksAround: false)
+                code.addresses = try Admission.addresses(settings, visit)
+            } else {
+                code.memberName = roster.name
+            }
+            roster.members.append(
+                .init(id: keys.id, name: name, region: delegation.region, until: delegation.until))
+            try directory.add(delegation, holding: lock)
+            try directory.keep(roster, holding: lock)
+            return code
+        }
+        var line = JSONLine()
+        line.add("code", code.text)
+        line.add("id", keys.id.description)
+        Console.line(settings.wantsJSON ? line.text : code.text)
+        if role == .enrollment, code.addresses.isEmpty {
+            Console.note(
+                "(The token contains no address. Add one with --peer, or set BORED_PEERS.)")
+        }
+        return 0
+    }
+}
+
+/// `bored fleet accept`: makes this data directory that of a fleet's administrator.
+enum FleetAcceptCommand: Command {
+    static let specification = CommandSpecification(
+        "fleet accept", "become an administrator of a fleet", operands: "CODE", operandCount: 1...1,
+        options: [.data, .config, .json],
+        notes: ["CODE is from bored fleet delegate. If it is -, it is read from standard input."])
+
+    static func run(_ settings: Settings) throws -> Int32 {
+        let code = try FleetJoinCommand.code(settings.operands[0])
+        guard let fleet = Fleet(swarm: code.swarm), let seed = code.secret,
+            let delegation = code.delegation, delegation.role == .administrator,
+            delegation.isOf(fleet)
+        else {
+            throw UsageError(
+                "This code appoints no administrator. Get one from bored fleet delegate, or pass "
+                    + "this one to bored fleet join.")
+        }
+        var roster = Roster(name: code.memberName ?? "", seed: seed, of: fleet, under: delegation)
+        try FleetKeyDirectory(settings).use { directory in
+            let lock = try directory.lockRoster()
+            if let old = try directory.roster() {
+                guard old.delegation != nil, old.fleet == fleet else {
+                    throw CommandError(
+                        "This data directory already holds a key of fleet \(old.name). Use "
+                            + "another one with --data DIR.")
+                }
+                (roster.members, roster.sequence) = (old.members, old.sequence)
+            }
+            try directory.keep(roster, holding: lock)
+        }
+        let until = Day.text(delegation.until)
+        var line = JSONLine()
+        line.add("fleet", fleet.key.description)
+        line.add("until", until)
+        let sentence = "Administrator of fleet \(roster.name) until \(until)."
+        Console.line(settings.wantsJSON ? line.text : sentence)
+        return 0
+    }
+}

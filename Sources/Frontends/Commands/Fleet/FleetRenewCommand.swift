@@ -1,0 +1,188 @@
+import Identity
+import JSON
+import MeshNode
+import Platform
+import Primitives
+import Runtime
+import Store
+import Wire
+
+/// `bored fleet renew`: sends new certificates to the fleet's members over the mesh.
+enum FleetRenewCommand: Command {
+    static let specification = CommandSpecification(
+        "fleet renew", "renew certificates over the mesh, without a restart", operands: "[MEMBER]",
+        operandCount: 0...1,
+        options: [
+            .init("within", .value("DAYS"), "renew those that expire this soon", standard: "60"),
+            .init("all", .flag, "renew all, as before revoking an administrator"),
+            .init("until", .value("DAY"), "the new expiry date (default: in a year)"),
+        ] + Admission.ways,
+        notes: [
+            "Machines that enrolled with a token are always renewed, and added to the member list. "
+                + "Members that are offline may get their certificates from other nodes; run the "
+                + "command daily to be sure. Revoked and expired members are never renewed.",
+            "exit codes: 0 all nodes that responded are renewed, 1 one is not, or none responded.",
+        ])
+
+    /// How many nodes a renewal connects to at once.
+    private static let batchCount = 128
+    /// How many nodes are given the renewed certificates of absent members to pass on.
+    private static let holderCount = 16
+
+    static func run(_ settings: Settings) throws -> Int32 {
+        try FleetKeyDirectory(settings).use { directory in
+            let lock = try directory.lockRoster()
+            var roster = try directory.currentRoster()
+            let patience = try settings.seconds("wait")
+            var loop = try FleetVisit(to: roster, from: directory, settings, looksAround: true)
+                .survey()
+            roster.catchUp(with: loop.node.revocations.lists)
+            var renewal = try Renewal(in: roster, except: directory.delegations(), settings)
+            let nodes = loop.node.knownStates.map(\.state.id)
+            var (renewedCount, failed) = (0, [NodeID]())
+            for start in stride(from: 0, to: nodes.count, by: batchCount) {
+                let batch = Array(nodes[start...].prefix(batchCount))
+                for id in batch { loop.with { $0.reach(id, at: $1, into: &$2) } }
+                try wait(&loop, patience) { node in batch.allSatisfy { node.hasPeer($0) } }
+                let due = presented(by: batch, loop.node).compactMap { id, old in
+                    renewal.replacement(for: old).map { (id, $0) }
+                }
+                for (id, new) in due { loop.with { $0.send([new], to: id, at: $1, into: &$2) } }
+                try wait(&loop, patience) { node in
+                    due.allSatisfy { node.certificate(of: $0) == $1 }
+                }
+                let missing = due.filter { loop.node.certificate(of: $0) != $1 }.map(\.0)
+                renewedCount += due.count - missing.count
+                failed += missing
+                roster.note(presented(by: batch, loop.node))
+                roster.nameMembers(of: presented(by: batch, loop.node), loop.node.names)
+            }
+            try directory.keep(roster, holding: lock)
+            let absent = renewal.replacements(forAbsent: roster.members)
+            try leave(absent, with: nodes, &loop)
+            try loop.leave()
+            show(renewedCount, absentCount: absent.count, failed: failed, settings)
+            return failed.isEmpty ? 0 : 1
+        }
+    }
+
+    private static func presented(by ids: [NodeID], _ node: borrowing Node)
+        -> [(node: NodeID, certificate: Certificate)]
+    {
+        ids.compactMap { id in node.certificate(of: id).map { (id, $0) } }
+    }
+
+    private static func wait(
+        _ loop: inout NodeLoop, _ patience: Interval, until isDone: (borrowing Node) -> Bool
+    ) throws {
+        let end = SystemClock.now() + patience
+        while !isDone(loop.node), !loop.isSignalled, SystemClock.now() < end {
+            _ = try loop.turn(until: end)
+        }
+    }
+
+    /// Gives a few connected nodes the renewed certificates of absent members to pass on.
+    private static func leave(_ absent: [Certificate], with nodes: [NodeID], _ loop: inout NodeLoop)
+        throws
+    {
+        let holders = nodes.filter { loop.node.hasPeer($0) }.shuffled().prefix(holderCount)
+        for start in stride(from: 0, to: absent.count, by: Limits.certificatesPerMessage) {
+            let some = Array(absent[start...].prefix(Limits.certificatesPerMessage))
+            for id in holders { loop.with { $0.send(some, to: id, at: $1, into: &$2) } }
+            // This keeps within the nodes' rate limits, and allows for a retransmission.
+            try HealthCommand.rest(&loop, .seconds(1))
+        }
+    }
+
+    private static func show(_ count: Int, absentCount: Int, failed: [NodeID], _ settings: Settings)
+    {
+        var line = JSONLine()
+        line.add("renewed", count)
+        line.add("offline", absentCount)
+        line.add("failed", failed.map(\.description))
+        var sentence = "Renewed \(counted(count, "node"))."
+        if absentCount > 0 {
+            sentence += " Left \(counted(absentCount, "certificate")) for members without a node."
+        }
+        Console.line(settings.wantsJSON ? line.text : sentence)
+        guard let first = failed.first else { return }
+        Console.note(
+            "(\(counted(failed.count, "node")) did not confirm, such as \(first.short). Older "
+                + "versions can only be renewed with bored fleet admit.)")
+    }
+}
+
+/// Decides which of a fleet's certificates one run of `bored fleet renew` replaces, and signs the
+/// new ones.
+private struct Renewal {
+    private let signer: any FleetSigner
+    private let until: UInt64
+    /// The Unix time up to which an expiring fleet certificate is due for renewal.
+    private let horizon: UInt64
+    /// The IDs of the one fleet member that is to be renewed, or nil for any.
+    private let named: Set<NodeID>?
+    private let excluded: Set<NodeID>
+    private var present: Set<NodeID> = []
+    private let now = WallTime.now().seconds
+
+    /// The most certificates that one renewal leaves with other nodes for absent members.
+    private static let absentCountLimit = 256
+
+    /// - Parameter delegations: The administrators and tokens, which the roster lists as members.
+    init(in roster: Roster, except delegations: [Delegation], _ settings: Settings) throws {
+        (signer, until) = (roster.signer, try Admission.until(settings, in: roster))
+        named = try settings.operands.first.map { [now] word in
+            try FleetRevokeCommand.meant(by: word.trimmingSpaces.lowercased(), in: roster, at: now)
+        }
+        guard let days = UInt16(settings.string("within")?.trimmingSpaces ?? "") else {
+            throw UsageError("--within takes a number of days.")
+        }
+        horizon = settings.flag("all") || named != nil ? .max : now + UInt64(days) * 86_400
+        excluded = Set(roster.members.filter(\.isRevoked).flatMap(\.ids) + delegations.map(\.id))
+    }
+
+    private func certificate(for id: NodeID, region: String) -> Certificate? {
+        guard !excluded.contains(id), named?.contains(id) ?? true else { return nil }
+        return Certificate(member: id, region: region, until: until, fleet: signer)
+    }
+
+    /// Returns a new fleet certificate for a node that presents `old`, if one is due.
+    mutating func replacement(for old: Certificate) -> Certificate? {
+        present.insert(old.member)
+        guard old.isEnrolled || old.until <= horizon else { return nil }
+        return certificate(for: old.member, region: old.region).flatMap {
+            $0.renews(old) ? $0 : nil
+        }
+    }
+
+    /// Returns new certificates for the fleet members that no node has presented, soonest first.
+    func replacements(forAbsent members: [Roster.Member]) -> [Certificate] {
+        let due = members.filter { member in
+            member.until > now && member.until <= min(horizon, until)
+                && present.isDisjoint(with: member.ids)
+        }
+        var certificates: [Certificate] = []
+        for member in due.sorted(by: { $0.until < $1.until })
+        where certificates.count < Self.absentCountLimit {
+            if let new = certificate(for: member.id, region: member.region) {
+                certificates.append(new)
+            }
+        }
+        return certificates
+    }
+}
+
+extension Roster {
+    /// Gives each fleet member without a name the one that its node reports, unless that is taken.
+    fileprivate mutating func nameMembers(
+        of presented: [(node: NodeID, certificate: Certificate)], _ names: NodeNames
+    ) {
+        var taken = Set(members.map { $0.name.lowercased() })
+        for index in members.indices where members[index].name.isEmpty {
+            guard let node = presented.first(where: { $0.certificate.member == members[index].id }),
+                let name = names[node.node], taken.insert(name.lowercased()).inserted
+            else { continue }
+            members[index].name = name
+        }
+    }
+}

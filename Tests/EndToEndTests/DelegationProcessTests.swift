@@ -1,0 +1,79 @@
+import Foundation
+import Identity
+import Platform
+import Primitives
+import Store
+import Testing
+
+/// Runs a fleet whose key stays offline, through an administrator and an enrollment token.
+@Suite(.serialized, .built("bored")) struct DelegationProcessTests {
+    private let mesh: ProcessMesh
+    private let swarm: String
+    /// The indices of the data directories with the fleet key and with the administrator's key.
+    private let (root, admin) = (8, 9)
+
+    init() throws {
+        mesh = try ProcessMesh(named: "delegation")
+        let created = try mesh.run(["fleet", "new", "cars", "--json", "--data", mesh.data(root)])
+        swarm = "fleet:" + (try #require(created.field("key"))).filter { $0 != "\"" }
+    }
+
+    @discardableResult
+    private func fleet(_ index: Int, _ words: String...) throws -> ProcessMesh.Run {
+        try mesh.run(["fleet"] + words + ["--data", mesh.data(index)])
+    }
+
+    private func code(_ run: ProcessMesh.Run) throws -> String {
+        try #require(run.code == 0, "\(run.output)")
+        return String(
+            try #require(run.output.split(separator: "\n").first { $0.hasPrefix("bored") }))
+    }
+
+    private func waitForLog(_ index: Int, _ text: String) throws {
+        let end = SystemClock.now() + .seconds(60)
+        while !mesh.log(index).contains(text), SystemClock.now() < end { usleep(10_000) }
+        try #require(mesh.log(index).contains(text), "\(mesh.log(index))")
+    }
+
+    @Test func `machines enroll with one token, are renewed, and outlive the token`() throws {
+        let appointment = try code(fleet(root, "delegate", "ops"))
+        let token = try code(fleet(root, "token", "image", "--region", "eu", "--wait", "0.1"))
+        #expect(try fleet(admin, "join", appointment).output.contains("bored fleet accept"))
+        #expect(try fleet(admin, "accept", token).output.contains("bored fleet join"))
+        #expect(try fleet(admin, "accept", appointment).code == 0)
+        #expect(try fleet(admin, "delegate", "more").output.contains("where the fleet key is"))
+
+        try mesh.start(0, swarm: swarm, ["--join", token, "--name", "van"])
+        let peer = try mesh.address(0)
+        try mesh.start(1, peer: peer, swarm: swarm, ["--join", token, "--name", "bus"])
+        for index in 0...1 { try waitForLog(index, " met ") }
+        let ways = ["--peer", peer.description, "--wait", "60", "--json"]
+        // A node that has only just joined may be missing from the first survey.
+        for _ in 0..<20
+        where (0...1).contains(where: { DataDirectory.renewedCertificate(in: mesh.data($0)) == nil }
+        ) {
+            let renewed = try mesh.run(["fleet", "renew", "--data", mesh.data(admin)] + ways)
+            #expect(renewed.code == 0, "\(renewed.output)")
+        }
+        let members = try #require(try DataDirectory(mesh.data(admin)).roster()).members
+        let ids = try (0...1).map { try DataDirectory(mesh.data($0)).keys().id }
+        #expect(Set(members.map(\.id)) == Set(ids) && members.allSatisfy { $0.region == "eu" })
+
+        let revoked = try mesh.run(["fleet", "revoke", "image", "--data", mesh.data(root)] + ways)
+        #expect(revoked.code == 0, "\(revoked.output)")
+        // The renewed certificate applies after a restart, although the token is still configured.
+        mesh.kill(1)
+        try mesh.start(1, peer: peer, swarm: swarm, ["--join", token])
+        func answers(_ index: Int, _ extra: [String]) throws -> Bool {
+            let words = ["prompt", "Once", "--max-tokens", "2", "--data", mesh.data(index)]
+            return try mesh.run(words + ["--peer", peer.description] + extra).code == 0
+        }
+        #expect(try answers(1, ["--wait", "60"]))
+        let thief = ["health", "--join", token, "--peer", peer.description, "--wait", "1"]
+        #expect(try mesh.run(thief + ["--data", mesh.data(2)]).code == 2)
+
+        let words = ["fleet", "revoke", ids[1].description, "--data", mesh.data(admin)]
+        #expect(try mesh.run(words + ways).code == 0)
+        try waitForLog(1, "The membership was revoked")
+    }
+}
