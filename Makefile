@@ -11,7 +11,7 @@ export BORED_COMMIT := $(shell git describe --always --dirty --exclude '*' 2> /d
 
 .PHONY: help deps build build-tests test check demo program install install-files install-services
 .PHONY: uninstall python package bench fuzz lint format tidy docs containers ci clean
-.PHONY: reference-models test-reference test-package test-household
+.PHONY: reference-models test-reference test-package test-household kubernetes
 
 help:
 	@echo "make demo     build, start a local mesh and send it a prompt"
@@ -22,7 +22,7 @@ help:
 	@echo "make ci       run everything that a change has to pass"
 	@echo "also          deps build reference-models test-reference python install-services"
 	@echo "              uninstall test-package test-household bench fuzz lint format tidy"
-	@echo "              docs containers clean"
+	@echo "              docs containers kubernetes clean"
 
 deps:
 	@Scripts/deps.sh
@@ -161,6 +161,10 @@ docs: build-tests
 
 containers:
 	Scripts/test-containers.sh
+
+# Tests the Helm chart against a Kubernetes API server. Needs root.
+kubernetes: program
+	Scripts/test-kubernetes.py $(BORED)
 
 # The Python linters, and the API clients that tests use.
 python:
