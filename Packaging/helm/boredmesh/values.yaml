@@ -52,9 +52,10 @@ gateway:
   service: {type: ClusterIP, port: 7777, annotations: {}}
   # The volume for the customers' API keys and the ledger. See node.storage.
   storage: {size: 10Gi, className: ""}
+  # The gateway stores and runs each model's embedding and output head.
   resources:
-    requests: {cpu: 500m}
-    limits: {memory: 2Gi}
+    requests: {cpu: 1}
+    limits: {memory: 4Gi}
   # Options of `bored serve` as environment variables, such as BORED_HOSTS: mesh.example.org.
   env: {}
   envSecrets: []
