@@ -249,6 +249,10 @@ class ChartTest:
         helpers = [pod for pod in self.nodes if " stage " in pod.log.read_text()]
         expect(len(helpers) > 1, "the response did not pass through several nodes")
 
+    def add_a_customer(self) -> None:
+        self.customer_key = output(self.gateway.execute("bored", "api-key", "add", "acme")).strip()
+        until("the customer's key works", lambda: self.chat(self.customer_key)[0] == 200)
+
     def replace_every_pod(self) -> None:
         """The new pods have new addresses, the nodes have a new invite code, and fsGroup has
         made all keys group-readable."""
@@ -266,6 +270,7 @@ class ChartTest:
         self.gateway = self.start("bored-gateway")
         self.gateway.wait_until_started()
         self.complete_a_chat()
+        expect(self.chat(self.customer_key)[0] == 200, "the gateway lost the customer's key")
         expect([node_id(pod) for pod in [self.gateway, *self.nodes]] == identities, "a key changed")
 
     def fail_the_probe_of_a_stuck_node(self) -> None:
@@ -298,6 +303,7 @@ STEPS = (
     ChartTest.refuse_pods_that_violate_the_standard,
     ChartTest.form_a_mesh,
     ChartTest.complete_a_chat,
+    ChartTest.add_a_customer,
     ChartTest.replace_every_pod,
     ChartTest.fail_the_probe_of_a_stuck_node,
     ChartTest.need_the_init_container,
