@@ -10,7 +10,7 @@ final class StreamingClient {
     private(set) var hasEnded = false
 
     /// - Parameter fields: The request's JSON members other than `stream` and `messages`.
-    init(_ address: PeerAddress, question: String, _ fields: String) {
+    init(_ address: PeerAddress, question: String, _ fields: String, key: String? = nil) {
         let body = """
             {"stream":true,\(fields),"messages":[{"role":"user","content":"\(question)"}]}
             """
@@ -25,8 +25,9 @@ final class StreamingClient {
                 unsafe connect(descriptor, pointer, socklen_t(MemoryLayout<sockaddr_in>.size))
             }
         }
+        let authorization = key.map { "Authorization: Bearer \($0)\r\n" } ?? ""
         let text = """
-            POST /v1/chat/completions HTTP/1.0\r\nHost: localhost\r
+            POST /v1/chat/completions HTTP/1.0\r\n\(authorization)Host: localhost\r
             Content-Length: \(body.utf8.count)\r\n\r\n\(body)
             """
         let request = Array(text.utf8)
