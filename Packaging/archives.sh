@@ -13,7 +13,7 @@ for name in libminiupnpc.a libutf8proc.a; do
 done
 # The linker takes the first match, and SwiftPM puts the search paths from pkg-config before any
 # other. These copies of the pkg-config files therefore name the directory first.
-for module in libevent libpcre2-8 libsodium liblz4; do
+for module in libevent libpcre2-8 libsodium liblz4 sqlite3; do
     original=$(pkg-config --variable=pcfiledir $module)/$module.pc
     sed "s|^Libs:|Libs: -L${folder// /\\\\ }|" "$original" > "$folder/$module.pc"
 done
