@@ -142,7 +142,7 @@ let package = Package(
                 "Trust", "Circle", "Tensors", "Checkpoints", "Tokenizers", "Transformers",
                 "Platform", "Networking", "CModel",
             ]),
-        module("Host/Database", ["Platform", "CSQLite"]),
+        module("Host/Database", ["Primitives", "Platform", "CSQLite"]),
         module("Host/Ledger", ["Primitives", "Identity", "Wire", "Platform", "Database"]),
         module("Host/Sensors", ["JSON", "Presence", "Primitives", "Platform", "Store"]),
         module(
@@ -156,7 +156,7 @@ let package = Package(
             [
                 "Primitives", "Identity", "Wire", "JSON", "Presence", "Pieces", "Pipelines",
                 "Trust", "Circle", "MeshNode", "Tensors", "Transformers", "Mailboxes", "Platform",
-                "Networking", "Store", "Sensors", "Engine", "Ledger", "CLinux",
+                "Networking", "Store", "Sensors", "Engine", "Ledger", "Sessions", "CLinux",
             ]),
         module(
             "Host/Devices",
@@ -325,6 +325,8 @@ let package = Package(
                 "Primitives", "Identity", "Wire", "JSON", "Tensors", "Checkpoints", "Transformers",
                 "Platform", "Store", "TextGeneration", "TestModels", "TestHost",
             ]),
+        tests("Database", ["Primitives", "Platform", "Database"]),
+        tests("Ledger", ["Primitives", "Identity", "Wire", "Platform", "Database", "Ledger"]),
         tests("Sensors", ["Primitives", "Presence", "Sensors", "TestHost"]),
         tests(
             "Engine",

@@ -168,6 +168,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
             self.refuse(401, "The key is wrong.")
         elif self.path == "/mesh":
             self.reply(mesh(self.is_whole))
+        elif self.path.startswith("/mesh/"):
+            self.refuse(404, "Unknown route.")
         else:
             names = ["qwen3-4b", "boredling"] if self.is_whole else ["boredling"]
             self.reply({"data": [{"id": name, "context_length": self.context} for name in names]})

@@ -5,7 +5,7 @@ import Testing
 @Suite struct OwnerAccessTests {
     private static let routes = [
         ("POST", "/mesh/fetch"), ("POST", "/mesh/load"), ("POST", "/mesh/unload"),
-        ("POST", "/mesh/cancel"), ("GET", "/mesh/action"),
+        ("POST", "/mesh/cancel"), ("GET", "/mesh/action"), ("GET", "/mesh/earnings"),
     ]
 
     /// The distinct outcomes, over all model routes, of the web UI's request with some headers

@@ -27,6 +27,7 @@ public enum Gateway {
         Route("GET", "/metrics", builtin: .metrics, needsKey: true, allowsHead: false),
         Route("GET", "/mesh", builtin: .mesh, needsKey: true, allowsHead: false),
         Route("GET", "/mesh/action", builtin: .action, needsKey: true, allowsHead: false),
+        Route("GET", "/mesh/earnings", builtin: .earnings, needsKey: true, allowsHead: false),
         Route("POST", "/mesh/fetch", builtin: .fetch, needsKey: true, allowsHead: false),
         Route("POST", "/mesh/load", builtin: .load, needsKey: true, allowsHead: false),
         Route("POST", "/mesh/unload", builtin: .unload, needsKey: true, allowsHead: false),
@@ -98,12 +99,14 @@ public enum Gateway {
         /// The route that reports the progress of the latest model download, load or unload.
         case action
         case fetch, load, unload, cancel
+        /// The route that serves the local node's work, energy and pay of the last 30 days.
+        case earnings
 
-        /// Whether a built-in route manages models, and so requires the server's owner token.
+        /// Whether a built-in route manages models or shows earnings, and so needs the owner token.
         var needsOwner: Bool {
             switch self {
             case .home, .asset, .health, .metrics, .mesh: false
-            case .action, .fetch, .load, .unload, .cancel: true
+            case .action, .fetch, .load, .unload, .cancel, .earnings: true
             }
         }
     }

@@ -20,6 +20,8 @@ public struct GatewaySettings: Sendable {
     public var findEnergy: @Sendable () -> EnergyCounters? = { nil }
     /// The price of a kilowatt-hour, in any currency.
     public var price: Double?
+    /// Returns the local node's recent earnings as JSON. It may block briefly on the ledger.
+    public var findEarnings: @Sendable () throws -> String = { "{}" }
     /// Receives the API server's log lines about requests, such as one that is waiting for a node.
     public var log: @Sendable (String) -> Void = { _ in }
     public var service: ServiceSettings
@@ -212,7 +214,21 @@ public struct GatewayServer: ~Copyable {
             actions.cancel()
             finishWithAction(id, status: 202)
         case .action: finishWithAction(id, status: 200)
+        case .earnings: try findEarnings(for: id, of: request.head.client)
         }
+    }
+
+    /// Completes an HTTP request with the local node's earnings, which another thread reads.
+    private func findEarnings(for id: ClientRequestID, of client: String) throws(GatewayError) {
+        let isTaken = reader.submit(id, of: client, byteCount: 0) {
+            [find = settings.findEarnings, tell = teller(for: id)] in
+            do {
+                var reply = GatewayReply(body: try find())
+                reply.headers["Cache-Control"] = "no-store"
+                tell(.success(reply))
+            } catch { tell(.failure(GatewayError(.failed, "\(error)"))) }
+        }
+        guard isTaken else { throw .tooManyRequests }
     }
 
     /// Completes an HTTP request with the progress of the latest model download, load or unload.

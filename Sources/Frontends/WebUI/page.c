@@ -33,6 +33,9 @@ static const unsigned char composer_js[] = {
 static const unsigned char conversation_js[] = {
 #embed "page/conversation.js"
 };
+static const unsigned char earnings_js[] = {
+#embed "page/earnings.js"
+};
 static const unsigned char files_js[] = {
 #embed "page/files.js"
 };
@@ -93,6 +96,7 @@ static const struct bored_page_part parts[] = {
     SCRIPT("circle.js", circle_js),
     SCRIPT("composer.js", composer_js),
     SCRIPT("conversation.js", conversation_js),
+    SCRIPT("earnings.js", earnings_js),
     SCRIPT("files.js", files_js),
     SCRIPT("gateway.js", gateway_js),
     SCRIPT("log.js", log_js),

@@ -1,6 +1,7 @@
 import CSQLite
 import Glibc
 public import Platform
+public import Primitives
 
 /// A connection to an SQLite file with a versioned schema. Use it from one thread at a time.
 ///
@@ -12,15 +13,16 @@ public import Platform
     /// The compiled SQL statements of a database connection that are not running, by their text.
     private var statements: [String: OpaquePointer] = unsafe [:]
 
-    /// How long a database connection waits for another process's lock, in milliseconds.
-    private static let lockWait: CInt = 10_000
-
     /// Opens a database and brings its schema up to date. A new file is private to its owner.
     ///
     /// - Parameters:
     ///   - migrations: The SQL that leads to each version of the schema, starting with version 1.
     ///   - isReadOnly: Whether the file must exist, and is neither migrated nor changed.
-    public init(path: String, migrations: [String], isReadOnly: Bool = false) throws(DataError) {
+    ///   - lockWait: How long each statement waits for another process's lock.
+    public init(
+        path: String, migrations: [String], isReadOnly: Bool = false,
+        lockWait: Interval = .seconds(10)
+    ) throws(DataError) {
         if !isReadOnly {
             // Fails if the file exists. Closing a file that is in use would release its locks.
             let file = unsafe open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
@@ -36,7 +38,7 @@ public import Platform
         }
         self.path = path
         unsafe handle = opened
-        unsafe sqlite3_busy_timeout(handle, Self.lockWait)
+        unsafe sqlite3_busy_timeout(handle, CInt(clamping: lockWait.milliseconds))
         try execute("PRAGMA synchronous = FULL; PRAGMA query_only = \(isReadOnly)")
         guard try version(of: migrations) < migrations.count, !isReadOnly else { return }
         try transaction { () throws(DataError) in
@@ -123,13 +125,18 @@ public import Platform
         throw Self.error(status, at: path, detail: unsafe String(cString: sqlite3_errmsg(handle)))
     }
 
+    /// The error that a database throws when it has waited in vain for another process's lock.
+    public static func lockError(at path: String) -> DataError {
+        DataError("Another program keeps \(path) locked. Try again later.")
+    }
+
     private static func error(_ status: CInt, at path: String, detail: String? = nil) -> DataError {
         let reason = detail ?? (unsafe String(cString: sqlite3_errstr(status)))
         return switch status {
         case SQLITE_FULL: DataError("The disk with \(path) is full. Free up some space.")
         case SQLITE_CORRUPT, SQLITE_NOTADB:
             DataError("\(path) is damaged. Restore a backup, or move it away to start a new one.")
-        case SQLITE_BUSY: DataError("Another program keeps \(path) locked. Try again later.")
+        case SQLITE_BUSY: lockError(at: path)
         case SQLITE_CANTOPEN, SQLITE_READONLY, SQLITE_PERM:
             DataError("\(path): \(reason). Check its permissions and those of its directory.")
         default: DataError("\(path): \(reason).")

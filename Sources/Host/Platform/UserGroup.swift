@@ -1,6 +1,6 @@
 package import Glibc
 
-/// A local user group, used to grant its members access to a socket.
+/// A local user group, used to grant its members access to a socket or a file.
 public struct UserGroup: Hashable, Sendable {
     let id: gid_t
 
@@ -48,12 +48,12 @@ public struct UserGroup: Hashable, Sendable {
         return groups.prefix(Int(count)).contains(id)
     }
 
-    /// Grants this Unix group read and write access to a socket file. The current user must own the
-    /// socket and be a member of the group.
-    package func admit(to path: String) throws(SystemError) {
+    /// Grants this Unix group access to a socket or a file, by default for reading and writing. The
+    /// current user must own the file and be a member of the group.
+    package func admit(to path: String, mode: mode_t = 0o660) throws(SystemError) {
         // The C strings are valid for the duration of the calls. A user ID of `.max` keeps the
         // owner.
-        guard unsafe chown(path, .max, id) == 0, unsafe chmod(path, 0o660) == 0 else {
+        guard unsafe chown(path, .max, id) == 0, unsafe chmod(path, mode) == 0 else {
             throw .last("chown \(path)")
         }
     }

@@ -1,9 +1,12 @@
 import Engine
 import Identity
 import JSON
+import Ledger
 import MeshNode
 import Networking
+import Platform
 public import Primitives
+import Sensors
 import Synchronization
 
 /// A snapshot of the event loop's counters for the thread that serves the control socket.
@@ -19,6 +22,8 @@ public final class CounterBoard: Sendable {
     }
 
     private let latest = Mutex(Latest())
+    private let energy = Mutex(EnergyUse())
+    private let ledger = Mutex<LedgerWriter?>(nil)
 
     public init() {}
 
@@ -42,6 +47,17 @@ public final class CounterBoard: Sendable {
 
     /// Whether no peer on the internet responds to the node.
     var isCutOff: Bool { latest.withLock { $0.isCutOff } }
+
+    /// The energy of the node's work, which the idle detection thread measures for the ledger.
+    var energyUse: EnergyUse {
+        get { energy.withLock { $0 } }
+        set { energy.withLock { $0 = newValue } }
+    }
+
+    /// Why the node can't write its ledger, or nil if it can.
+    var ledgerProblem: DataError? { ledger.withLock { $0?.problem } }
+
+    func watch(_ writer: LedgerWriter) { ledger.withLock { $0 = writer } }
 
     /// The number of tokens that the local layers have processed.
     var positions: UInt64 { latest.withLock { $0.engine.rowsRun } }

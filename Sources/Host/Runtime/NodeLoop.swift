@@ -38,6 +38,10 @@ public struct NodeLoopSettings: Sendable {
     public var directory: DataDirectory?
     /// Reports a warning to the user, whichever request caused it.
     public var warn: @Sendable (String) -> Void = { _ in }
+    /// Reports that the ledger can't be written, or can be again. If nil, these are warnings.
+    public var logLedger: (@Sendable (String) -> Void)?
+    /// The price of a kilowatt-hour, which the node saves in its ledger for `bored earnings`.
+    public var price: Double?
     /// Whether the node runs layers only on CPU cores that no other program needs.
     public var isBackground: Bool
     /// Whether to request a port mapping from the local router.
@@ -71,6 +75,7 @@ public struct NodeLoop: ~Copyable {
     var outbox = Outbox()
     var openedCaches = OpenedCaches()
     var weightChecks = WeightCheckSchedule()
+    var ledger: LedgerFeed?
     let answers: Mailbox<LoopAnswer>
     package let compute: WorkerThread
     let disk: WorkerThread
@@ -130,11 +135,15 @@ public struct NodeLoop: ~Copyable {
         let compute = try WorkerThread(name: "bored-compute", isBackground: isBackground) {
             Self.runRound(of: engine, answers: answers)
         }
-        let disk = try WorkerThread(name: "bored-disk", isBackground: isBackground)
+        let board = CounterBoard()
+        let ledger = LedgerFeed(settings, board: board)
+        let disk = try WorkerThread(name: "bored-disk", isBackground: isBackground) {
+            ledger?.write() ?? .rest
+        }
         let routerPort =
             settings.asksRouter
             ? try PortMapper(of: socket.address, keys: keys) { answers.post(.routerPort($0)) } : nil
-        let (board, servesDuring) = (CounterBoard(), settings.node.circle.servesDuring)
+        let servesDuring = settings.node.circle.servesDuring
         watch = try settings.presence.map { presence throws(SystemError) in
             try PresenceWatch(
                 settings: presence, directory: settings.directory, board: board
@@ -154,6 +163,7 @@ public struct NodeLoop: ~Copyable {
         self.board = board
         self.compute = compute
         self.disk = disk
+        self.ledger = ledger
         self.answers = answers
         self.engine = engine
         address = socket.address
@@ -227,7 +237,7 @@ public struct NodeLoop: ~Copyable {
         socket.send(&outbox)
         let deadline = min(
             node.nextDeadline, interfaces?.nextLook ?? .never, weightChecks.nextDeadline)
-        let happened = try events.wait(until: min(limit, deadline))
+        let happened = try events.wait(until: min(limit, deadline, ledgerDeadline))
         if happened.contains(.signal) { isSignalled = true }
         tellCalendar()
         if happened.contains(.datagrams) { try receive() }
@@ -244,6 +254,7 @@ public struct NodeLoop: ~Copyable {
         if watch != nil { board.update(node, socket.counters, engine, at: now) }
         routerPort?.note(doubtCount: node.portMappingDoubtCount)
         tellPieceBudget(at: now)
+        updateLedger(at: now)
         checkWeights(at: now)
         return takeEvents()
     }
@@ -317,6 +328,7 @@ public struct NodeLoop: ~Copyable {
     /// Leaves the mesh: migrates stages to other nodes, notifies the peers, and waits briefly for
     /// their acknowledgments. `tell` receives the node's events in the meantime.
     public mutating func leave(_ tell: (NodeEvent) -> Void = { _ in }) throws(SystemError) {
+        defer { flushLedger() }
         let migrated = SystemClock.now() + RuntimeSettings.leaveMigrationTime
         if node.stageCount > 0 {
             with { node, now, outbox in node.beginLeaving(until: migrated, at: now, into: &outbox) }
@@ -338,6 +350,7 @@ public struct NodeLoop: ~Copyable {
     public consuming func finish() {
         routerPort?.finish()
         watch?.finish()
+        flushLedger()
         compute.finish()
         disk.finish()
     }

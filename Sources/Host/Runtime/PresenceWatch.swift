@@ -145,6 +145,7 @@ struct PresenceMonitor: ~Copyable {
         let (now, wall) = (SystemClock.now(), WallTime.now())
         traffic.count(trafficByteCount, at: wall)
         energy.read(positions: board.positions, at: now)
+        board.energyUse = energy.use
         let signals = sensors.read(
             at: now, wall: wall, trafficByteCount: traffic.todayByteCount)
         let wasSpared = core.isLineSpared
@@ -167,6 +168,7 @@ struct PresenceMonitor: ~Copyable {
             case .presence:
                 var report = PresenceReport(core, sensors, at: SystemClock.now())
                 report.add(board.reach)
+                report.add(ledgerProblem: board.ledgerProblem)
                 if board.isCutOff { report.signals.append(PresenceReport.cutOffSignal) }
                 return report.json
             case .counters:

@@ -53,6 +53,16 @@ public struct EnergyCounters: NamedCounters, Hashable {
     private static let joulesPerKilowattHour = 3_600_000.0
 }
 
+/// The energy of a node's work since it started, split by whether it could be measured.
+public struct EnergyUse: Hashable, Sendable {
+    /// The energy of a node's work according to the CPU's energy counters.
+    public var measuredMillijoules: UInt64 = 0
+    /// A node's work while no energy counter was readable, as time at full CPU load.
+    public var unmeasuredTime = Interval.zero
+
+    public init() {}
+}
+
 /// A sample of a machine's energy counters and of the node's work at one moment.
 public struct EnergyReading: Hashable, Sendable {
     /// The energy counter of one CPU package (RAPL), in microjoules.
@@ -96,6 +106,7 @@ public struct EnergyReading: Hashable, Sendable {
 /// neither work nor energy, which keeps the ratio correct.
 public struct EnergyMeter: Sendable {
     public private(set) var counters = EnergyCounters()
+    public private(set) var use = EnergyUse()
     private var last: EnergyReading?
     /// The machine's power draw at full load; nil if not configured.
     private let watts: Double?
@@ -125,9 +136,11 @@ public struct EnergyMeter: Sendable {
         let fullLoad = min(time, processorTime / threadCount)
         if reading.packages.isEmpty {
             microjoules += (watts ?? 0) * fullLoad.seconds * 1e6
+            use.unmeasuredTime = use.unmeasuredTime + fullLoad
         } else {
             guard let used = Self.used(from: last, to: reading, in: time) else { return }
             microjoules += Double(used)
+            use.measuredMillijoules += used / 1_000
         }
         busy = busy + fullLoad
         counters.positions += positions

@@ -23,6 +23,7 @@ public struct EnergySensor: Sendable {
     }
 
     public var counters: EnergyCounters { meter.counters }
+    public var use: EnergyUse { meter.use }
 
     /// Samples the CPU's energy counters and this process's CPU time, if a reading is due.
     ///

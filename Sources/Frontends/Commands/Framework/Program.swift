@@ -35,7 +35,7 @@ public enum Program {
         FleetJoinCommand.self, FleetLeaveCommand.self, FleetListCommand.self,
         FleetRevokeCommand.self,
         ServiceSetCommand.self, ServiceUnsetCommand.self, ServiceShowCommand.self,
-        PresenceCommand.self,
+        PresenceCommand.self, EarningsCommand.self,
         PauseCommand.self, ResumeCommand.self, CountersCommand.self, HealthCommand.self,
         DoctorCommand.self, DevicesCommand.self, ImportCommand.self, GetCommand.self,
         PlanCommand.self,

@@ -44,6 +44,11 @@ enum DoctorCommand: Command {
         let fleet = Diagnosis.fleet(of: client, node: here.running?.id)
         var mesh = fleet?.isShutOut == true ? MeshCondition() : try look(settings, as: client, here)
         var findings = folder(here, lag: mesh.clockLagMilliseconds)
+        if let path = here.node?.path ?? here.directory?.path,
+            let fault = Diagnosis.ledger(in: path)
+        {
+            findings.append(fault)
+        }
         let running = here.node.flatMap { $0.askPresence() }
         let report = try running ?? measured(settings, here)
         let isRunning = fleet?.isShutOut == true ? here.running != nil : mesh.place != .none

@@ -108,7 +108,7 @@ extension OptionSpecification {
         "watts", .value("N"),
         "this machine's power draw at full load, used if it cannot be measured")
     static let price = OptionSpecification(
-        "price", .value("P"), "price per kWh, for reporting the cost of a million tokens")
+        "price", .value("P"), "price per kWh, for reporting the cost of the node's energy")
 }
 
 extension Settings {

@@ -94,6 +94,7 @@ enum NodeCommand: Command {
         try settings.addCircle(to: &given, ofNodeIn: directory)
         remember(settings.invitation(), in: directory, log)
         given.warn = { log.write("model", $0) }
+        given.logLedger = { log.write("ledger", $0) }
         var loop = try start(keys: keys, given, store: store)
         try loop.watchSignals()
         let swarm = try settings.swarmName()
@@ -207,6 +208,7 @@ enum NodeCommand: Command {
             presence.card = GPUMonitor(device, presence: presence)
         }
         loop.presence = presence
+        loop.price = try settings.price()
         loop.directory = directory
         // A dedicated machine does not need to run at low priority.
         loop.isBackground = ![.always, .circle].contains(presence.policy.mode)

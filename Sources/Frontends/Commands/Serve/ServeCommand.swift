@@ -2,6 +2,7 @@ import Discovery
 import Gateway
 import HTTP
 import JSON
+import Ledger
 import Platform
 import Primitives
 import Runtime
@@ -52,6 +53,10 @@ enum ServeCommand: Command {
         gateway.log = { Console.note("(\($0))") }
         gateway.findEnergy = {
             data.askCounters().map { EnergyCounters(in: $0, watts: watts) }
+        }
+        let electricity = Electricity(watts: watts, price: gateway.price)
+        gateway.findEarnings = {
+            try EarningsReport.recent(in: data.path, electricity: electricity).json.text
         }
         gateway.commandOptions = commandOptions(settings, data: data.path)
         let token = OwnerToken()

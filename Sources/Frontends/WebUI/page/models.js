@@ -2,6 +2,7 @@
 // and everyone else the commands to type.
 
 import { call } from "./gateway.js";
+import * as earnings from "./earnings.js";
 import { $, button, copyButton, make, many, size, tell, toast } from "./nodes.js";
 import { mesh, models, refresh } from "./mesh.js";
 import { recall, remember } from "./remember.js";
@@ -215,4 +216,5 @@ function draw() {
   drawn = state;
   for (const node of $("models").querySelectorAll(".pill")) node.disabled = action?.state === "running";
   drawAction();
+  earnings.follow(token);
 }

@@ -7,6 +7,7 @@ import { Answering, running } from "./answering.js";
 import { beginningOf, firstThatFits, roomOf } from "./memory.js";
 import * as chats from "./chats.js";
 import * as composer from "./composer.js";
+import * as earnings from "./earnings.js";
 import * as log from "./log.js";
 import * as mesh from "./mesh.js";
 import * as models from "./models.js";
@@ -282,10 +283,10 @@ function showMesh(isShown, focus) {
   if (!isMedium.matches) remember("mesh", isShown ? "shown" : "hidden");
 }
 
-function showModels() {
+function showSection(id) {
   if (isNarrow.matches) showChats(false);
-  showMesh(true, "#models");
-  $("models").scrollIntoView();
+  showMesh(true, `#${id}`);
+  $(id).scrollIntoView();
 }
 
 function useModel(name) {
@@ -378,7 +379,8 @@ async function begin() {
   });
   models.begin({ choose: useModel });
   models.takeToken();
-  $("show-models").onclick = showModels;
+  $("show-models").onclick = () => showSection("models");
+  $("show-earnings").onclick = () => { earnings.refresh(); showSection("earnings"); };
   $("new").onclick = () => openChat();
   $("show-chats").onclick = () => showChats(true, "#new");
   $("hide-chats").onclick = () => showChats(false, "button");
