@@ -144,6 +144,8 @@ let package = Package(
             ]),
         module("Host/Database", ["Primitives", "Platform", "CSQLite"]),
         module("Host/Ledger", ["Primitives", "Identity", "Wire", "Platform", "Database"]),
+        module(
+            "Host/Statements", ["Primitives", "Identity", "Wire", "Platform", "Database", "Ledger"]),
         module("Host/Sensors", ["JSON", "Presence", "Primitives", "Platform", "Store"]),
         module(
             "Host/Engine",
@@ -190,7 +192,7 @@ let package = Package(
                 "Checkpoints", "Templates", "Tokenizers", "Transformers", "Mailboxes", "Platform",
                 "Networking", "Store", "Sensors", "Engine", "Runtime", "Devices", "Downloads",
                 "TextGeneration", "Gateway", "HTTP", "Service", "Database", "Ledger", "CUTF8Proc",
-                "CEdit", "CQRCode",
+                "CEdit", "CQRCode", "Statements",
             ]),
 
         // MARK: Libraries: the API for other Swift packages
@@ -214,8 +216,8 @@ let package = Package(
             [
                 "Primitives", "Identity", "Wire", "JSON", "Sessions", "Gossip", "Pieces",
                 "Pipelines", "Accounting", "Trust", "MeshNode", "Simulation", "Tensors",
-                "Transformers",
-                "Mailboxes", "Platform", "Engine", "Devices", "CAllocations",
+                "Transformers", "Mailboxes", "Platform", "Engine", "Devices", "CAllocations",
+                "Store", "Statements",
             ]),
         program("bored-tidy", []),
         // The example package's program, built here too so that the tests can run it.
@@ -327,6 +329,12 @@ let package = Package(
             ]),
         tests("Database", ["Primitives", "Platform", "Database"]),
         tests("Ledger", ["Primitives", "Identity", "Wire", "Platform", "Database", "Ledger"]),
+        tests(
+            "Statements",
+            [
+                "Primitives", "Identity", "Wire", "Sessions", "MeshNode", "Platform", "Ledger",
+                "Statements", "TestVectors",
+            ]),
         tests("Sensors", ["Primitives", "Presence", "Sensors", "TestHost"]),
         tests(
             "Engine",

@@ -365,6 +365,7 @@ enum DiskAnswer: Sendable {
     case depositChecked(PieceEntry, isComplete: Bool)
     case piecesFound(Digest, [PieceStatus])
     case pieceStored(Digest, Int, isWhole: Bool)
+    case vouchers(VoucherPage, for: NodeID)
 }
 
 /// Performs a node's effects by starting jobs on the disk and compute threads.
@@ -385,6 +386,8 @@ extension NodeLoop {
             submit(disk, otherwise: .disk(.chunkList(token, nil))) { [store] answers in
                 answers.post(.disk(.chunkList(token, store?.chunkDigests(of: piece))))
             }
+        case .readVouchers(let position, let peer):
+            readVouchers(after: position, for: peer, in: directory?.path)
         case .storeManifest(let manifest): storeManifest(manifest)
         case .findStoredModel(let query): findStoredModel(query)
         case .checkDeposit(let piece):
@@ -634,6 +637,8 @@ extension NodeLoop {
             node.chunkRead(token, bytes: bytes, at: now, into: &outbox)
         case .chunkList(let token, let digests):
             node.chunkListRead(token, digests: digests, at: now, into: &outbox)
+        case .vouchers(let page, let peer):
+            node.vouchersRead(page, for: peer, at: now, into: &outbox)
         case .manifestStored(let model, let pieces, let isKept):
             node.manifestStored(model, pieces: pieces, isKept: isKept, at: now, into: &outbox)
         case .storedModel(let query, let model, let pieces):

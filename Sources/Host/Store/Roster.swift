@@ -49,24 +49,29 @@ public struct Roster: Sendable {
     /// The key with which a roster's holder signs for the fleet.
     public var signer: any FleetSigner { delegation.map { Delegate(keys, $0) } ?? keys }
 
-    /// Records that a node presented a fleet member's certificate. A member that a restored roster
-    /// lacks is added without a name.
-    public mutating func note(_ node: NodeID, presenting certificate: Certificate) {
-        if !members.contains(where: { $0.id == certificate.member }) {
-            members.append(
-                Member(id: certificate.member, name: "", region: certificate.region, until: 0))
-        }
-        for index in members.indices where members[index].id == certificate.member {
+    /// Records which fleet member's certificate each node presented. A member that a restored
+    /// roster lacks is added without a name.
+    public mutating func note(_ presented: [(node: NodeID, certificate: Certificate)]) {
+        var indices = Dictionary(zip(members.map(\.id), members.indices)) { first, _ in first }
+        for (node, certificate) in presented {
+            let index = indices[certificate.member] ?? members.count
+            if index == members.count {
+                indices[certificate.member] = index
+                members.append(
+                    Member(id: certificate.member, name: "", region: certificate.region, until: 0))
+            }
             members[index].until = max(members[index].until, certificate.until)
+            link(node, at: index)
         }
-        link(node, to: certificate.member)
     }
 
     /// Records that a node belongs to a fleet member, so that revoking either revokes both.
     public mutating func link(_ node: NodeID, to member: NodeID) {
-        guard let index = members.firstIndex(where: { $0.id == member }),
-            !members[index].ids.contains(node)
-        else { return }
+        if let index = members.firstIndex(where: { $0.id == member }) { link(node, at: index) }
+    }
+
+    private mutating func link(_ node: NodeID, at index: Int) {
+        guard !members[index].ids.contains(node) else { return }
         members[index].nodes.append(node)
         if members[index].nodes.count > Limits.nodesPerMember { members[index].nodes.removeFirst() }
     }
@@ -74,12 +79,16 @@ public struct Roster: Sendable {
     /// All IDs under which the given fleet members or nodes could get in: their own, those of the
     /// invite codes that they used, and those of other nodes that used the same codes.
     public func aliases(of ids: Set<NodeID>) -> Set<NodeID> {
-        var (found, count) = (ids, 0)
-        while count < found.count {
-            count = found.count
-            for member in members where !found.isDisjoint(with: member.ids) {
-                found.formUnion(member.ids)
+        var links: [NodeID: [NodeID]] = [:]
+        for member in members {
+            for node in member.nodes {
+                links[member.id, default: []].append(node)
+                links[node, default: []].append(member.id)
             }
+        }
+        var (found, pending) = (ids, Array(ids))
+        while let id = pending.popLast() {
+            pending += (links[id] ?? []).filter { found.insert($0).inserted }
         }
         return found
     }
@@ -87,6 +96,7 @@ public struct Roster: Sendable {
     /// Marks fleet members or nodes as revoked under all their IDs. An ID that the roster lacks is
     /// added, with no expiry because that of its certificate is unknown.
     public mutating func revoke(_ ids: Set<NodeID>) {
+        guard !ids.isEmpty else { return }
         for id in ids.subtracting(members.flatMap(\.ids)).sorted() {
             members.append(Member(id: id, name: "", region: "", until: .max))
         }

@@ -354,7 +354,7 @@ extension Node {
         case .pieces where kind == .askManifest && asksStore(for: bytes, from: peer): break
         case .pieces: pieceCore.receive(bytes, from: peer, at: now, into: &outgoing)
         case .circle: receiveCircleMessage(bytes, from: peer, at: now)
-        case .collection: break
+        case .collection: receiveCollectionMessage(kind, bytes, from: peer)
         case .pipelines:
             if kind == .openStage {
                 let isOutsider = reasonToRefuseOutsiders != nil && !circle.contains(peer)

@@ -39,6 +39,8 @@ public enum NodeEffect: Sendable {
     case checkDeposit(PieceEntry)
     /// Delete a piece that was stored for an import, unless a stored model uses it.
     case discardDeposit(PieceEntry)
+    /// Read a page of vouchers from the ledger for a collector, then call `Node.vouchersRead`.
+    case readVouchers(after: VoucherPosition, for: NodeID)
 
     // Layers.
 

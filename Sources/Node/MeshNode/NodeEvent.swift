@@ -42,6 +42,8 @@ public enum NodeEvent: Sendable {
     case statesArrived(from: NodeID, count: Int)
     /// The records of peers to bootstrap from after a restart. A long-running node saves them.
     case keepSeeds([NodeRecord])
+    /// A node of the fleet has sent a page of its ledger to the client that collects vouchers.
+    case vouchersArrived(VoucherPage, from: NodeID)
 
     // The log.
 

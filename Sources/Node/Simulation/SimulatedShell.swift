@@ -30,6 +30,7 @@ extension World {
         case .readChunkList(let token, let piece):
             let digests = pieceIndex(piece).map(model.chunkDigests)
             simulated.machine?.node.chunkListRead(token, digests: digests, at: now, into: &outbox)
+        case .readVouchers: break
         case .completePiece(_, let pieceIndex, _): download(pieceIndex, index: index)
         case .storeManifest(let manifest) where model.size != nil:
             simulated.machine?.node.manifestStored(
@@ -56,6 +57,7 @@ extension World {
             sendSteps(ticket, index: index)
         case .stepDone(let step): stepDone(step.request, step, index: index)
         case .requestFailed(let ticket, let end): promptFailed(ticket, end, index: index)
+        case .vouchersArrived: break
         case .keepSeeds(let records): simulated.keptPeers = records
         case .requestWaiting, .requestRepaired, .manifestFound, .manifestMissing, .pieceReady,
             .pieceFailed, .pieceHandedOff, .receiptArrived, .hopMeasured, .statesArrived, .note:

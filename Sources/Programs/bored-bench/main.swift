@@ -23,6 +23,12 @@ case "accounting": AccountingBench.run()
 case "serving": try ServingBench.run()
 case "abandon": try AbandonBench.run()
 case "allocations": AllocationBench.run()
+case "statements":
+    guard let count = Int(words.dropFirst().first ?? "1000"), (1...500_000).contains(count) else {
+        print("bored-bench statements [MEMBERS]")
+        exit(64)
+    }
+    exit(try StatementBench.run(memberCount: count))
 case "fuzz":
     let numbers = words.dropFirst().compactMap { UInt64($0) }
     exit(
@@ -41,6 +47,6 @@ case "worlds":
 default:
     print(
         "bored-bench [kernels | threads | sessions | allocations | serving | abandon | fuzz | "
-            + "trust | accounting | devices | worlds]")
+            + "trust | accounting | devices | statements | worlds]")
     exit(64)
 }

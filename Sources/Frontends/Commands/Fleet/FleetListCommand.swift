@@ -23,8 +23,7 @@ enum FleetListCommand: Command {
 
     static func show(_ roster: Roster, _ settings: Settings) {
         guard !settings.wantsJSON else { return Console.line(json(roster).text) }
-        Console.line("fleet     \(roster.name)")
-        Console.line("key       \(roster.fleet.key)")
+        var lines = ["fleet     \(roster.name)", "key       \(roster.fleet.key)"]
         let now = WallTime.now().seconds
         let ends = Dictionary(roster.members.map { ($0.id, $0.until) }, uniquingKeysWith: max)
         var expiringCount = 0
@@ -39,10 +38,12 @@ enum FleetListCommand: Command {
             }
             let nodes = member.nodes.map(\.short).joined(separator: ", ")
             let cells = [member.id.short, end, member.region, member.name]
-            Console.line(
+            lines.append(
                 (cells + [nodes.isEmpty ? "" : "used by \(nodes)"]).filter { !$0.isEmpty }
                     .joined(separator: "  "))
         }
+        // Each write waits for the output thread, which adds up in a large fleet.
+        Console.line(lines.joined(separator: "\n"))
         guard expiringCount > 0 else { return }
         Console.note(
             "(\(counted(expiringCount, "membership")) will expire within "

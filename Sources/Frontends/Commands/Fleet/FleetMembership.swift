@@ -8,8 +8,8 @@ import Store
 /// This machine's credentials for a fleet, and the revocations that it knows of.
 struct FleetMembership {
     let certificate: Certificate
-    private let fleet: Fleet
-    private let member: NodeKeys
+    let fleet: Fleet
+    let member: NodeKeys
     private let revocations: [Revocations]
 
     /// Reads the fleet credentials in an invite code. Returns nil if it has none.

@@ -55,12 +55,10 @@ struct FleetVisit {
         guard try HealthCommand.look(&loop, patience: try settings.seconds("wait")) != nil else {
             throw ClientNode.nobodyAnswers(at: contacts)
         }
-        var seen: Set<NodeID> = []
-        for id in try Self.seek(word, &loop) + loop.node.knownStates.map(\.state.id) {
-            guard let certificate = loop.node.certificate(of: id) else { continue }
-            roster.note(id, presenting: certificate)
-            seen.formUnion([id, certificate.member])
-        }
+        let ids = try Self.seek(word, &loop) + loop.node.knownStates.map(\.state.id)
+        let presented = ids.compactMap { id in loop.node.certificate(of: id).map { (id, $0) } }
+        roster.note(presented)
+        let seen = Set(presented.flatMap { [$0, $1.member] })
         roster.catchUp(with: loop.node.revocations.lists)
         if let list = try sign(&roster, seen) {
             loop.with { node, now, outbox in node.publish(list, at: now, into: &outbox) }

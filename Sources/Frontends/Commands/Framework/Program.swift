@@ -34,6 +34,8 @@ public enum Program {
         FleetRenewCommand.self,
         FleetJoinCommand.self, FleetLeaveCommand.self, FleetListCommand.self,
         FleetRevokeCommand.self,
+        FleetCollectCommand.self, FleetExportCommand.self, FleetImportCommand.self,
+        FleetStatementCommand.self, FleetVerifyCommand.self,
         ServiceSetCommand.self, ServiceUnsetCommand.self, ServiceShowCommand.self,
         PresenceCommand.self, EarningsCommand.self,
         PauseCommand.self, ResumeCommand.self, CountersCommand.self, HealthCommand.self,

@@ -1,0 +1,67 @@
+import Identity
+import JSON
+import Platform
+import Primitives
+import Statements
+import Store
+
+/// `bored fleet export`: writes a member's vouchers and customer names to a file, for the fleet's
+/// administrator.
+enum FleetExportCommand: Command {
+    static let specification = CommandSpecification(
+        "fleet export", "write this member's vouchers to a file", operands: "FILE",
+        operandCount: 1...1,
+        options: [.init("since", .value("DAY"), "first day to export, such as 2027-01-01")]
+            + FleetLedger.options,
+        notes: [
+            "On a gateway, the file also has the customers' names. Pass it to bored fleet import "
+                + "where the fleet key is."
+        ])
+
+    static func run(_ settings: Settings) throws -> Int32 {
+        let typed = settings.string("since")
+        guard let since = typed.map({ Day.seconds($0.trimmingSpaces) }) ?? 0 else {
+            throw UsageError("--since takes a date such as 2027-01-01, not '\(typed ?? "")'.")
+        }
+        let (ledger, path) = (try FleetLedger(settings), settings.operands[0])
+        let (fleet, now) = (ledger.membership.fleet, SystemClock.wallSeconds())
+        let days = CalendarDay(unixSeconds: since) ... .last
+        var pages = try ledger.directory.change { try LedgerPages(in: $0.path, days: days) }
+        let customers = try ledger.directory.change { try CustomerName.all(in: $0.path) }.map {
+            CustomerName(
+                $0.name, of: $0.id, seconds: now, fleet: fleet, gateway: ledger.membership.member)
+        }
+        let count = try ExportFile.write(to: path, fleet: fleet, customers: customers) {
+            () throws(DataError) in try pages.next()
+        }
+        var line = JSONLine()
+        line.add("vouchers", count)
+        line.add("customers", customers.count)
+        let names = customers.isEmpty ? "" : " and \(counted(customers.count, "customer name"))"
+        let sentence = "Wrote \(counted(count, "voucher"))\(names) to \(path)."
+        Console.line(settings.wantsJSON ? line.text : sentence)
+        return 0
+    }
+}
+
+/// `bored fleet import`: verifies exported vouchers and adds them to the fleet's books.
+enum FleetImportCommand: Command {
+    static let specification = CommandSpecification(
+        "fleet import", "add exported vouchers to the fleet's books", operands: "FILE...",
+        operandCount: 1...Int.max, options: [.data, .config, .json],
+        notes: [
+            "Importing a file again changes nothing. The valid parts of a faulty file are kept.",
+            "exit codes: 0 all files are valid, 1 one is forged, incomplete or of another fleet.",
+        ])
+
+    static func run(_ settings: Settings) throws -> Int32 {
+        let (counts, problems) = try FleetKeyDirectory(settings).use { directory in
+            try directory.books(of: try directory.currentRoster()).importFiles(settings.operands)
+        }
+        var line = counts.json
+        line.add("problems", problems)
+        Console.line(settings.wantsJSON ? line.text : counts.sentence)
+        for problem in problems { Console.fail(CommandError(problem)) }
+        return problems.isEmpty ? 0 : 1
+    }
+}

@@ -1,0 +1,73 @@
+import Database
+public import Identity
+public import Platform
+public import Primitives
+
+/// The name of an API server's customer, signed by that server's fleet member so that only
+/// gateways decide what the invoices say.
+public struct CustomerName: Hashable, Sendable {
+    private static let purpose = Array("bored customer".utf8)
+
+    public let customer: CustomerID
+    public let name: String
+    /// When a customer's name was signed, in Unix seconds. The newest name is used.
+    public let seconds: UInt64
+    /// The fleet member that signed a customer's name.
+    public let gateway: NodeID
+    public let encoded: [UInt8]
+    private let gatewayKey: PublicKey
+
+    public init(
+        _ name: String, of customer: CustomerID, seconds: UInt64, fleet: Fleet,
+        gateway keys: NodeKeys
+    ) {
+        (self.name, self.customer, self.seconds) = (name, customer, seconds)
+        (gateway, gatewayKey) = (keys.id, keys.signingKey)
+        var writer = ByteWriter()
+        writer.write(keys.signingKey)
+        writer.write(keys.puzzleNonce)
+        writer.write(seconds)
+        writer.write(customer.rawValue)
+        writer.writeString(name)
+        encoded = writer.bytes + keys.sign(Self.purpose + fleet.key.bytes + writer.bytes).bytes
+    }
+
+    /// Decodes a customer's signed name without verifying the signature.
+    init(decoding bytes: [UInt8]) throws(WireError) {
+        var reader = ByteReader(bytes)
+        gatewayKey = try reader.read32(PublicKey.self)
+        gateway = Puzzle.nodeID(of: gatewayKey, nonce: try reader.readUInt64())
+        seconds = try reader.readUInt64()
+        customer = CustomerID(rawValue: try reader.readUInt64())
+        name = try reader.readString(limit: Limits.customerNameByteCount)
+        guard reader.remaining == 64 else { throw .invalid }
+        encoded = bytes
+    }
+
+    func isSigned(in fleet: Fleet) -> Bool {
+        CryptoSuite.sodium.verify(
+            Signature(encoded.suffix(64)),
+            of: Self.purpose + fleet.key.bytes + encoded.dropLast(64), by: gatewayKey)
+    }
+
+    /// Reads the names of an API server's customers from `api-keys.db` in its data directory.
+    /// Without that file, there are none.
+    public static func all(in folder: String) throws(DataError) -> [(id: CustomerID, name: String)]
+    {
+        let path = folder + "/api-keys.db"
+        guard Files.byteCount(path) != nil else { return [] }
+        // A read-only connection runs no migrations. Their count is the newest known version.
+        let database = try Database(path: path, migrations: [""], isReadOnly: true)
+        return try database.rows("SELECT id, name FROM customers ORDER BY id")
+            .map { (id: CustomerID(column: $0[0]), name: $0[1].text) }
+            .filter { $0.name.utf8.count <= Limits.customerNameByteCount }
+    }
+}
+
+extension CustomerID {
+    /// Reads a customer ID from an SQL integer with the same bit pattern.
+    init(column: SQLValue) { self.init(rawValue: UInt64(bitPattern: column.integer)) }
+
+    /// A customer ID as an SQL integer with the same bit pattern.
+    var column: SQLValue { .integer(Int64(bitPattern: rawValue)) }
+}

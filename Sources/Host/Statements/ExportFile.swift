@@ -1,0 +1,143 @@
+import Glibc
+public import Identity
+public import Platform
+import Primitives
+public import Wire
+
+/// The file in which a fleet member's vouchers and customer names travel to the administrator
+/// (Protocol.md, "Collection"). It is written and read as a stream.
+public enum ExportFile {
+    /// The first byte of each record in an export of vouchers.
+    fileprivate enum Kind: UInt8 { case end, voucher, customer }
+
+    fileprivate static let magic = Array("bored export".utf8)
+    fileprivate static let version: UInt8 = 1
+
+    /// Writes an export of vouchers atomically, and returns how many it contains. Only an earlier
+    /// export is ever replaced.
+    ///
+    /// - Parameter nextPage: Returns more vouchers, or nil after the last one.
+    @discardableResult
+    public static func write(
+        to path: String, fleet: Fleet, customers: [CustomerName],
+        nextPage: () throws(DataError) -> [Voucher]?
+    ) throws -> Int {
+        guard Files.permissions(path) == nil || isReplaceable(path) else {
+            throw DataError("\(path) exists and is not an earlier export. Choose another name.")
+        }
+        var writer = ByteWriter()
+        func add(_ kind: Kind, _ body: [UInt8]) {
+            writer.write(kind.rawValue)
+            writer.writeBlob(body)
+        }
+        writer.write(magic + [version] + fleet.key.bytes)
+        for customer in customers { add(.customer, customer.encoded) }
+        do {
+            var file = try NewFile(at: path + ".partial", isDurable: true)
+            var count = 0
+            while let page = try nextPage() {
+                for voucher in page { add(.voucher, voucher.encoded) }
+                count += page.count
+                try file.append(writer.bytes)
+                writer = ByteWriter()
+            }
+            add(.end, [])
+            try file.append(writer.bytes)
+            try file.name(path)
+            return count
+        } catch let error as SystemError {
+            throw DataError(writing: path, error)
+        }
+    }
+
+    private static func isReplaceable(_ path: String) -> Bool {
+        guard Files.byteCount(path) != nil, Files.linkTarget(path) == nil,
+            let start = try? File(path, O_RDONLY).read(at: 0, count: magic.count)
+        else { return false }
+        return start.isEmpty || start == magic
+    }
+}
+
+/// Reads the records of a file from `bored fleet export`, without verifying their signatures.
+struct ExportReader: ~Copyable {
+    /// One item in an export of vouchers.
+    enum Record {
+        case voucher(Voucher)
+        case customer(CustomerName)
+    }
+
+    private static let bufferByteCount = 1 << 20
+
+    private let file: File
+    private var reader = ByteReader([UInt8]())
+    /// The position in an export file of the first byte that is in memory.
+    private var offset = 0
+    private var isLastBuffer = false
+
+    init(_ path: String) throws(DataError) {
+        do { file = try File(path, O_RDONLY) } catch {
+            throw DataError("Cannot read \(path): \(error.reason).")
+        }
+    }
+
+    /// Reads the header of an export of vouchers, and throws unless it names this fleet.
+    mutating func readHeader(of fleet: Fleet) throws(DataError) {
+        try fill()
+        guard (try? reader.readBytes(ExportFile.magic.count)) == ExportFile.magic else {
+            throw DataError("\(file.path) was not written by bored fleet export.")
+        }
+        guard let version = try? reader.readUInt8(), let key = try? reader.read32(PublicKey.self)
+        else { throw error(.truncated) }
+        guard version == ExportFile.version else {
+            throw DataError("\(file.path) was written by a newer version. Upgrade bored.")
+        }
+        guard key == fleet.key else {
+            throw DataError(
+                "\(file.path) is from fleet \(key.short), not \(fleet.key.short). Import it "
+                    + "where that fleet's key is.")
+        }
+    }
+
+    /// Returns the next voucher or customer name in an export, or nil at its end mark.
+    mutating func next() throws(DataError) -> Record? {
+        try fill()
+        do throws(WireError) {
+            let kind = ExportFile.Kind(rawValue: try reader.readUInt8())
+            let body = try reader.readBlob(limit: Limits.exportRecordByteCount)
+            switch kind {
+            case .voucher: return .voucher(try Voucher(decoding: body))
+            case .customer: return .customer(try CustomerName(decoding: body))
+            case .end:
+                try reader.finish()
+                return nil
+            case nil: throw .invalid
+            }
+        } catch {
+            throw self.error(error)
+        }
+    }
+
+    /// Reads more of an export file, unless a whole record is certain to be in memory.
+    private mutating func fill() throws(DataError) {
+        guard !isLastBuffer, reader.remaining < 2 * Limits.exportRecordByteCount else { return }
+        offset += reader.index
+        do { reader = ByteReader(try file.read(at: offset, count: Self.bufferByteCount)) } catch {
+            throw DataError("Cannot read \(file.path): \(error.reason).")
+        }
+        isLastBuffer = reader.remaining < Self.bufferByteCount
+    }
+
+    private func error(_ cause: WireError) -> DataError {
+        let state = cause == .truncated ? "truncated" : "damaged"
+        return DataError("\(file.path) is \(state). Copy or export it again.")
+    }
+}
+
+extension DataError {
+    /// The error for a file or directory that could not be written, which names the cause.
+    init(writing path: String, _ error: SystemError) {
+        self =
+            error.isOfFullDisk
+            ? DataError(error) : DataError("Cannot write \(path): \(error.reason).")
+    }
+}

@@ -1,0 +1,41 @@
+"""Writes collection.json: the messages and files of Protocol.md's "Collection", built with the
+package `cryptography`. The fleet's seed is the byte 1, 32 times, and the gateway's is 2."""
+
+import json
+from pathlib import Path
+
+from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
+from fields import blake, blob, u32, u64, varint
+
+FLEET, GATEWAY = (Ed25519PrivateKey.from_private_bytes(bytes([seed]) * 32) for seed in (1, 2))
+COLLECTOR, MEMBER, STAGE = (bytes([byte]) * 32 for byte in (3, 4, 5))
+JANUARY = 20_819  # 2027-01-01
+CUSTOMER = 0x8000_0000_0000_0007
+
+
+def public(key: Ed25519PrivateKey) -> bytes:
+    return key.public_key().public_bytes_raw()
+
+
+def sign(key: Ed25519PrivateKey, message: bytes) -> bytes:
+    return key.sign(blake(message, "bored signature"))
+
+
+swarm = blake(b"fleet:" + public(FLEET).hex().encode(), "bored swarm")
+payer = public(GATEWAY) + u64(0)
+total = payer + u64(9) + MEMBER + STAGE + u32(JANUARY - 1) + u64(CUSTOMER) + u64(5_000)
+voucher = total + sign(GATEWAY, b"bored voucher" + swarm + total)
+position = u32(JANUARY - 1) + bytes(32)
+name = payer + u64(1_798_761_600) + u64(CUSTOMER) + blob("Zoë".encode())
+customer = name + sign(GATEWAY, b"bored customer" + public(FLEET) + name)
+records = b"\x02" + blob(customer) + b"\x01" + blob(voucher) + b"\x00" + blob(b"")
+statement = b"bored statement\x01" + public(FLEET) + MEMBER + u32(JANUARY) + b"\x01" + blob(b"EUR")
+statement += varint(1) + voucher + varint(2_000) + varint(175_000)
+vectors = {
+    "askVouchers": b"\x88" + position + sign(FLEET, b"bored collect" + COLLECTOR),
+    "vouchers": b"\x89" + position + b"\x01" + varint(1) + voucher,
+    "export": b"bored export\x01" + public(FLEET) + records,
+    "statement": statement + sign(FLEET, statement),
+}
+text = json.dumps({name: value.hex() for name, value in vectors.items()}, indent=1)
+Path(__file__).with_suffix(".json").write_text(text + "\n")
