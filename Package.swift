@@ -145,7 +145,8 @@ let package = Package(
         module("Host/Database", ["Primitives", "Platform", "CSQLite"]),
         module("Host/Ledger", ["Primitives", "Identity", "Wire", "Platform", "Database"]),
         module(
-            "Host/Statements", ["Primitives", "Identity", "Wire", "Platform", "Database", "Ledger"]),
+            "Host/Statements",
+            ["Primitives", "Identity", "Wire", "Platform", "Database", "Ledger"]),
         module("Host/Sensors", ["JSON", "Presence", "Primitives", "Platform", "Store"]),
         module(
             "Host/Engine",

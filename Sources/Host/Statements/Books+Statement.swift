@@ -80,8 +80,10 @@ extension Books {
     {
         for entry in postponing {
             try database.run(
-                "UPDATE entries SET month = ? WHERE month = ? AND payee = ? AND day = ? AND tab = ?",
-                [month.next.column, entry.month.column] + entry.key)
+                """
+                UPDATE entries SET month = ?
+                    WHERE month = ? AND payee = ? AND day = ? AND tab = ?
+                """, [month.next.column, entry.month.column] + entry.key)
         }
         var writer = ByteWriter()
         terms.write(to: &writer)

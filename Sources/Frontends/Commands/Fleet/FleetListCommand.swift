@@ -54,18 +54,19 @@ enum FleetListCommand: Command {
         var line = JSONLine()
         line.add("name", roster.name)
         line.add("key", roster.fleet.key.description)
-        line.add(
-            "members",
-            roster.members.map { member -> JSONLine in
-                var object = JSONLine()
-                object.add("id", member.id.description)
-                object.add("name", member.name)
-                object.add("region", member.region)
-                object.add("until", member.until == .max ? "" : Day.text(member.until))
-                object.add("revoked", member.isRevoked)
-                object.add("nodes", member.nodes.map(\.description))
-                return object
-            })
+        line.add("members", raw: "[" + roster.members.map(json).joined(separator: ",") + "]")
         return line
+    }
+
+    /// Formats a fleet member as a JSON object. Escaping only the fields that need it makes the
+    /// list of a large fleet much faster.
+    private static func json(_ member: Roster.Member) -> String {
+        var texts = JSONLine()
+        texts.add("name", member.name)
+        texts.add("region", member.region)
+        let until = member.until == .max ? "" : Day.text(member.until)
+        let nodes = member.nodes.map { "\"\($0.description)\"" }.joined(separator: ",")
+        return "{\"id\":\"\(member.id.description)\",\(texts.text.dropFirst().dropLast()),"
+            + "\"until\":\"\(until)\",\"revoked\":\(member.isRevoked),\"nodes\":[\(nodes)]}"
     }
 }
