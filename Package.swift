@@ -95,6 +95,7 @@ let package = Package(
         module("Protocols/Pieces", ["Primitives", "Identity", "Wire"]),
         module("Protocols/Pipelines", ["Primitives", "Identity", "Wire"]),
         module("Protocols/Accounting", ["Primitives", "Identity", "Wire"]),
+        module("Protocols/Policies", ["Primitives", "Identity", "Wire"]),
         module("Protocols/Trust", ["Primitives", "Wire"]),
         module("Protocols/Circle", ["Primitives", "Identity", "Wire"]),
 
@@ -103,7 +104,7 @@ let package = Package(
             "Node/MeshNode",
             [
                 "Primitives", "Identity", "Wire", "Sessions", "Reachability", "Kademlia", "Gossip",
-                "Placement", "Pieces", "Pipelines", "Accounting", "Trust", "Circle",
+                "Placement", "Pieces", "Pipelines", "Accounting", "Trust", "Circle", "Policies",
             ]),
         module(
             "Node/Simulation",
@@ -159,7 +160,8 @@ let package = Package(
             [
                 "Primitives", "Identity", "Wire", "JSON", "Presence", "Pieces", "Pipelines",
                 "Trust", "Circle", "MeshNode", "Tensors", "Transformers", "Mailboxes", "Platform",
-                "Networking", "Store", "Sensors", "Engine", "Ledger", "Sessions", "CLinux",
+                "Networking", "Store", "Sensors", "Engine", "Ledger", "Sessions", "Policies",
+                "CLinux",
             ]),
         module(
             "Host/Devices",
@@ -183,7 +185,7 @@ let package = Package(
                 "Primitives", "Identity", "Wire", "JSON", "Presence", "Pieces", "Pipelines",
                 "Trust", "Circle", "MeshNode", "Tensors", "Templates", "Tokenizers", "Grammars",
                 "Transformers", "Mailboxes", "Platform", "Store", "Sensors", "Engine", "Runtime",
-                "TextGeneration", "Gateway", "HTTP", "Database", "Ledger",
+                "TextGeneration", "Gateway", "HTTP", "Database", "Ledger", "Policies",
             ]),
         module(
             "Frontends/Commands",
@@ -193,7 +195,7 @@ let package = Package(
                 "Checkpoints", "Templates", "Tokenizers", "Transformers", "Mailboxes", "Platform",
                 "Networking", "Store", "Sensors", "Engine", "Runtime", "Devices", "Downloads",
                 "TextGeneration", "Gateway", "HTTP", "Service", "Database", "Ledger", "CUTF8Proc",
-                "CEdit", "CQRCode", "Statements",
+                "CEdit", "CQRCode", "Statements", "Policies",
             ]),
 
         // MARK: Libraries: the API for other Swift packages
@@ -279,6 +281,9 @@ let package = Package(
         tests(
             "Pieces", ["Primitives", "Identity", "Wire", "Pieces", "TestNetwork", "TestVectors"]),
         tests("Accounting", ["Primitives", "Identity", "Wire", "Accounting", "TestVectors"]),
+        tests(
+            "Policies",
+            ["Primitives", "Identity", "Wire", "Policies", "TestNetwork", "TestVectors"]),
         tests("Trust", ["Primitives", "Trust"]),
         tests("Circle", ["Primitives", "Identity", "Wire", "Circle", "TestVectors"]),
         tests("Pipelines", ["Primitives", "Identity", "Wire", "Pipelines", "TestNetwork"]),
@@ -286,7 +291,7 @@ let package = Package(
             "MeshNode",
             [
                 "Primitives", "Identity", "Wire", "Sessions", "Gossip", "Pieces", "Pipelines",
-                "Trust", "Circle", "MeshNode", "Simulation", "TestNetwork",
+                "Trust", "Circle", "MeshNode", "Simulation", "TestNetwork", "Policies",
             ]),
         tests(
             "Simulation",
@@ -300,7 +305,7 @@ let package = Package(
             [
                 "Primitives", "Identity", "Wire", "JSON", "Pieces", "MeshNode", "Tensors",
                 "Tokenizers", "Transformers", "Platform", "Networking", "Store", "Sensors",
-                "Engine", "Runtime", "TextGeneration", "Gateway", "Service",
+                "Engine", "Runtime", "TextGeneration", "Gateway", "Service", "Policies",
             ]),
         support("TestServer", []),
         tests("Downloads", ["Primitives", "Downloads", "TestServer"]),

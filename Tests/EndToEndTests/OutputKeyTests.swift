@@ -47,6 +47,7 @@ import Testing
         "sent": """
         kademlia gossip shards pipelines reachability circle
         """,
+        "policies": "adopted malformed forged",
         "engine": """
         batchesRun rowsRun rowsShared batchesHeld stepsGivenUp
         """,

@@ -3,6 +3,7 @@ import HTTP
 import Mailboxes
 public import MeshNode
 import Platform
+import Policies
 public import Primitives
 public import Runtime
 import Sensors
@@ -25,6 +26,7 @@ public final class MetricsServer: Sendable {
         let isEnding = Atomic(false)
         let node: ControlClient
         let price: Double?
+        let member = Mutex<MemberStatus?>(nil)
         let mesh = Mutex<(health: HealthReport, next: Instant)?>(nil)
 
         init(_ server: consuming sending HTTPServer, _ node: ControlClient, price: Double?) {
@@ -63,6 +65,8 @@ public final class MetricsServer: Sendable {
     public func update(_ node: borrowing Node, at now: Instant) {
         guard shared.mesh.withLock({ $0.map { $0.next <= now } ?? true }) else { return }
         let health = HealthReport(node, states: node.workingStates)
+        let member = node.memberStatus
+        shared.member.withLock { $0 = member }
         shared.mesh.withLock { $0 = (health, now + ServiceSettings.metricsMeshInterval) }
     }
 
@@ -109,6 +113,7 @@ extension MetricsServer.Shared {
     private var text: String {
         var text = MetricsText()
         if let mesh = mesh.withLock({ $0?.health }) { text.add(mesh) }
+        if let member = member.withLock({ $0 }) { text.add(member) }
         let modules = node.askCounters() ?? []
         text.add(EnergyCounters(in: modules), price: price)
         text.add(modules.filter { $0.name != EnergyCounters.module })

@@ -57,6 +57,12 @@ public final class ThreadPool: ParallelFor {
     /// future time.
     package var isToBeAbandoned: Bool { work.abandonAt.load(ordering: .acquiring) != .max }
 
+    /// Limits how many of the pool's threads take part in parallel loops, or lifts the limit if
+    /// nil. May be called from any thread.
+    public func limit(threadCount limit: Int?) {
+        work.threadLimit.store(limit ?? .max, ordering: .relaxed)
+    }
+
     deinit { work.stop(threads.withLock { $0 }) }
 
     /// Runs `part` for each index in `0..<partCount`; on the calling thread alone if there is only
@@ -110,6 +116,7 @@ private final class PoolWork: Sendable {
     /// The monotonic time, in nanoseconds, from which the thread pool skips the remaining parts of
     /// its parallel loops.
     let abandonAt = Atomic(UInt64.max)
+    let threadLimit = Atomic(Int.max)
 
     var isAbandoned: Bool {
         let moment = abandonAt.load(ordering: .acquiring)
@@ -180,6 +187,7 @@ private final class PoolWork: Sendable {
     /// Returns how many threads take part in the pool's next parallel loop, and wakes any whose
     /// pause has ended.
     private func updateActiveCount(at now: Instant) -> Int {
+        unsafe throttle.limit(to: threadLimit.load(ordering: .relaxed))
         unsafe throttle.resumeMember(at: now)
         let count = unsafe throttle.activeCount
         let before = activeCount.exchange(count, ordering: .acquiringAndReleasing)
@@ -318,6 +326,8 @@ public struct ThreadThrottle: Sendable {
     /// How many of the pool's threads are not paused, including the calling thread. The
     /// lowest-numbered threads are the active ones.
     public private(set) var activeCount: Int
+    /// How many of the pool's threads may be active at most.
+    private var activeLimit: Int
     /// The time that the pool's extra threads have saved, minus the time lost waiting for them,
     /// capped at `PlatformSettings.poolCredit`.
     private var saved = PlatformSettings.poolCredit
@@ -334,7 +344,14 @@ public struct ThreadThrottle: Sendable {
     public init(threadCount: Int) {
         precondition(threadCount >= 1, "a pool has its caller")
         self.threadCount = threadCount
-        activeCount = threadCount
+        (activeCount, activeLimit) = (threadCount, threadCount)
+    }
+
+    /// Limits how many of a pool's threads are active. Called before each parallel loop.
+    public mutating func limit(to count: Int) {
+        let limit = min(max(1, count), threadCount)
+        guard limit != activeLimit else { return }
+        (activeCount, activeLimit, trialAt) = (limit, limit, .never)
     }
 
     /// Resumes one paused pool thread if its pause has ended. Called before each parallel loop.
@@ -343,7 +360,7 @@ public struct ThreadThrottle: Sendable {
         activeCount += 1
         saved = .zero
         (gains, costs) = (.zero, .zero)
-        trialAt = activeCount < threadCount ? now + pauseTime : .never
+        trialAt = activeCount < activeLimit ? now + pauseTime : .never
     }
 
     /// Records the time that the pool's extra threads saved and cost in one parallel loop, and

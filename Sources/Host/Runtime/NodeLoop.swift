@@ -8,9 +8,11 @@ import Networking
 import Pieces
 public import Pipelines
 public import Platform
+import Policies
 import Presence
 public import Primitives
 public import Sensors
+import Sessions
 public import Store
 public import Tensors
 import Transformers
@@ -81,16 +83,20 @@ public struct NodeLoop: ~Copyable {
     let disk: WorkerThread
     public let engine: StageEngine
     let store: ModelStore?
-    private let directory: DataDirectory?
+    let directory: DataDirectory?
+    let fleet: Fleet?
     /// The last model whose manifest was found in the mesh. Every queried holder reports it, but
     /// the user is told only once.
     private var lastFound: Digest?
     let warn: @Sendable (String) -> Void
-    private let watch: PresenceWatch?
+    let watch: PresenceWatch?
     private let routerPort: PortMapper?
     private let board: CounterBoard
     private let dailyByteLimit: UInt64?
-    private var toldPieceBudget = Int.min
+    /// The daily traffic limit of the fleet's policy. Unlike the owner's, it never silences the
+    /// socket, so that the next policy can still arrive.
+    var fleetDailyByteLimit: UInt64?
+    private var toldPieceBudget = Int.max
     /// The node's events that the event loop has yet to return to its caller.
     private var pendingEvents: [NodeEvent] = []
     /// Whether SIGTERM or SIGINT has arrived.
@@ -170,7 +176,9 @@ public struct NodeLoop: ~Copyable {
         self.store = store
         directory = settings.directory
         warn = settings.warn
+        fleet = settings.node.sessions.door?.fleet
         var nodeSettings = settings.node
+        nodeSettings.ownerRules = settings.ownerRules
         nodeSettings.trust.tiebreakByteLimit = MachineMemory.byteCount / 2
         nodeSettings.layerWork = { try? ModelShape(decoding: $0.shape).layerWork }
         node = Node(
@@ -183,6 +191,7 @@ public struct NodeLoop: ~Copyable {
         dailyByteLimit = settings.presence?.policy.dailyByteLimit
         for news in watch?.first ?? [] { answers.post(.presence(news)) }
         tellCalendar()
+        restorePolicy()
     }
 
     /// Runs one batch of steps on the compute thread, and posts the results to the event loop.
@@ -277,15 +286,18 @@ public struct NodeLoop: ~Copyable {
     /// Tells the node how many bytes it may still spend on fetching pieces today: the rest of the
     /// daily limit, minus a reserve for steps and gossip. At the limit the socket goes silent.
     private mutating func tellPieceBudget(at now: Instant) {
-        guard let limit = dailyByteLimit, let watch else { return }
-        socket.trafficByteLimit = UInt64(clamping: Int(limit) - watch.trafficOffset)
+        guard let watch else { return }
+        if let limit = dailyByteLimit {
+            socket.trafficByteLimit = UInt64(clamping: Int(limit) - watch.trafficOffset)
+        }
+        let limit = min(dailyByteLimit ?? .max, fleetDailyByteLimit ?? .max)
         let kept = UInt64(Limits.pieceBudgetReserve)
         let left = Int(clamping: limit - min(limit, watch.todayByteCount + kept))
         guard left / Limits.chunkByteCount != toldPieceBudget / Limits.chunkByteCount else {
             return
         }
         toldPieceBudget = left
-        node.setPieceBudget(byteCount: left, at: now, into: &outbox)
+        node.setPieceBudget(byteCount: limit == .max ? nil : left, at: now, into: &outbox)
         socket.send(&outbox)
     }
 
@@ -362,6 +374,7 @@ enum DiskAnswer: Sendable {
     case chunkList(ReadToken, [Digest]?)
     case manifestStored(Digest, [PieceStatus], isKept: Bool)
     case storedModel(StoredModelQuery, StoredModel?, [PieceStatus])
+    case manifestFound(SignedManifest)
     case depositChecked(PieceEntry, isComplete: Bool)
     case piecesFound(Digest, [PieceStatus])
     case pieceStored(Digest, Int, isWhole: Bool)
@@ -416,6 +429,7 @@ extension NodeLoop {
         // Write these synchronously: a client process may exit right afterwards.
         case .keepReputation(let reputation): try? directory?.keep(reputation)
         case .keepRevocations(let list): try? directory?.keep(list)
+        case .policy(let effect): start(effect)
         case .keepEvidence(let evidence): keep(evidence)
         case .keepCertificate(let certificate):
             do { try directory?.keep(certificate) } catch {
@@ -644,6 +658,7 @@ extension NodeLoop {
         case .storedModel(let query, let model, let pieces):
             let found = model.map { ($0.signed, pieces, $0.isKept) }
             node.answer(query, with: found, at: now, into: &outbox)
+        case .manifestFound(let manifest): node.manifestFound(manifest, at: now, into: &outbox)
         case .depositChecked(let piece, let isComplete):
             node.depositChecked(piece, isComplete: isComplete, at: now, into: &outbox)
         case .piecesFound(let model, let pieces):

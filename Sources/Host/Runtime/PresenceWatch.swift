@@ -47,6 +47,12 @@ public final class PresenceWatch: Sendable {
         shared.trafficByteCount.store(trafficByteCount, ordering: .relaxed)
     }
 
+    /// Makes idle detection apply the hours and the daily traffic limit of a fleet's policy.
+    func apply(_ limits: FleetLimits) {
+        shared.fleetLimits.withLock { $0 = limits }
+        shared.bell.ring()
+    }
+
     /// The bytes that the node has sent and received today, as of the last time that the idle
     /// sensors were read.
     public var todayByteCount: UInt64 { shared.todayByteCount.load(ordering: .relaxed) }
@@ -70,6 +76,7 @@ public final class PresenceWatch: Sendable {
         let trafficOffset = Atomic(0)
         let todayByteCount = Atomic<UInt64>(0)
         let isEnding = Atomic(false)
+        let fleetLimits = Mutex(FleetLimits())
         let bell: Doorbell
         /// The sensors and idle policy, which only the idle detection thread uses. The lock is
         /// there to satisfy the compiler.
@@ -90,6 +97,7 @@ public final class PresenceWatch: Sendable {
 
         private func update(_ monitor: inout PresenceMonitor, _ counted: UInt64) -> [PresenceChange]
         {
+            monitor.core.policy.fleet = fleetLimits.withLock { $0 }
             let changes = monitor.update(trafficByteCount: counted)
             let today = monitor.traffic.todayByteCount
             todayByteCount.store(today, ordering: .relaxed)
@@ -119,7 +127,7 @@ public enum PresenceChange: Hashable, Sendable {
 /// and the control socket.
 struct PresenceMonitor: ~Copyable {
     private var sensors: PresenceSensors
-    private(set) var core: PresenceCore
+    var core: PresenceCore
     var traffic: TrafficCounter
     private var socket: ControlSocket
     private let board: CounterBoard

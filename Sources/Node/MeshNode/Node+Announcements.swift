@@ -25,7 +25,7 @@ extension Node {
         state.presence =
             isLeaving ? .leaving : presence == .idle ? reasonToRefuseOutsiders ?? .idle : presence
         state.activeRequestCount = stageCount
-        state.memoryMebibytes = Int(settings.memoryByteCount >> 20)
+        state.memoryMebibytes = Int(offeredMemoryByteCount >> 20)
         let changed = state != gossip.ownState
         pipelines.server.setHoldings(
             state.holdings, acceptsStages: !isLeaving && presence == .idle)

@@ -97,7 +97,9 @@ extension Node {
             emit(.keepSharedModels(circle.models))
             dropUnwantedModels(at: now)
         case .modelWanted(let model, let member): adopt(model, from: member, at: now)
-        case .modelReleased(let model): stopServing(aliases.resolve(model), at: now)
+        case .modelReleased(let model):
+            guard !duties.servedModels.contains(model) else { return }
+            stopServing(aliases.resolve(model), at: now)
         case .pieceOffered(let piece, let importer): considerDeposit(piece, from: importer, at: now)
         case .pieceAnswered(let root, let node, let isKept):
             emit(event: .pieceHandedOff(root: root, to: node, isKept: isKept))

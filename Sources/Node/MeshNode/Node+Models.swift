@@ -64,7 +64,9 @@ extension Node {
                     || catalog.searches.awaits(manifest.manifest)
             else { return }
             if shared?.isServed == true, catalog[model]?.isServed != true {
-                note(.shared(model: manifest.manifest.name))
+                let name = manifest.manifest.name
+                note(
+                    duties.servedModels.contains(model) ? .policyModel(name) : .shared(model: name))
             }
             deposits.claim(manifest.manifest)
             let events = catalog.manifestStored(

@@ -6,6 +6,7 @@ internal import Kademlia
 internal import Pieces
 internal import Pipelines
 internal import Placement
+internal import Policies
 public import Primitives
 internal import Reachability
 internal import Sessions
@@ -275,6 +276,7 @@ extension Node {
     ) {
         directory.sessionEstablished(with: record)
         circle.peerEstablished(record.id, into: &outgoing)
+        greetPolicyPeer(record)
         accounting.client.peerEstablished(record.id, accounting.books, into: &outgoing)
         let roundTrip = sessions.roundTrip(to: record.id)
         kademlia.peerEstablished(
@@ -294,6 +296,7 @@ extension Node {
         kademlia.peerClosed(peer, at: now, into: &outgoing)
         gossip.peerClosed(peer, at: now, into: &outgoing)
         circle.peerClosed(peer)
+        if !sessions.isEstablished(peer) { policies.peerClosed(peer, at: now, into: &outgoing) }
         guard reason != .idle, reason != .evicted else { return }
         // Nodes learn of departures through gossip, but a client sees only the closed session.
         if isTransient, reason == .left, let record = knownRecord(of: peer) {
@@ -348,7 +351,7 @@ extension Node {
             accounts.answered(kind, byteCount: outgoing.sentByteCount - before, to: party, at: now)
         }
         switch kind.module {
-        case .policies: break
+        case .policies: policies.receive(bytes, from: peer, at: now, into: &outgoing)
         case .kademlia: kademlia.receive(bytes, from: peer, at: now, into: &outgoing)
         case .gossip: gossip.receive(bytes, from: peer, at: now, into: &outgoing)
         case .pieces where kind == .askManifest && asksStore(for: bytes, from: peer): break

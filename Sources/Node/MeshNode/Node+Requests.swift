@@ -208,7 +208,9 @@ extension Node {
         case .openCache(let offer):
             note(ofPeer: .stageOpened(offer.layers), at: now)
             catalog.noteUse(of: offer.model)
-            if let entry = catalog[offer.model], entry.isShared, entry.isServed {
+            if let entry = catalog[offer.model], entry.isShared, entry.isServed,
+                !duties.servedModels.contains(offer.model)
+            {
                 circle.request(offer.model, isServed: true)
             }
             tellStageCounts(at: now)

@@ -1,6 +1,7 @@
 public import Circle
 internal import Pieces
 internal import Placement
+internal import Policies
 public import Primitives
 public import Wire
 
@@ -55,17 +56,21 @@ extension Node {
         settle(at: now, into: &outbox)
     }
 
-    /// Whether this node's circle has asked it for a model.
+    /// Whether this node's circle or its fleet's policy has asked it for a model.
     public func isShared(_ model: Digest) -> Bool {
-        !isTransient && circle.models.entries.contains { $0.model == model }
+        duties.servedModels.contains(model)
+            || !isTransient && circle.models.entries.contains { $0.model == model }
     }
 
     // MARK: following the circle
 
-    /// The models that the circle wants here, as far as they fit beside the configured ones.
+    /// The models that the fleet's policy and then the circle want here, as far as they fit beside
+    /// the configured ones.
     var sharedModels: [SharedModels.Entry] {
         let configured = catalog.entries.filter { !$0.isShared }.map(\.manifest.manifest.digest)
-        let wanted = circle.models.entries.map { entry in
+        let listed = duties.servedModels
+        var wanted = listed.map { SharedModels.Entry(model: $0, isServed: true) }
+        wanted += circle.models.entries.filter { !listed.contains($0.model) }.map { entry in
             var entry = entry
             entry.isServed = entry.isServed && settings.circle.takesModels
             return entry
@@ -129,7 +134,9 @@ extension Node {
     }
 
     mutating func tellPins() {
-        placement.setPinned(circle.models.pins.filter(\.isPinned).map { aliases.resolve($0.model) })
+        let pins = circle.models.pins.filter(\.isPinned).map(\.model) + duties.models.map(\.digest)
+        placement.setPinned(pins.map { aliases.resolve($0) })
+        tellReplicaCounts()
     }
 
     /// Holds back a circle member's request for a manifest by a name that this node doesn't know,

@@ -6,6 +6,7 @@ internal import Kademlia
 internal import Pieces
 internal import Pipelines
 internal import Placement
+internal import Policies
 public import Primitives
 internal import Reachability
 internal import Sessions
@@ -31,6 +32,10 @@ public struct Node: ~Copyable, Core {
     var pipelines: PipelineCore
     var accounting: NodeAccounts
     var circle: CircleCore
+    var policies: PolicyCore
+    var duties = FleetDuties()
+    /// The status reports that a client has collected from its fleet, or nil if it asks for none.
+    var statusPoll: OrderedTable<NodeID, MemberReport>?
     /// For each shared model, the member of the circle that last asked for it and may have it.
     var sponsors = OrderedTable<Digest, NodeID>()
     var deposits = PieceDeposits() {
@@ -105,6 +110,7 @@ public struct Node: ~Copyable, Core {
             bufferByteLimit: settings.bufferByteLimit)
         circle = CircleCore(
             own: keys.id, isClient: settings.flags.contains(.transient), settings: settings.circle)
+        policies = PolicyCore(fleet: settings.sessions.door?.fleet, suite: settings.suite)
         directory = PeerDirectory(
             random: random.split(), isClient: settings.flags.contains(.transient))
         self.random = random.split()
@@ -138,6 +144,7 @@ public struct Node: ~Copyable, Core {
         }
         if kademlia.nextDeadline <= now { kademlia.fire(at: now, into: &outgoing) }
         if gossip.nextDeadline <= now { gossip.fire(at: now, into: &outgoing) }
+        if policies.nextDeadline <= now { policies.fire(at: now, into: &outgoing) }
         if placement.nextDeadline <= now {
             // Flush pending neighborhood changes, so that placement doesn't act on stale data.
             if deadlines.placement != .never { tellPlacement(at: now) }
@@ -157,6 +164,7 @@ public struct Node: ~Copyable, Core {
     public var nextDeadline: Instant {
         var earliest = min(sessions.nextDeadline, kademlia.nextDeadline)
         earliest = min(earliest, min(gossip.nextDeadline, placement.nextDeadline))
+        earliest = min(earliest, policies.nextDeadline)
         earliest = min(earliest, min(pieceCore.nextDeadline, pipelines.nextDeadline))
         earliest = min(earliest, min(directory.nextDeadline, accounting.nextDeadline))
         return min(earliest, min(searchDeadline, deadlines.earliest))
@@ -213,6 +221,10 @@ public struct Node: ~Copyable, Core {
             hadEvent = true
         }
         while let event = placement.nextEvent() {
+            handle(event, at: now)
+            hadEvent = true
+        }
+        while let event = policies.nextEvent() {
             handle(event, at: now)
             hadEvent = true
         }
@@ -319,6 +331,7 @@ extension Node {
             }
             measureDemand(at: now)
             expireDeposits(at: now)
+            tendPolicyModels(at: now)
             adoptAgreedAddress(at: now)
             tendAnchors(at: now, into: &outbox)
             tendUplink(at: now)

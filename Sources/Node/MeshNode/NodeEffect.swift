@@ -30,6 +30,7 @@ public enum NodeEffect: Sendable {
     /// Persist this member's renewed fleet certificate.
     case keepCertificate(Certificate)
     case keepRevocations(Revocations)
+    case policy(PolicyEffect)
     /// Persist the list of models that the node has on behalf of its circle.
     case keepSharedModels(SharedModels)
     /// Look for a model of this name in the store, then call `Node.answer(_:with:)`.

@@ -10,6 +10,13 @@ public enum NodeLogEntry: Hashable, Sendable {
     case named(NodeID, String)
     /// The node has begun to serve a model because its circle asked for it.
     case shared(model: String)
+    /// The node now obeys a new policy of its fleet, or the previous rules in it during a staged
+    /// rollout.
+    case policy(sequence: UInt64, isPreviousRules: Bool)
+    /// The rules in a fleet's new policy are in a format that this node can't read.
+    case policyUnreadable(sequence: UInt64)
+    /// The node has begun to serve a model because its fleet's policy lists it.
+    case policyModel(String)
     case bootstrapSilent(PeerAddress)
     case chosen(model: String, LayerRange)
     case fetching(model: String, pieceCount: Int)

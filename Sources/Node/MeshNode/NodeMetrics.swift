@@ -3,6 +3,7 @@ internal import Gossip
 internal import Kademlia
 internal import Pieces
 internal import Pipelines
+internal import Policies
 public import Primitives
 internal import Sessions
 internal import Wire
@@ -13,6 +14,7 @@ public struct NodeMetrics: Sendable {
     let sessions: SessionCounters
     let kademlia: KademliaCounters
     let gossip: GossipCounters
+    let policies: PolicyCounters
     let pieces: PieceCounters
     let pipelines: PipelineCounters
     public let accounting: AccountingCounters
@@ -24,6 +26,7 @@ public struct NodeMetrics: Sendable {
             ModuleCounters("gossip", gossip), ModuleCounters("shards", pieces),
             ModuleCounters("pipelines", pipelines), ModuleCounters("node", node),
             ModuleCounters("accounting", accounting), ModuleCounters("sent", node.sent),
+            ModuleCounters("policies", policies),
         ]
     }
 }
@@ -33,7 +36,8 @@ extension Node {
     public var metrics: NodeMetrics {
         NodeMetrics(
             node: counters, sessions: sessions.counters, kademlia: kademlia.counters,
-            gossip: gossip.counters, pieces: pieceCore.counters, pipelines: pipelines.counters,
+            gossip: gossip.counters, policies: policies.counters,
+            pieces: pieceCore.counters, pipelines: pipelines.counters,
             accounting: accounting.books.counters)
     }
 }

@@ -4,6 +4,7 @@ public import Gossip
 public import Identity
 public import Kademlia
 public import Placement
+public import Policies
 public import Primitives
 public import Sessions
 public import Trust
@@ -54,12 +55,17 @@ public struct NodeSettings: Sendable {
     public var layerWork: @Sendable (ModelManifest) -> [LayerWork]? = { _ in nil }
     public var trust = TrustSettings()
     public var circle = CircleSettings()
+    /// The hours, threads and daily traffic to which the owner limits the node. The driver enforces
+    /// them, and the node reports to its fleet where they are stricter than the fleet's policy.
+    public var ownerRules = NodeRules()
     /// A number above every state sequence and request number that this identity has used: the
     /// wall-clock time at startup, in milliseconds.
     public var firstSequence: UInt64
 
     /// The flags of a node's record: the configured ones, and the extensions that it implements.
-    var recordFlags: RecordFlags { flags.union([.linkAware, .keepsAccounts]) }
+    var recordFlags: RecordFlags {
+        flags.union([.linkAware, .keepsAccounts, sessions.door == nil ? [] : .followsPolicies])
+    }
 
     /// The maximum number of peers whose gossiped state is kept. A client that surveys a whole
     /// swarm needs more than an ordinary node.

@@ -170,6 +170,12 @@ public struct CircleCore: Sendable {
         if models != before { events.append(.modelsChanged) }
     }
 
+    /// Makes this node only offer the pieces of a model, unless the circle has pinned it.
+    public mutating func stopServing(_ model: Digest) {
+        models.stopServing(model)
+        events.append(.modelsChanged)
+    }
+
     /// Asks the connected nodes to pin a model for the whole circle, or to release it. They confirm
     /// by sending the decision back, after which `models.pins` contains it.
     public func propose(

@@ -45,6 +45,10 @@ public struct SharedModels: Hashable, Sendable {
         /// Whether the node runs layers of the model. If not, it only offers the pieces on its
         /// disk.
         public var isServed: Bool
+
+        public init(model: Digest, isServed: Bool) {
+            (self.model, self.isServed) = (model, isServed)
+        }
     }
 
     /// The circle's decisions to pin or release models, latest first. All members converge on the
@@ -77,6 +81,13 @@ public struct SharedModels: Hashable, Sendable {
         let all = [entry] + recent.filter { $0.model != model }
         recent = Array(
             (all.filter(\.isServed) + all.filter { !$0.isServed }).prefix(Limits.modelsPerNode))
+    }
+
+    /// Withdraws the circle's requests to serve a model, but not a pin. The model's pieces stay on
+    /// offer, because they may be the only copy.
+    mutating func stopServing(_ model: Digest) {
+        recent.removeAll { $0.model == model }
+        request(model, isServed: false)
     }
 
     /// Adopts the decisions that are later than the known ones, and returns them.

@@ -23,7 +23,8 @@ struct Coverage {
     /// each at most once per layer.
     init(
         of model: WantedModel, by neighbors: [Neighbor], domain: FailureDomain,
-        ready: LayerRange?, demand: Int, farLayers: [Bool], settings: PlacementSettings
+        ready: LayerRange?, demand: Int, farLayers: [Bool], holderBounds: ClosedRange<Int>,
+        settings: PlacementSettings
     ) {
         let none = Array(repeating: 0, count: model.layerCount)
         intended = Array(repeating: Holders(), count: model.layerCount)
@@ -50,7 +51,7 @@ struct Coverage {
         for layer in none.indices {
             let perHolder = settings.demandPerHolder
             let wanted = (load[layer] + perHolder - 1) / perHolder
-            target[layer] = max(settings.holderMinimum, min(settings.holderLimit, wanted))
+            target[layer] = max(holderBounds.lowerBound, min(holderBounds.upperBound, wanted))
             without[layer] = intended[layer].worth(target: target[layer])
             var joined = intended[layer]
             joined.add(domain)
@@ -79,7 +80,8 @@ struct Coverage {
     func need(with window: LayerRange?) -> Int {
         let missing = intended.indices.reduce(0) { sum, layer in
             let count = intended[layer].count + (window?.contains(layer) ?? false ? 1 : 0)
-            let reached = count < 2 ? 16 * count : 18 + min(count, target[layer])
+            guard count < target[layer] else { return sum }
+            let reached = count < 2 ? 16 * count : 18 + count
             return sum + 18 + target[layer] - reached
         }
         return missing * 16 / intended.count
@@ -189,13 +191,14 @@ struct Holders: Sendable {
 
     /// The layer's redundancy score: 0 without a holder, 16 with one, and 20 with two. Add one if
     /// two holders differ in both owner and address prefix, another if there is also a second
-    /// region, and one for each holder from the third up to `target`.
+    /// region, and one for each holder from the third up to `target`. With a target of one, further
+    /// holders add nothing.
     ///
     /// Several owners and several prefixes imply that some two holders differ in both, because
     /// pairs that all overlap share an element.
     func worth(target: Int) -> Int {
         guard count > 0 else { return 0 }
-        guard count > 1 else { return 16 }
+        guard count > 1, target > 1 else { return 16 }
         var worth = 20
         if isOfSeveralOwners, isOfSeveralPrefixes {
             worth += 1

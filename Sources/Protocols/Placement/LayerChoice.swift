@@ -8,6 +8,7 @@ extension PlacementCore {
     /// whether moving to another range is worthwhile.
     mutating func review(_ index: Int, at now: Instant) {
         let placement = placements.values[index]
+        guard !hasLostItsMemory(placement) else { return release(placement.model.model, at: now) }
         let coverage = coverage(of: placement)
         if placement.chosen == nil, neighbors.isEmpty, !placement.hasWaited {
             placements.update(at: index) {
@@ -40,6 +41,13 @@ extension PlacementCore {
             ? random.interval(settings.checkLowest, settings.checkHighest)
             : random.jittered(settings.calmCheckInterval)
         placements.update(at: index) { $0.dueAt = now + wait }
+    }
+
+    /// Whether this node's memory budget has shrunk so far that none of a model's layers fits.
+    private func hasLostItsMemory(_ placement: ModelPlacement) -> Bool {
+        placement.takenByteCount > 0
+            && placements.values.reduce(0) { $0 + $1.takenByteCount } > memoryByteCount
+            && fittingWindows(for: placement).isEmpty
     }
 
     /// Whether a model has uncovered layers that nearby nodes may soon cover. That is not so for a
@@ -390,7 +398,7 @@ extension PlacementCore {
         func fewestHolders(_ layers: LayerRange) -> Int {
             layers.range.map { there.intended[$0].count + (given.contains($0) ? 1 : 0) }.min() ?? 0
         }
-        let enough = min(fewestHolders(given), settings.holderMinimum + 1)
+        let enough = min(fewestHolders(given), holderBounds(of: other).lowerBound + 1)
         let before = neighbors.count { neighbor in
             neighbor.id > id && neighbor.presence == .idle
                 && neighbor.plan(for: other.model).ready.map {

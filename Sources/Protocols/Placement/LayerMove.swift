@@ -19,13 +19,14 @@ extension PlacementCore {
         }
         let notice = isUrgent ? settings.urgentNotice : settings.notice
         let isForced = !isSafe(layers, placement, coverage)
+        let holderMinimum = holderBounds(of: placement).lowerBound
         placements.update(model) {
             $0.chosen = layers
             $0.chosenAt = now
             $0.yieldsUntil = nil
             $0.gapSince = nil
             $0.stayingMinimum = max(
-                1, min(settings.holderMinimum, dropped.map { coverage.staying[$0] }.min() ?? 1))
+                1, min(holderMinimum, dropped.map { coverage.staying[$0] }.min() ?? 1))
             if isUrgent { $0.stayingMinimum = 1 }
             $0.isForced = isForced
             $0.isOptional = !isUrgent && fits != false && !layers.isEmpty

@@ -36,6 +36,14 @@ extension PlacementCore {
         }
     }
 
+    /// Whether a model has lacked holders for a while only because other models take the memory.
+    public func isCrowdedOut(_ model: Digest, at now: Instant) -> Bool {
+        guard let placement = placements[model], let gapSince = placement.gapSince,
+            placement.failures == 0, now.since(gapSince) >= settings.brokenTime
+        else { return false }
+        return isCompeting(placement) && (neighbors.isEmpty || lacksRoom(placement))
+    }
+
     /// Takes a rise in the request load that neighbors announce for a model as a use of that model.
     mutating func noteNeighborsUse(at now: Instant) {
         guard placements.count > 1 else { return }

@@ -119,6 +119,12 @@ public struct PlacementCore: ~Copyable {
         }
     }
 
+    /// Sets how many nodes should hold each layer of each model, whatever its load. `count` returns
+    /// nil for a model whose number of holders follows its load.
+    public mutating func setReplicaCounts(_ count: (Digest) -> Int?) {
+        for model in placements.keys { placements.update(model) { $0.replicaCount = count(model) } }
+    }
+
     /// Limits the layers of a model that this node chooses to those that fit its disk quota.
     public mutating func setDiskRoom(_ model: Digest, _ room: DiskRoom) {
         placements.update(model) { placement in
@@ -146,7 +152,8 @@ public struct PlacementCore: ~Copyable {
             guard placement.ready != nil, isNarrow(placement) else { return nil }
             let coverage = Coverage(
                 of: placement.model, by: neighbors, domain: domain, ready: placement.ready,
-                demand: placement.demand, farLayers: [], settings: settings)
+                demand: placement.demand, farLayers: [], holderBounds: holderBounds(of: placement),
+                settings: settings)
             let missing = coverage.intended.indices.filter { layer in
                 coverage.intended[layer].count == 0 && !(placement.chosen?.contains(layer) ?? false)
             }
@@ -257,7 +264,13 @@ public struct PlacementCore: ~Copyable {
         Coverage(
             of: placement.model, by: neighbors, domain: domain, ready: placement.ready,
             demand: placement.demand,
-            farLayers: isNarrow(placement) ? placement.farLayers : [], settings: settings)
+            farLayers: isNarrow(placement) ? placement.farLayers : [],
+            holderBounds: holderBounds(of: placement), settings: settings)
+    }
+
+    /// The lowest and highest number of nodes that should hold each layer of a model.
+    func holderBounds(of placement: ModelPlacement) -> ClosedRange<Int> {
+        placement.replicaCount.map { $0...$0 } ?? settings.holderMinimum...settings.holderLimit
     }
 
     /// Whether a model is too large for this node and its gossip neighbors together. A layer that
@@ -290,6 +303,8 @@ struct ModelPlacement: Sendable {
     let model: WantedModel
     /// Whether the owner has pinned the model, so that only another pinned model can replace it.
     var isPinned = false
+    /// The number of holders per layer that a fleet's policy sets for a model, if any.
+    var replicaCount: Int?
     /// The layers that this node intends to hold. Equal to `ready` once they are loaded, and empty
     /// if the model is about to be released.
     var chosen: LayerRange?

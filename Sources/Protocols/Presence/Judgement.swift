@@ -61,6 +61,8 @@ extension PresenceCore {
             let (outcome, seconds) = outcome(standing, condition, of: reason, at: now)
             let remedy: String
             switch outcome {
+            case .held where policy.ownersCondition(reason, signals, isHeld: true) != .met:
+                remedy = "Wait, or ask the fleet's operator to change its policy."
             case .held: remedy = policy.remedy(reason, signals)
             case .resting: remedy = "The cooldown ends in \(durationText(seconds: seconds))."
             case .pending:
@@ -68,8 +70,15 @@ extension PresenceCore {
             case .off, .unreadable, .fine: remedy = ""
             }
             return Judgement(
-                reason: reason, outcome: outcome, demand: policy.demand(reason), remedy: remedy)
+                reason: reason, outcome: outcome, demand: demand(reason), remedy: remedy)
         }
+    }
+
+    /// Describes what the owner and the fleet require so that a reason does not suspend work.
+    private func demand(_ reason: Presence) -> String {
+        guard let fleets = policy.fleet.demand(reason) else { return policy.demand(reason) }
+        let isOwners = policy.ownersCondition(reason, signals, isHeld: false) != .off
+        return isOwners ? "\(policy.demand(reason)), and \(fleets)" : fleets
     }
 
     private func outcome(

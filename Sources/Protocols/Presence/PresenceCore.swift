@@ -25,7 +25,7 @@ public struct PresenceCore: Sendable {
         }
     }
 
-    public let policy: PresencePolicy
+    public var policy: PresencePolicy
     public private(set) var signals = Signals()
     /// The verdict of idle detection: idle, or the highest-priority reason for which work is
     /// suspended.

@@ -45,6 +45,8 @@ public struct PresencePolicy: Hashable, Sendable {
     /// The times of day at which a node may work for others; empty means always.
     public var hours: [Hours] = []
     public var runsWhileMoving = false
+    /// The limits of a fleet's policy, which apply in every run mode and on top of the owner's.
+    public var fleet = FleetLimits()
 
     /// How long CPU load must last before it counts, so that loading a web page does not suspend
     /// work.
@@ -67,9 +69,11 @@ public struct PresencePolicy: Hashable, Sendable {
     /// trusts.
     public var reasonsForOutsidersOnly: [Presence] {
         guard mode == .circle else { return [] }
+        // These have no defaults: they come from the owner or from the fleet's policy.
+        let deliberate: [Presence] = [.paused, .outsideHours, .dataBudgetSpent]
         return Self.reasons.filter { reason in
             reason == .foreignLoad || reason == .userActive
-                || reason != .paused && !explicitLimits.contains(reason)
+                || !deliberate.contains(reason) && !explicitLimits.contains(reason)
         }
     }
 
@@ -93,6 +97,15 @@ extension PresencePolicy {
     /// - Parameter isHeld: Whether the reason is already suspending work. A stricter threshold then
     ///   applies, so that a value near the threshold does not flap.
     func condition(_ reason: Presence, _ signals: Signals, isHeld: Bool) -> Condition {
+        let owners = ownersCondition(reason, signals, isHeld: isHeld)
+        guard owners != .met, let isMet = fleet.suspends(for: reason, signals) else {
+            return owners
+        }
+        return Condition(isMet)
+    }
+
+    /// Evaluates one reason to suspend work by the owner's settings alone, without the fleet's.
+    func ownersCondition(_ reason: Presence, _ signals: Signals, isHeld: Bool) -> Condition {
         if reason == .paused { return Condition(mode == .never || signals.pause != nil) }
         guard mode == .auto || mode == .circle || explicitLimits.contains(reason) else {
             return .off

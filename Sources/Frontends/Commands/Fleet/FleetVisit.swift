@@ -13,7 +13,7 @@ import Wire
 struct FleetVisit {
     /// The options of a client that joins a fleet as a temporary member.
     let settings: Settings
-    private let directory: DataDirectory
+    let directory: DataDirectory
 
     /// Prepares a connection to a fleet through `--peer`, or else the local node.
     ///

@@ -33,6 +33,7 @@ public enum Program {
         FleetTokenCommand.self, FleetDelegateCommand.self, FleetAcceptCommand.self,
         FleetRenewCommand.self,
         FleetJoinCommand.self, FleetLeaveCommand.self, FleetListCommand.self,
+        FleetApplyCommand.self, FleetRollbackCommand.self, FleetStatusCommand.self,
         FleetRevokeCommand.self,
         FleetCollectCommand.self, FleetExportCommand.self, FleetImportCommand.self,
         FleetStatementCommand.self, FleetVerifyCommand.self,

@@ -20,19 +20,7 @@ enum SwarmHealth {
         let contacts = try ClientNode.contacts(settings, try? settings.dataDirectory())
         var loop = try start(settings)
         let start = SystemClock.now()
-        var census = loop.with { node, now, _ in node.beginCensus(at: now) }
-        loop.with { node, now, outbox in node.meet(contacts.addresses, at: now, into: &outbox) }
-        let deadline = start + (try settings.seconds("wait"))
-        while !census.isDone, !loop.isSignalled {
-            if !census.hasBegun, SystemClock.now() >= deadline {
-                throw ClientNode.nobodyAnswers(at: contacts, exitCode: 2)
-            }
-            _ = try loop.turn(until: SystemClock.now() + Survey.pollInterval)
-            let byteCount = Int(clamping: loop.trafficByteCount)
-            loop.with { node, now, outbox in
-                node.advance(&census, byteCount: byteCount, at: now, into: &outbox)
-            }
-        }
+        let census = try sample(&loop, through: contacts, settings)
         let end = SystemClock.now()
         guard let report = census.report(at: end) else {
             try loop.leave()
@@ -52,7 +40,30 @@ enum SwarmHealth {
         return report.models.contains { $0.isIncomplete } ? 1 : 0
     }
 
-    private static func start(_ settings: Settings) throws -> NodeLoop {
+    /// Connects a client to a swarm and takes a census. Throws if no bootstrap peer responds.
+    static func sample(
+        _ loop: inout NodeLoop, through contacts: BootstrapPeers, _ settings: Settings
+    )
+        throws -> Census
+    {
+        var census = loop.with { node, now, _ in node.beginCensus(at: now) }
+        loop.with { node, now, outbox in node.meet(contacts.addresses, at: now, into: &outbox) }
+        let deadline = SystemClock.now() + (try settings.seconds("wait"))
+        while !census.isDone, !loop.isSignalled {
+            if !census.hasBegun, SystemClock.now() >= deadline {
+                throw ClientNode.nobodyAnswers(at: contacts, exitCode: 2)
+            }
+            _ = try loop.turn(until: SystemClock.now() + Survey.pollInterval)
+            let byteCount = Int(clamping: loop.trafficByteCount)
+            loop.with { node, now, outbox in
+                node.advance(&census, byteCount: byteCount, at: now, into: &outbox)
+            }
+        }
+        return census
+    }
+
+    /// Starts a client for sampling a swarm, which has no peers yet.
+    static func start(_ settings: Settings) throws -> NodeLoop {
         let identity = ClientIdentity()
         let node = NodeSettings.visitor(
             swarm: SwarmKey(name: try settings.swarmName()), firstSequence: identity.firstSequence)

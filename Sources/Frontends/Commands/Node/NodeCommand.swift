@@ -39,7 +39,9 @@ enum NodeCommand: Command {
                 "name", .value("NAME"),
                 "name that this node's circle sees (default: the fleet member's, or the host name)",
                 variable: "node-name"),
-            .init("no-shared-models", .flag, "serve only --model, whatever the circle asks for"),
+            .init(
+                "no-shared-models", .flag,
+                "serve only --model, whatever the circle or the fleet's policy asks for"),
             .init(
                 "model", .list("NAME"),
                 "model to serve, by name or digest (default: the built-in model)"),
@@ -460,6 +462,12 @@ struct NodeLog {
         case .lost(let id):
             write("lost", names()[id].map { "\(id.short): \($0) has left" } ?? id.short)
         case .shared(let model): write("circle", "serving \(model), which a member asked for")
+        case .policy(let sequence, let isPreviousRules):
+            let rules = isPreviousRules ? ", with its previous rules during the rollout" : ""
+            write("policy", "following the fleet's policy \(sequence)\(rules)")
+        case .policyUnreadable(let sequence):
+            write("policy", "cannot read the rules of the fleet's policy \(sequence): update bored")
+        case .policyModel(let model): write("policy", "serving \(model)")
         case .bootstrapSilent(let address):
             write("silent", "no node of swarm \(swarm) responds at \(address)")
         case .chosen(let model, let layers):

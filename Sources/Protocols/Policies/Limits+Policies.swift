@@ -1,0 +1,15 @@
+public import Primitives
+
+extension Limits {
+    /// The most holders per layer that a fleet's policy can ask for in one neighborhood.
+    public static let policyReplicaCount = 32
+    /// The most daily periods of work in a fleet's policy.
+    public static let policyPeriodCount = 24
+    /// How long a node waits for a policy that it has asked a peer for, and how often it asks.
+    public static let policyAnswerTime = Interval.seconds(3)
+    public static let policyAskCount = 5
+    /// How many peers are told of a new policy at once, and the pause before the next ones.
+    static let policyFanOut = (count: 32, interval: Interval.milliseconds(20))
+    /// The size limit of the member's name and of each model's name in a status report.
+    static let statusNameByteCount = 255
+}
