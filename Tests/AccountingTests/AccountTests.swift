@@ -14,8 +14,8 @@ private struct Pair {
     let stageKeys = NodeKeys.seeded(2, suite: .simulated)
     var client = ClientAccounts(seed: 1)
     var stage: StageAccounts
-    var clientBooks: Books
-    var stageBooks: Books
+    var clientJournal: Journal
+    var stageJournal: Journal
     var now = Instant.origin
     /// The messages that have been sent and not yet delivered.
     var mail: [[UInt8]] = []
@@ -24,16 +24,16 @@ private struct Pair {
         var settings = AccountingSettings()
         settings.windowTokenCount = 100
         stage = StageAccounts(settings)
-        clientBooks = Books(keys: clientKeys, member: nil, swarm: Self.swarm)
-        stageBooks = Books(keys: stageKeys, member: nil, swarm: Self.swarm)
-        clientBooks.terms = PaymentTerms(
+        clientJournal = Journal(keys: clientKeys, member: nil, swarm: Self.swarm)
+        stageJournal = Journal(keys: stageKeys, member: nil, swarm: Self.swarm)
+        clientJournal.terms = PaymentTerms(
             currency: "EUR", rates: [.init(from: .first, price: 2, payout: 1)],
             gateways: [.init(member: clientKeys.id)], servesOnlyGateways: servesOnlyGateways)
-        stageBooks.terms = clientBooks.terms
+        stageJournal.terms = clientJournal.terms
     }
 
-    var confirmed: UInt64 { stageBooks.counters.confirmedMilliunits }
-    var signed: UInt64 { clientBooks.counters.signedMilliunits }
+    var confirmed: UInt64 { stageJournal.counters.confirmedMilliunits }
+    var signed: UInt64 { clientJournal.counters.signedMilliunits }
 
     func seat(_ seat: Int, from first: Int = 0, replayCount: Int? = 0) -> ClientAccounts.Stage {
         .init(
@@ -63,7 +63,7 @@ private struct Pair {
         var goesOn = false
         send { [request = StageAccounts.Request(client: clientKeys.id, number: number), now] in
             goesOn = $0.stage.add(
-                positions, as: .step, stepIndex: index, of: request, &$0.stageBooks, at: now,
+                positions, as: .step, stepIndex: index, of: request, &$0.stageJournal, at: now,
                 into: &$1)
         }
         return goesOn
@@ -74,25 +74,25 @@ private struct Pair {
     ) {
         send { [now] in
             $0.client.delivered(
-                positions, stepIndex: index, of: number, provenSeats: proven, &$0.clientBooks,
+                positions, stepIndex: index, of: number, provenSeats: proven, &$0.clientJournal,
                 at: now, into: &$1)
         }
     }
 
     mutating func close(_ number: UInt64) {
         send { [request = StageAccounts.Request(client: clientKeys.id, number: number), now] in
-            $0.client.close(number, &$0.clientBooks, at: now, into: &$1)
-            $0.stage.close(request, isConnected: true, &$0.stageBooks, at: now, into: &$1)
+            $0.client.close(number, &$0.clientJournal, at: now, into: &$1)
+            $0.stage.close(request, isConnected: true, &$0.stageJournal, at: now, into: &$1)
         }
     }
 
     mutating func deliver(_ bytes: [UInt8]) {
         guard bytes.first == MessageKind.claim.rawValue else {
             return stage.receive(
-                bytes, from: clientKeys.id, payer: clientKeys.id, &stageBooks, at: now)
+                bytes, from: clientKeys.id, payer: clientKeys.id, &stageJournal, at: now)
         }
         send { [id = stageKeys.id, now] in
-            $0.client.receive(bytes, from: id, &$0.clientBooks, at: now, into: &$1)
+            $0.client.receive(bytes, from: id, &$0.clientJournal, at: now, into: &$1)
         }
     }
 
@@ -106,12 +106,12 @@ private struct Pair {
 
     mutating func wait(_ time: Interval) {
         now = now + time
-        send { [now] in $0.stage.fire(&$0.stageBooks, at: now, into: &$1) }
+        send { [now] in $0.stage.fire(&$0.stageJournal, at: now, into: &$1) }
         client.fire(at: now)
     }
 
     mutating func admission(of id: NodeID? = nil, signs: Bool = true) -> StageAccounts.Admission {
-        stage.admission(of: id ?? clientKeys.id, signs: signs, stageBooks)
+        stage.admission(of: id ?? clientKeys.id, signs: signs, stageJournal)
     }
 }
 
@@ -122,7 +122,7 @@ private struct Pair {
         pair.open(1)
         pair.compute(0, 0..<40, of: 1)
         pair.deliverAll()
-        #expect(pair.stageBooks.counters.claimsSent == 1 && pair.signed == 0)
+        #expect(pair.stageJournal.counters.claimsSent == 1 && pair.signed == 0)
         pair.comeBack(0, 0..<40, of: 1)
         pair.deliverAll()
         #expect(pair.signed == 4_400 && pair.confirmed == 4_400)
@@ -158,9 +158,9 @@ private struct Pair {
             let index = random.below(pair.mail.count)
             pair.deliver(random.below(4) == 0 ? pair.mail[index] : pair.mail.remove(at: index))
         }
-        let vouchers = pair.stageBooks.take().vouchers
+        let vouchers = pair.stageJournal.take().vouchers
         #expect(vouchers.sorted { $0.tab.customer < $1.tab.customer }.map(\.milliunits) == expected)
-        #expect(vouchers == pair.clientBooks.take().vouchers)
+        #expect(vouchers == pair.clientJournal.take().vouchers)
         #expect(pair.confirmed <= pair.signed && !pair.client.awaitsClaims)
     }
 
@@ -217,7 +217,7 @@ private struct Pair {
             #expect(pair.mail.isEmpty && pair.confirmed == 0)
             pair.deliver(bytes)
         }
-        #expect(pair.confirmed == 4_400 && pair.stageBooks.counters.rejected == 2 * 196)
+        #expect(pair.confirmed == 4_400 && pair.stageJournal.counters.rejected == 2 * 196)
     }
 
     @Test mutating func `a gateway that doesn't sign is stopped, and forgiven a window a day`() {
@@ -227,7 +227,7 @@ private struct Pair {
         pair.close(1)
         pair.wait(.seconds(60))
         #expect(pair.admission() == .overdrawn)
-        pair.stageBooks.today = .first + 1
+        pair.stageJournal.today = .first + 1
         #expect(pair.admission() == .accepted)
     }
 
@@ -246,21 +246,21 @@ private struct Pair {
         pair.compute(0, 0..<40, of: 1)
         pair.comeBack(0, 0..<40, of: 1)
         pair.deliverAll()
-        let lost = pair.stageBooks.take().vouchers
+        let lost = pair.stageJournal.take().vouchers
         pair.stage = StageAccounts(AccountingSettings())
-        pair.send { $0.client.peerEstablished($0.stageKeys.id, $0.clientBooks, into: &$1) }
+        pair.send { $0.client.peerEstablished($0.stageKeys.id, $0.clientJournal, into: &$1) }
         pair.deliverAll()
-        #expect(lost.count == 1 && pair.stageBooks.take().vouchers == lost)
+        #expect(lost.count == 1 && pair.stageJournal.take().vouchers == lost)
     }
 
     @Test mutating func `outside a fleet, the ledger learns nothing of who asked`() {
-        (pair.stageBooks.terms, pair.clientBooks.terms) = (nil, nil)
+        (pair.stageJournal.terms, pair.clientJournal.terms) = (nil, nil)
         pair.open(1)
         pair.compute(0, 0..<40, of: 1)
         pair.comeBack(0, 0..<40, of: 1)
         pair.deliverAll()
-        let bookings = pair.stageBooks.take()
+        let bookings = pair.stageJournal.take()
         #expect(bookings.vouchers.isEmpty && bookings.work.confirmedMilliunits == 4_400)
-        #expect(pair.clientBooks.isEmpty)
+        #expect(pair.clientJournal.isEmpty)
     }
 }

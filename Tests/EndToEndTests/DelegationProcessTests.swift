@@ -10,7 +10,8 @@ import Testing
     private let mesh: ProcessMesh
     private let swarm: String
     /// The indices of the data directories with the fleet key and with the administrator's key.
-    private let (root, admin) = (8, 9)
+    private let root = 8
+    private let admin = 9
 
     init() throws {
         mesh = try ProcessMesh(named: "delegation")

@@ -45,7 +45,11 @@ import Testing
         notesLeftOut
         """,
         "sent": """
-        kademlia gossip shards pipelines reachability circle
+        kademlia gossip shards pipelines reachability circle accounting policies
+        """,
+        "accounting": """
+        tokens milliunits confirmedMilliunits claimsSent vouchersSigned signedMilliunits
+        claimsReduced requestsStopped rejected vouchersDropped
         """,
         "policies": "adopted malformed forged",
         "engine": """

@@ -46,7 +46,8 @@ import Testing
         try #require(try mesh.prompt("Hi", through: try mesh.address(0)).code == 0)
         let end = SystemClock.now() + .seconds(30)
         var output = ""
-        while !output.contains("\ncost "), SystemClock.now() < end {
+        // The figures come from two threads, and appear at different times.
+        while output.split(separator: "\n").count < 7, SystemClock.now() < end {
             usleep(100_000)
             output = try mesh.run(["counters", "--watts", "60", "--price", "0.3"] + data).output
         }

@@ -100,7 +100,8 @@ import Testing
         // Nodes write their ledgers every few seconds, so a collection may come too early.
         let (billed, payouts) = try server.eventually { () -> (ProcessMesh.Run, [[String]])? in
             _ = try mesh.run(["fleet", "collect", "--peer", peer, "--data", admin])
-            let billed = try run(in: admin, "fleet", "statement", "--month", month, "--output", output)
+            let billed = try run(
+                in: admin, "fleet", "statement", "--month", month, "--output", output)
             let payouts = try rows(of: output + "/payouts.csv")
             return try agrees(payouts, members, in: output, month: month) ? (billed, payouts) : nil
         }
@@ -118,7 +119,9 @@ import Testing
     }
 
     /// Whether each owner accepts their statement, and `bored earnings` then shows its amounts.
-    private func agrees(_ payouts: [[String]], _ members: [String], in output: String, month: String)
+    private func agrees(
+        _ payouts: [[String]], _ members: [String], in output: String, month: String
+    )
         throws -> Bool
     {
         try Self.owners.allSatisfy { index in

@@ -31,7 +31,9 @@ struct CollectionTests {
         let statement = OwnerStatement(
             member: Office.member(4), month: Office.january, isFinal: true, currency: "EUR",
             lines: [.init(voucher, earlier: 2_000, payout: 175_000)])
-        #expect(try statement.signed(by: Office.keys) == vectors["statement"])
+        #expect(
+            try statement.signed(by: Office.keys, of: Fleet(key: Office.keys.signingKey))
+                == vectors["statement"])
     }
 
     @Test func `a node reads its ledger only for the client that the fleet's key permits`() {

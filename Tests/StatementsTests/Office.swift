@@ -73,7 +73,7 @@ final class Office {
     @discardableResult
     func bill(_ month: BillingMonth = january, closes: Bool = true) throws -> StatementTotals {
         try books.writeStatements(
-            for: month, closes: closes, to: output, keys: Self.keys, memberNames: memberNames)
+            for: month, closes: closes, to: output, signer: Self.keys, memberNames: memberNames)
     }
 
     func statementPath(_ number: Int = 4) -> String {

@@ -15,7 +15,7 @@ extension Books {
     ///   - closes: Whether to close an open month. Otherwise its statements are provisional.
     ///   - keys: The fleet's keys, which sign the statements.
     public func writeStatements(
-        for month: BillingMonth, closes: Bool, to output: String, keys: NodeKeys,
+        for month: BillingMonth, closes: Bool, to output: String, signer: any FleetSigner,
         memberNames: [NodeID: String]
     ) throws(DataError) -> StatementTotals {
         let folder = try StatementFolder(output)
@@ -24,7 +24,7 @@ extension Books {
             let terms = try issuedTerms(of: month) ?? terms
             var writer = StatementWriter(
                 to: folder, month: month, isFinal: isClosed || closes, currency: terms.currency,
-                keys: keys, memberNames: memberNames)
+                signer: signer, fleet: fleet, memberNames: memberNames)
             let isClosing = closes && !isClosed
             var withheld: [(month: BillingMonth, key: [SQLValue])] = []
             var withheldMilliunits: Int128 = 0

@@ -46,11 +46,11 @@ public struct OwnerStatement: Hashable, Sendable {
         lines.reduce(into: Money()) { $0 += Money(milliunits: $1.milliunits, rate: $1.payout) }
     }
 
-    /// Encodes a member's statement as a file that is signed with the fleet's key.
-    public func signed(by keys: NodeKeys) -> [UInt8] {
+    /// Encodes a member's statement as a file that is signed in its fleet's name.
+    public func signed(by signer: any FleetSigner, of fleet: Fleet) -> [UInt8] {
         var writer = ByteWriter(reserving: 128 + lines.count * (Voucher.byteCount + 8))
         writer.write(Self.magic + [Self.version])
-        writer.write(keys.signingKey)
+        writer.write(fleet.key)
         writer.write(member)
         writer.write(month.days.lowerBound)
         writer.write(UInt8(isFinal ? 1 : 0))
@@ -61,10 +61,10 @@ public struct OwnerStatement: Hashable, Sendable {
             writer.writeVarint(line.earlier)
             writer.writeVarint(line.payout)
         }
-        return writer.bytes + keys.sign(writer.bytes).bytes
+        return writer.bytes + signer.signForFleet(writer.bytes).encoded
     }
 
-    /// Reads a member's statement from a file, and throws unless this fleet's key signed it and
+    /// Reads a member's statement from a file, and throws unless it was signed for this fleet and
     /// its vouchers are valid.
     public init(at path: String, of fleet: Fleet) throws(DataError) {
         let bytes = try FileBytes.read(path, limit: Limits.statementByteCount)
@@ -73,12 +73,11 @@ public struct OwnerStatement: Hashable, Sendable {
                 "\(path) is not a statement. Use the .statement file from the fleet's operator.")
         }
         let damaged = DataError("\(path) is damaged or was altered. Ask the operator for it again.")
-        var reader = ByteReader(bytes.dropFirst(Self.magic.count).dropLast(64))
-        guard let version = try? reader.readUInt8(), let key = try? reader.read32(PublicKey.self)
+        var header = ByteReader(bytes.dropFirst(Self.magic.count))
+        guard let version = try? header.readUInt8(), let key = try? header.read32(PublicKey.self),
+            let signed = Self.signedPart(of: bytes, by: Fleet(key: key))
         else { throw damaged }
-        guard
-            CryptoSuite.sodium.verify(Signature(bytes.suffix(64)), of: bytes.dropLast(64), by: key)
-        else { throw damaged }
+        var reader = ByteReader(signed.dropFirst(Self.magic.count + header.index))
         guard key == fleet.key else {
             throw DataError(
                 "\(path) is from fleet \(key.short), but this computer is in \(fleet.key.short).")
@@ -89,6 +88,17 @@ public struct OwnerStatement: Hashable, Sendable {
         do { try self.init(from: &reader, in: SwarmKey(name: fleet.swarmName)) } catch {
             throw damaged
         }
+    }
+
+    /// The bytes of a statement file before its signature, or nil if that signature is invalid.
+    private static func signedPart(of bytes: [UInt8], by fleet: Fleet) -> [UInt8]? {
+        [64, 64 + Delegation.byteCount].lazy.compactMap { count in
+            var reader = ByteReader(bytes.suffix(count))
+            let (body, signature) = (
+                Array(bytes.dropLast(count)), try? FleetSignature(from: &reader)
+            )
+            return signature?.isValid(for: body, in: fleet) == true ? body : nil
+        }.first
     }
 
     private init(from reader: inout ByteReader, in swarm: SwarmKey) throws(WireError) {

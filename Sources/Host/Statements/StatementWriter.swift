@@ -30,7 +30,8 @@ struct StatementWriter {
     private(set) var totals: StatementTotals
     private let folder: StatementFolder
     private let month: BillingMonth
-    private let keys: NodeKeys
+    private let signer: any FleetSigner
+    private let fleet: Fleet
     private let memberNames: [NodeID: String]
     private var lines: [OwnerStatement.Line] = []
     private var invoices: [CustomerID: (milliunits: Int128, amount: Money)] = [:]
@@ -38,9 +39,10 @@ struct StatementWriter {
 
     init(
         to folder: StatementFolder, month: BillingMonth, isFinal: Bool, currency: String,
-        keys: NodeKeys, memberNames: [NodeID: String]
+        signer: any FleetSigner, fleet: Fleet, memberNames: [NodeID: String]
     ) {
-        (self.folder, self.month, self.keys, self.memberNames) = (folder, month, keys, memberNames)
+        (self.folder, self.month, self.memberNames) = (folder, month, memberNames)
+        (self.signer, self.fleet) = (signer, fleet)
         totals = StatementTotals(isFinal: isFinal, currency: currency)
     }
 
@@ -85,7 +87,7 @@ struct StatementWriter {
             lines: lines)
         lines = []
         let micros = try rounded(statement.amount)
-        try folder.add(statement.signed(by: keys), for: member)
+        try folder.add(statement.signed(by: signer, of: fleet), for: member)
         payouts.append(
             row(member.description, memberNames[member] ?? "", statement.milliunits, micros) + ","
                 + StatementFolder.file(of: member))

@@ -11,13 +11,15 @@ extension Node {
     // MARK: driver interface
 
     /// Whether a node has work or vouchers to add to its ledger.
-    public var hasBookings: Bool { !accounting.books.isEmpty }
+    public var hasBookings: Bool { !accounting.journal.isEmpty }
 
     /// Removes and returns the work and the vouchers that a node has to add to its ledger.
-    public mutating func takeBookings() -> Bookings { accounting.books.take() }
+    public mutating func takeBookings() -> Bookings { accounting.journal.take() }
 
     /// Tells a node what its fleet pays for work, or that nobody pays.
-    public mutating func setPaymentTerms(_ terms: PaymentTerms?) { accounting.books.terms = terms }
+    public mutating func setPaymentTerms(_ terms: PaymentTerms?) {
+        accounting.journal.terms = terms
+    }
 
     /// Whether claims or vouchers for a node's ended requests are still on their way. A driver
     /// should wait briefly for them before the node leaves.
@@ -46,17 +48,17 @@ extension Node {
         guard kind == .claim else {
             let payer = member(of: peer)
             return accounting.stage.receive(
-                bytes, from: peer, payer: payer, &accounting.books, at: now)
+                bytes, from: peer, payer: payer, &accounting.journal, at: now)
         }
         // A stage may claim before any step has come back through it.
         if let number = try? Claim(decoding: bytes).number {
             noteChain(of: RequestID(entry: id, number: number))
         }
-        accounting.client.receive(bytes, from: peer, &accounting.books, at: now, into: &outgoing)
+        accounting.client.receive(bytes, from: peer, &accounting.journal, at: now, into: &outgoing)
     }
 
     mutating func fireAccounting(at now: Instant) {
-        accounting.stage.fire(&accounting.books, at: now, into: &outgoing)
+        accounting.stage.fire(&accounting.journal, at: now, into: &outgoing)
         accounting.client.fire(at: now)
         for id in accounting.draining.keys {
             guard let request = accounting.draining[id], request.deadline <= now else { continue }
@@ -71,7 +73,8 @@ extension Node {
         guard peer != id else { return nil }
         let signs = sessions.record(of: peer)?.flags.contains(.keepsAccounts) == true
         return
-            switch accounting.stage.admission(of: member(of: peer), signs: signs, accounting.books)
+            switch accounting.stage.admission(
+                of: member(of: peer), signs: signs, accounting.journal)
         {
         case .accepted: nil
         case .unpaid: .leaving
@@ -93,7 +96,7 @@ extension Node {
         case .closeCache(let request):
             accounting.stage.close(
                 .init(request), isConnected: sessions.isEstablished(request.entry),
-                &accounting.books, at: now, into: &outgoing)
+                &accounting.journal, at: now, into: &outgoing)
         default: break
         }
     }
@@ -102,7 +105,7 @@ extension Node {
         let pass: WorkMeter.Pass = step.isReplay ? .replay : step.isHashed ? .cacheHit : .step
         let goesOn = accounting.stage.add(
             step.position..<step.position + step.rowCount, as: pass, stepIndex: step.index,
-            of: .init(step.request), &accounting.books, at: now, into: &outgoing)
+            of: .init(step.request), &accounting.journal, at: now, into: &outgoing)
         if !goesOn { pipelines.server.abort(step.request, reason: .busy, into: &outgoing) }
     }
 
@@ -132,7 +135,8 @@ extension Node {
     ) {
         let proven = noteChain(of: id).filter(\.isProven).map(\.seat)
         accounting.client.delivered(
-            positions, stepIndex: stepIndex, of: id.number, provenSeats: proven, &accounting.books,
+            positions, stepIndex: stepIndex, of: id.number, provenSeats: proven,
+            &accounting.journal,
             at: now, into: &outgoing)
         if let request = accounting.draining[id],
             pipelines.client.lastStepIndex(of: id) == stepIndex
@@ -144,7 +148,7 @@ extension Node {
     /// Closes or cancels one of this node's requests on its stages. A gateway first lets the steps in
     /// flight come back, so that it can pay for them.
     mutating func endRequest(_ id: RequestID, isCanceled: Bool, at now: Instant) {
-        let isPaid = !noteChain(of: id).isEmpty && accounting.books.isPaying
+        let isPaid = !noteChain(of: id).isEmpty && accounting.journal.isPaying
         router.remove(id)
         guard isPaid, pipelines.client.hasStepsInFlight(id) else {
             return endChain(of: id, isCanceled: isCanceled, at: now)

@@ -3,7 +3,7 @@ public import Primitives
 internal import Sessions
 internal import Wire
 
-/// Lets the holder of a fleet's key read the vouchers in the ledgers of the fleet's nodes.
+/// Lets a fleet's administrator read the vouchers in the ledgers of the fleet's nodes.
 extension Node {
     /// Asks a node of the fleet for a page of its vouchers, which arrives as a `NodeEvent`.
     public mutating func send(
@@ -24,15 +24,15 @@ extension Node {
     }
 
     /// Handles a request for vouchers on a node, or a page of vouchers on a client. A request is
-    /// dropped unless the fleet's key has signed it for its sender.
+    /// dropped unless an administrator has signed it for its sender.
     mutating func receiveCollectionMessage(_ kind: MessageKind, _ bytes: [UInt8], from peer: NodeID)
     {
-        guard let fleet = settings.sessions.door?.fleet, !isCrowded else { return }
+        guard let door = sessions.door, !isCrowded else { return }
         if kind == .vouchers, isTransient, let page = try? VoucherPage(decoding: bytes) {
             emit(event: .vouchersArrived(page, from: peer))
         } else if kind == .askVouchers, !isTransient,
             let query = try? VoucherQuery(decoding: bytes),
-            query.permit.admits(peer, in: fleet, suite: settings.suite)
+            query.permit.admits(peer, at: door, suite: settings.suite)
         {
             emit(.readVouchers(after: query.position, for: peer))
         }

@@ -277,7 +277,7 @@ extension Node {
         directory.sessionEstablished(with: record)
         circle.peerEstablished(record.id, into: &outgoing)
         greetPolicyPeer(record)
-        accounting.client.peerEstablished(record.id, accounting.books, into: &outgoing)
+        accounting.client.peerEstablished(record.id, accounting.journal, into: &outgoing)
         let roundTrip = sessions.roundTrip(to: record.id)
         kademlia.peerEstablished(
             record, address: address, roundTrip: roundTrip, at: now, into: &outgoing)
@@ -351,7 +351,9 @@ extension Node {
             accounts.answered(kind, byteCount: outgoing.sentByteCount - before, to: party, at: now)
         }
         switch kind.module {
-        case .policies: policies.receive(bytes, from: peer, at: now, into: &outgoing)
+        case .policies:
+            policies.revokedIDs = revocations.members
+            policies.receive(bytes, from: peer, at: now, into: &outgoing)
         case .kademlia: kademlia.receive(bytes, from: peer, at: now, into: &outgoing)
         case .gossip: gossip.receive(bytes, from: peer, at: now, into: &outgoing)
         case .pieces where kind == .askManifest && asksStore(for: bytes, from: peer): break

@@ -183,7 +183,7 @@ extension Node {
         case .stepDelivered(let id, let index, let positions):
             account(forDelivered: positions, stepIndex: index, of: id, at: now)
         case .ended(let id):
-            accounting.client.close(id.number, &accounting.books, at: now, into: &outgoing)
+            accounting.client.close(id.number, &accounting.journal, at: now, into: &outgoing)
         case .stepComputed(let step): account(forComputed: step, at: now)
         case .receipt(let receipt): emit(event: .receiptArrived(receipt))
         case .hopReport(let report): emit(event: .hopMeasured(report))

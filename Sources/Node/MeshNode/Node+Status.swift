@@ -21,7 +21,7 @@ extension Node {
         owner.memoryByteLimit = settings.memoryByteCount
         status.overrides = OwnerOverrides(
             owner: owner, takesModels: settings.circle.takesModels, fleet: duties.rules)
-        let work = accounting.books.counters
+        let work = accounting.journal.counters
         (status.milliunits, status.tokenCount) = (work.milliunits, work.tokens)
         let counters = pipelines.counters
         status.requestCount = counters.stagesOpened

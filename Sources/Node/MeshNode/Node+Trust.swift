@@ -12,7 +12,7 @@ extension Node {
     public mutating func setCalendar(seconds: UInt64, at now: Instant, into outbox: inout Outbox) {
         guard seconds != verifier.policy.calendarSeconds else { return }
         verifier.setCalendar(seconds: seconds)
-        accounting.books.today = CalendarDay(unixSeconds: seconds)
+        accounting.journal.today = CalendarDay(unixSeconds: seconds)
         sessions.setCalendar(seconds: seconds, at: now, into: &outbox)
         settle(at: now, into: &outbox)
     }

@@ -115,7 +115,8 @@ public struct Node: ~Copyable, Core {
             random: random.split(), isClient: settings.flags.contains(.transient))
         self.random = random.split()
         accounting = NodeAccounts(
-            books: Books(keys: keys, member: settings.sessions.door?.member, swarm: settings.swarm),
+            journal: Journal(
+                keys: keys, member: settings.sessions.door?.member, swarm: settings.swarm),
             stage: StageAccounts(settings.accounting), client: ClientAccounts(seed: random.next()))
         catalog = ModelCatalog(
             diskByteLimit: settings.diskByteLimit, firstSequence: settings.firstSequence)

@@ -5,7 +5,7 @@ internal import Primitives
 /// A node's accounting state: its accounts as a stage and as a client, and what they need to know
 /// about its requests and models.
 struct NodeAccounts: Sendable {
-    var books: Books
+    var journal: Journal
     var stage: StageAccounts
     var client: ClientAccounts
     /// A gateway's ended requests that still have steps in flight. Their stages could not be paid for

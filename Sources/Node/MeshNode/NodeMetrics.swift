@@ -38,7 +38,7 @@ extension Node {
             node: counters, sessions: sessions.counters, kademlia: kademlia.counters,
             gossip: gossip.counters, policies: policies.counters,
             pieces: pieceCore.counters, pipelines: pipelines.counters,
-            accounting: accounting.books.counters)
+            accounting: accounting.journal.counters)
     }
 }
 

@@ -45,8 +45,8 @@ enum AccountingBench {
         let layer = LayerWork(weightCount: UInt64(12 * hiddenSize * hiddenSize))
         let (layers, swarm) = (Array(repeating: layer, count: layerCount), SwarmKey(name: "bench"))
         var (stage, client) = (StageAccounts(AccountingSettings()), ClientAccounts(seed: 1))
-        var stageBooks = Books(keys: stageKeys, member: stageKeys, swarm: swarm)
-        var clientBooks = Books(keys: clientKeys, member: clientKeys, swarm: swarm)
+        var stageJournal = Journal(keys: stageKeys, member: stageKeys, swarm: swarm)
+        var clientJournal = Journal(keys: clientKeys, member: clientKeys, swarm: swarm)
         var (queue, byteCount) = (MessageQueue(capacity: 8), 0)
         let (request, id) = (StageAccounts.Request(client: clientKeys.id, number: 1), clientKeys.id)
         let seat = ClientAccounts.Stage(
@@ -56,28 +56,28 @@ enum AccountingBench {
             while let message = queue.next() {
                 byteCount += message.bytes.count + packetOverhead
                 guard message.recipient == id else {
-                    stage.receive(message.bytes, from: id, payer: id, &stageBooks, at: .origin)
+                    stage.receive(message.bytes, from: id, payer: id, &stageJournal, at: .origin)
                     continue
                 }
                 client.receive(
-                    message.bytes, from: record.id, &clientBooks, at: .origin, into: &queue)
+                    message.bytes, from: record.id, &clientJournal, at: .origin, into: &queue)
             }
         }
         stage.open(request, seat: 1, payer: id, meter: WorkMeter(layers))
         client.open(1, customer: .owner, layers: layers)
         for (index, step) in steps.enumerated() {
             _ = stage.add(
-                step, as: .step, stepIndex: index, of: request, &stageBooks, at: .origin,
+                step, as: .step, stepIndex: index, of: request, &stageJournal, at: .origin,
                 into: &queue)
             client.setChain([seat], of: 1)
             client.delivered(
-                step, stepIndex: index, of: 1, provenSeats: [1], &clientBooks, at: .origin,
+                step, stepIndex: index, of: 1, provenSeats: [1], &clientJournal, at: .origin,
                 into: &queue)
             deliver()
         }
-        stage.close(request, isConnected: true, &stageBooks, at: .origin, into: &queue)
+        stage.close(request, isConnected: true, &stageJournal, at: .origin, into: &queue)
         deliver()
-        precondition(stageBooks.counters.confirmedMilliunits == stageBooks.counters.milliunits)
+        precondition(stageJournal.counters.confirmedMilliunits == stageJournal.counters.milliunits)
         return byteCount
     }
 

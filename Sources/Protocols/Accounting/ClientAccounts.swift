@@ -129,7 +129,7 @@ public struct ClientAccounts: Sendable {
     /// - Parameter provenSeats: The stages that this or an earlier result must have passed through.
     public mutating func delivered(
         _ positions: Range<Int>, stepIndex: Int, of number: UInt64, provenSeats: [Int],
-        _ books: inout Books, at now: Instant, into outgoing: inout MessageQueue
+        _ journal: inout Journal, at now: Instant, into outgoing: inout MessageQueue
     ) {
         accounts.update(number) { account in
             if account.steps.count == Limits.rememberedStepCount { account.steps.removeFirst() }
@@ -144,18 +144,19 @@ public struct ClientAccounts: Sendable {
                 }
             }
         }
-        pay(number, &books, at: now, into: &outgoing)
+        pay(number, &journal, at: now, into: &outgoing)
     }
 
     /// Ends a client's count of a request. Its stages' last claims are still paid for a while.
     public mutating func close(
-        _ number: UInt64, _ books: inout Books, at now: Instant, into outgoing: inout MessageQueue
+        _ number: UInt64, _ journal: inout Journal, at now: Instant,
+        into outgoing: inout MessageQueue
     ) {
         guard accounts[number]?.deadline == .never else { return }
         let deadline = now + AccountingSettings.settlementTime
         accounts.update(number) { $0.deadline = deadline }
         nextDeadline = min(nextDeadline, deadline)
-        pay(number, &books, at: now, into: &outgoing)
+        pay(number, &journal, at: now, into: &outgoing)
     }
 
     public mutating func fire(at now: Instant) {
@@ -167,14 +168,14 @@ public struct ClientAccounts: Sendable {
 
     /// Handles a stage's claim, and signs for it once the steps that it includes have come back.
     public mutating func receive(
-        _ bytes: [UInt8], from peer: NodeID, _ books: inout Books, at now: Instant,
+        _ bytes: [UInt8], from peer: NodeID, _ journal: inout Journal, at now: Instant,
         into outgoing: inout MessageQueue
     ) {
         guard let claim = try? Claim(decoding: bytes),
             let record = accounts[claim.number]?.seats[claim.seat]?.stage.record,
-            record.id == peer, Claim.isSigned(bytes, by: record.signingKey, for: books.keys)
+            record.id == peer, Claim.isSigned(bytes, by: record.signingKey, for: journal.keys)
         else {
-            books.counters.rejected += 1
+            journal.counters.rejected += 1
             return
         }
         accounts.update(claim.number) { account in
@@ -185,12 +186,13 @@ public struct ClientAccounts: Sendable {
                 seat.claims.append(claim)
             }
         }
-        pay(claim.number, &books, at: now, into: &outgoing)
+        pay(claim.number, &journal, at: now, into: &outgoing)
     }
 
     /// Signs for those of a request's claims whose steps have all come back or never will.
     private mutating func pay(
-        _ number: UInt64, _ books: inout Books, at now: Instant, into outgoing: inout MessageQueue
+        _ number: UInt64, _ journal: inout Journal, at now: Instant,
+        into outgoing: inout MessageQueue
     ) {
         guard let account = accounts[number] else { return }
         for var seat in account.seats.values where seat.hasDelivered && !seat.claims.isEmpty {
@@ -199,10 +201,11 @@ public struct ClientAccounts: Sendable {
             let due = seat.claims.filter { $0.nextStepIndex <= limit }.map(\.milliunits)
             guard let claimed = due.max() else { continue }
             seat.claims.removeAll { $0.nextStepIndex <= limit }
-            if claimed > seat.meter.milliunits { books.counters.claimsReduced += 1 }
+            if claimed > seat.meter.milliunits { journal.counters.claimsReduced += 1 }
             let total = min(claimed, seat.meter.milliunits)
             if total > seat.paid {
-                let voucher = sign(total - seat.paid, seat.stage, account.customer, &books, at: now)
+                let voucher = sign(
+                    total - seat.paid, seat.stage, account.customer, &journal, at: now)
                 seat.paid = total
                 let payment = Payment(
                     voucher, number: number, seat: seat.stage.seat, milliunits: total)
@@ -214,12 +217,12 @@ public struct ClientAccounts: Sendable {
 
     /// Adds work to the running total of a stage and a customer, and returns the new voucher.
     private mutating func sign(
-        _ milliunits: UInt64, _ stage: Stage, _ customer: CustomerID, _ books: inout Books,
+        _ milliunits: UInt64, _ stage: Stage, _ customer: CustomerID, _ journal: inout Journal,
         at now: Instant
     ) -> Voucher {
         let key = TabKey(stage: stage.record.id, customer: customer)
         var tab = Voucher.Tab(
-            serial: random.next(), payee: stage.payee, stage: key.stage, day: books.today,
+            serial: random.next(), payee: stage.payee, stage: key.stage, day: journal.today,
             customer: customer)
         var total = milliunits
         if let last = tabs[key]?.voucher, last.tab.day == tab.day, last.tab.payee == tab.payee,
@@ -231,18 +234,20 @@ public struct ClientAccounts: Sendable {
             let times = tabs.values.map(\.signedAt)
             _ = times.indices.min { times[$0] < times[$1] }.map { tabs.remove(tabs.keys[$0]) }
         }
-        let voucher = Voucher(tab, milliunits: total, swarm: books.swarm, payer: books.member)
+        let voucher = Voucher(tab, milliunits: total, swarm: journal.swarm, payer: journal.member)
         tabs[key] = (voucher, now)
-        books.keep(voucher)
-        books.counters.vouchersSigned += 1
-        books.counters.signedMilliunits += milliunits
+        journal.keep(voucher)
+        journal.counters.vouchersSigned += 1
+        journal.counters.signedMilliunits += milliunits
         return voucher
     }
 
     /// Sends a gateway's newest vouchers again to a stage that has reconnected, because the stage may
     /// have crashed before it saved them.
-    public func peerEstablished(_ peer: NodeID, _ books: Books, into outgoing: inout MessageQueue) {
-        guard books.isPaying else { return }
+    public func peerEstablished(
+        _ peer: NodeID, _ journal: Journal, into outgoing: inout MessageQueue
+    ) {
+        guard journal.isPaying else { return }
         let first = tabs.position(of: TabKey(stage: peer, customer: .owner)).index
         let own = tabs.values[first...].prefix { $0.voucher.tab.stage == peer }
         for tab in own.sorted(by: { $0.signedAt > $1.signedAt }).prefix(Limits.resentVoucherCount) {

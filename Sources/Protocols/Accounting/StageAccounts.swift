@@ -81,13 +81,14 @@ public struct StageAccounts: Sendable {
     /// Decides whether a stage accepts a new request from a fleet member.
     ///
     /// - Parameter signs: Whether the member's client is new enough to sign vouchers.
-    public mutating func admission(of member: NodeID, signs: Bool, _ books: Books) -> Admission {
-        guard let terms = books.terms, member != books.member.id else { return .accepted }
-        guard signs, books.isGateway(member) else {
+    public mutating func admission(of member: NodeID, signs: Bool, _ journal: Journal) -> Admission
+    {
+        guard let terms = journal.terms, member != journal.member.id else { return .accepted }
+        guard signs, journal.isGateway(member) else {
             return terms.servesOnlyGateways ? .unpaid : .accepted
         }
-        if forgivenOn != books.today {
-            forgivenOn = books.today
+        if forgivenOn != journal.today {
+            forgivenOn = journal.today
             for debtor in debts.keys { forgive(settings.windowTokenCount, of: debtor) }
         }
         return isOverdrawn(member) ? .overdrawn : .accepted
@@ -116,7 +117,7 @@ public struct StageAccounts: Sendable {
     /// - Returns: False if the stage should end the request, because its client has stopped signing.
     public mutating func add(
         _ positions: Range<Int>, as pass: WorkMeter.Pass, stepIndex: Int, of request: Request,
-        _ books: inout Books, at now: Instant, into outgoing: inout MessageQueue
+        _ journal: inout Journal, at now: Instant, into outgoing: inout MessageQueue
     ) -> Bool {
         guard var account = running[request] else { return true }
         var tally = WorkTally()
@@ -126,7 +127,7 @@ public struct StageAccounts: Sendable {
         (tally.tokenCount, tally.milliunits) = (
             UInt64(positions.count), account.meter.milliunits - before
         )
-        books.add(tally)
+        journal.add(tally)
         account.tokenCount += positions.count
         account.largestStep = max(account.largestStep, positions.count)
         if pass == .replay {
@@ -136,7 +137,7 @@ public struct StageAccounts: Sendable {
         }
         account.deadline = min(account.deadline, now + AccountingSettings.claimInterval)
         if account.tokenCount - account.claimedTokenCount >= account.increment {
-            claim(&account, isFinal: false, &books, into: &outgoing)
+            claim(&account, isFinal: false, &journal, into: &outgoing)
             let most = AccountingSettings.claimTokenCounts.most
             account.increment = min(most, account.increment * 3 / 2)
         }
@@ -147,14 +148,14 @@ public struct StageAccounts: Sendable {
             account.increment + (Limits.stepsInFlight + 1) * account.largestStep
             + account.replayedCount
         guard account.unsignedTokenCount > excused, let payer = account.payer,
-            books.isGateway(payer), isOverdrawn(payer)
+            journal.isGateway(payer), isOverdrawn(payer)
         else { return true }
-        books.counters.requestsStopped += 1
+        journal.counters.requestsStopped += 1
         return false
     }
 
     private func claim(
-        _ account: inout Account, isFinal: Bool, _ books: inout Books,
+        _ account: inout Account, isFinal: Bool, _ journal: inout Journal,
         into outgoing: inout MessageQueue
     ) {
         (account.claimedTokenCount, account.deadline) = (account.tokenCount, .never)
@@ -164,43 +165,43 @@ public struct StageAccounts: Sendable {
             nextStepIndex: account.nextStepIndex, milliunits: account.meter.milliunits,
             isFinal: isFinal)
         let client = account.request.client
-        outgoing.send(claim.encode(for: client, keys: books.keys), to: client)
-        books.counters.claimsSent += 1
+        outgoing.send(claim.encode(for: client, keys: journal.keys), to: client)
+        journal.counters.claimsSent += 1
     }
 
     /// Claims the rest of a stage's work on a request that has ended here.
     ///
     /// - Parameter isConnected: Whether the client is still there to receive the claim.
     public mutating func close(
-        _ request: Request, isConnected: Bool, _ books: inout Books, at now: Instant,
+        _ request: Request, isConnected: Bool, _ journal: inout Journal, at now: Instant,
         into outgoing: inout MessageQueue
     ) {
         guard var account = running.remove(request), account.payer != nil,
             account.paid < account.meter.milliunits
         else { return }
-        if isConnected { claim(&account, isFinal: true, &books, into: &outgoing) }
+        if isConnected { claim(&account, isFinal: true, &journal, into: &outgoing) }
         account.deadline = now + AccountingSettings.settlementTime
         nextDeadline = min(nextDeadline, account.deadline)
-        if ended.count == Limits.requestAccountCount { writeOff(ended.removeFirst(), books) }
+        if ended.count == Limits.requestAccountCount { writeOff(ended.removeFirst(), journal) }
         ended.append(account)
     }
 
-    private mutating func writeOff(_ account: Account, _ books: Books) {
-        guard let payer = account.payer, books.isGateway(payer) else { return }
+    private mutating func writeOff(_ account: Account, _ journal: Journal) {
+        guard let payer = account.payer, journal.isGateway(payer) else { return }
         debts[payer] = (debts[payer] ?? 0) + account.unsignedTokenCount
     }
 
     /// Sends the claims that are due, and closes the accounts whose last voucher never came.
     public mutating func fire(
-        _ books: inout Books, at now: Instant, into outgoing: inout MessageQueue
+        _ journal: inout Journal, at now: Instant, into outgoing: inout MessageQueue
     ) {
         while let first = ended.first, first.deadline <= now {
-            writeOff(ended.removeFirst(), books)
+            writeOff(ended.removeFirst(), journal)
         }
         nextDeadline = ended.first?.deadline ?? .never
         for var account in running.values {
             if account.deadline <= now {
-                claim(&account, isFinal: false, &books, into: &outgoing)
+                claim(&account, isFinal: false, &journal, into: &outgoing)
                 running[account.request] = account
             }
             nextDeadline = min(nextDeadline, account.deadline)
@@ -211,11 +212,12 @@ public struct StageAccounts: Sendable {
 
     /// Handles a voucher from a client, whose fleet member or own ID is `payer`.
     public mutating func receive(
-        _ bytes: [UInt8], from client: NodeID, payer: NodeID, _ books: inout Books, at now: Instant
+        _ bytes: [UInt8], from client: NodeID, payer: NodeID, _ journal: inout Journal,
+        at now: Instant
     ) {
-        guard let payment = try? Payment(decoding: bytes), isValid(payment.voucher, payer, books)
+        guard let payment = try? Payment(decoding: bytes), isValid(payment.voucher, payer, journal)
         else {
-            books.counters.rejected += 1
+            journal.counters.rejected += 1
             return
         }
         let request = Request(client: client, number: payment.number)
@@ -233,17 +235,18 @@ public struct StageAccounts: Sendable {
         }
         var tally = WorkTally()
         tally.confirmedMilliunits = confirmed
-        books.add(tally)
+        journal.add(tally)
         // Other members must not fill the ledger with vouchers that pay for nothing.
-        if confirmed > 0 || books.isGateway(payer) { books.keep(payment.voucher) }
+        if confirmed > 0 || journal.isGateway(payer) { journal.keep(payment.voucher) }
     }
 
-    private func isValid(_ voucher: Voucher, _ payer: NodeID, _ books: Books) -> Bool {
+    private func isValid(_ voucher: Voucher, _ payer: NodeID, _ journal: Journal) -> Bool {
         let tab = voucher.tab
         // A gateway could otherwise sign for a day on which the fleet pays nothing.
-        let isPaid = !books.isGateway(payer) || books.terms?.rate(of: payer, on: tab.day) != nil
-        return voucher.payer == payer && tab.payee == books.member.id && tab.stage == books.keys.id
-            && isPaid && voucher.isSigned(in: books.swarm, suite: books.keys.suite)
+        let isPaid = !journal.isGateway(payer) || journal.terms?.rate(of: payer, on: tab.day) != nil
+        return voucher.payer == payer && tab.payee == journal.member.id
+            && tab.stage == journal.keys.id
+            && isPaid && voucher.isSigned(in: journal.swarm, suite: journal.keys.suite)
     }
 
     /// Counts as much of a request's work as signed for as its voucher's total has room for, and

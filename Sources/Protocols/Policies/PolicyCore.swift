@@ -25,6 +25,8 @@ public struct PolicyCore: MessageCore, Sendable {
 
     public private(set) var policy: SignedPolicy?
     public private(set) var counters = PolicyCounters()
+    /// The fleet's revoked IDs, which may include administrators. Their policies are refused.
+    public var revokedIDs: Set<NodeID> = []
     private var version = PolicyVersion(of: nil)
     private let fleet: Fleet?
     private let suite: CryptoSuite
@@ -72,7 +74,8 @@ public struct PolicyCore: MessageCore, Sendable {
     public mutating func offer(_ offered: SignedPolicy, at now: Instant) {
         let newer = PolicyVersion(of: offered)
         guard let fleet, newer > version else { return }
-        guard offered.isOf(fleet, suite: suite) else {
+        let isRevoked = offered.signature.delegation.map { revokedIDs.contains($0.id) } ?? false
+        guard !isRevoked, offered.isOf(fleet, suite: suite) else {
             counters.forged += 1
             return
         }

@@ -90,13 +90,15 @@ private struct PolicyRevision {
         let old = try PolicyDraft(newest)
         var draft = old
         try change(&draft, roster)
-        (sequence, isChanged) = (newest?.sequence ?? 0, draft != old)
+        // Another administrator's policy is signed anew, in case that administrator is revoked.
+        let isForeign = newest?.signature.delegation.map { $0 != roster.delegation } ?? false
+        (sequence, isChanged) = (newest?.sequence ?? 0, draft != old || isForeign)
         changes = draft.changes(from: old, in: roster)
         guard isChanged, !isDryRun else { return nil }
         sequence += 1
         return SignedPolicy(
             sequence: sequence, payment: draft.payment, rules: draft.rollout.encoded,
-            fleet: roster.keys)
+            fleet: roster.signer)
     }
 
     private func json(_ delivery: FleetVisit.Delivery) -> JSONLine {

@@ -30,8 +30,8 @@ enum FleetCollectCommand: Command {
             var collector = VoucherCollector([])
             // The vouchers that have been stored are reported even if the rest fails.
             defer { show(counts, collector, settings) }
-            var loop = try survey(
-                FleetVisit(to: roster, from: directory, settings, looksAround: true), directory)
+            var loop = try FleetVisit(to: roster, from: directory, settings, looksAround: true)
+                .survey()
             let today = CalendarDay(unixSeconds: SystemClock.wallSeconds())
             let records = loop.node.knownStates.map(\.record)
             collector = VoucherCollector(
@@ -39,7 +39,7 @@ enum FleetCollectCommand: Command {
                     let since = try books.firstUncollectedDay(of: record.id, today: today)
                     return (record.id, settings.flag("all") ? .first : since)
                 })
-            try fetch(with: &collector, &loop, keys: roster.keys) { page, node in
+            try fetch(with: &collector, &loop, signer: roster.signer) { page, node in
                 let day = page.status == .last ? today : page.vouchers.last?.tab.day ?? .first
                 let added = try books.add(page.vouchers, from: node, before: day)
                 if added.forged > 0 { Console.note("(Node \(node.short) sent forged vouchers.)") }
@@ -50,26 +50,13 @@ enum FleetCollectCommand: Command {
         }
     }
 
-    /// Joins a fleet as a temporary member, and finds all the nodes that can be reached.
-    private static func survey(_ visit: FleetVisit, _ directory: DataDirectory) throws -> NodeLoop {
-        let contacts = try ClientNode.contacts(visit.settings, directory)
-        var loop = try ClientNode.start(
-            visit.settings, store: nil, contacts: contacts.addresses,
-            neighbourhoodLimit: Limits.surveyNodeCount, isObserver: true)
-        let patience = try visit.settings.seconds("wait")
-        guard try HealthCommand.look(&loop, patience: patience, isSurvey: true) != nil else {
-            throw ClientNode.nobodyAnswers(at: contacts)
-        }
-        return loop
-    }
-
     /// Asks a fleet's nodes for their vouchers, and passes each page to `store`, until all nodes
     /// are done or a signal arrives.
     private static func fetch(
-        with collector: inout VoucherCollector, _ loop: inout NodeLoop, keys: NodeKeys,
+        with collector: inout VoucherCollector, _ loop: inout NodeLoop, signer: any FleetSigner,
         store: (VoucherPage, NodeID) throws -> Void
     ) throws {
-        let permit = CollectionPermit(for: loop.node.id, fleet: keys)
+        let permit = CollectionPermit(for: loop.node.id, fleet: signer)
         while !loop.isSignalled {
             let due = collector.next(at: SystemClock.now()) { loop.node.hasPeer($0) }
             for (peer, position) in due {

@@ -43,12 +43,14 @@ enum FleetRenewCommand: Command {
             for start in stride(from: 0, to: nodes.count, by: batchCount) {
                 let batch = Array(nodes[start...].prefix(batchCount))
                 for id in batch { loop.with { $0.reach(id, at: $1, into: &$2) } }
-                try wait(&loop, patience) { node in batch.allSatisfy { node.hasPeer($0) } }
+                try FleetVisit.wait(on: &loop, atMost: patience) { node in
+                    batch.allSatisfy { node.hasPeer($0) }
+                }
                 let due = presented(by: batch, loop.node).compactMap { id, old in
                     renewal.replacement(for: old).map { (id, $0) }
                 }
                 for (id, new) in due { loop.with { $0.send([new], to: id, at: $1, into: &$2) } }
-                try wait(&loop, patience) { node in
+                try FleetVisit.wait(on: &loop, atMost: patience) { node in
                     due.allSatisfy { node.certificate(of: $0) == $1 }
                 }
                 let missing = due.filter { loop.node.certificate(of: $0) != $1 }.map(\.0)
@@ -70,15 +72,6 @@ enum FleetRenewCommand: Command {
         -> [(node: NodeID, certificate: Certificate)]
     {
         ids.compactMap { id in node.certificate(of: id).map { (id, $0) } }
-    }
-
-    private static func wait(
-        _ loop: inout NodeLoop, _ patience: Interval, until isDone: (borrowing Node) -> Bool
-    ) throws {
-        let end = SystemClock.now() + patience
-        while !isDone(loop.node), !loop.isSignalled, SystemClock.now() < end {
-            _ = try loop.turn(until: end)
-        }
     }
 
     /// Gives a few connected nodes the renewed certificates of absent members to pass on.

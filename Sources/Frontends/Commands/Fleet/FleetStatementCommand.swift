@@ -33,7 +33,7 @@ enum FleetStatementCommand: Command {
             let roster = try directory.currentRoster()
             return try directory.books(of: roster).writeStatements(
                 for: month, closes: isOver && !settings.flag("provisional"), to: output,
-                keys: roster.keys,
+                signer: roster.signer,
                 memberNames: Dictionary(roster.members.map { ($0.id, $0.name) }) { $1 })
         }
         Console.line(settings.wantsJSON ? json(totals, of: month).text : text(totals, of: month))

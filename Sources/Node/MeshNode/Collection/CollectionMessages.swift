@@ -29,21 +29,22 @@ public struct VoucherPosition: Hashable, Comparable, Sendable {
     }
 }
 
-/// A fleet key's signature that lets one client read the vouchers of the fleet's nodes. It is
+/// A fleet's signature that lets one client read the vouchers of the fleet's nodes. It is
 /// useless to anyone else, because sessions authenticate the client's ID.
 public struct CollectionPermit: Hashable, Sendable {
     private static let purpose = Array("bored collect".utf8)
 
-    fileprivate let signature: Signature
+    fileprivate let signature: FleetSignature
 
-    public init(for collector: NodeID, fleet keys: NodeKeys) {
-        signature = keys.sign(Self.purpose + collector.bytes)
+    public init(for collector: NodeID, fleet signer: any FleetSigner) {
+        signature = signer.signForFleet(Self.purpose + collector.bytes)
     }
 
-    fileprivate init(_ signature: Signature) { self.signature = signature }
+    fileprivate init(_ signature: FleetSignature) { self.signature = signature }
 
-    func admits(_ collector: NodeID, in fleet: Fleet, suite: CryptoSuite) -> Bool {
-        suite.verify(signature, of: Self.purpose + collector.bytes, by: fleet.key)
+    func admits(_ collector: NodeID, at door: FleetAdmission, suite: CryptoSuite) -> Bool {
+        door.trusts(signature)
+            && signature.isValid(for: Self.purpose + collector.bytes, in: door.fleet, suite: suite)
     }
 }
 
@@ -60,11 +61,10 @@ public struct VoucherQuery: Hashable, Sendable {
     public init(decoding bytes: [UInt8]) throws(WireError) {
         var reader = ByteReader(bytes.dropFirst())
         position = try VoucherPosition(from: &reader)
-        permit = CollectionPermit(Signature(try reader.readBytes(64)))
-        try reader.finish()
+        permit = CollectionPermit(try FleetSignature(from: &reader))
     }
 
-    public var encoded: [UInt8] { position.message(.askVouchers).bytes + permit.signature.bytes }
+    public var encoded: [UInt8] { position.message(.askVouchers).bytes + permit.signature.encoded }
 }
 
 /// The message `vouchers`, in which a node sends part of its ledger to the fleet's administrator.

@@ -4,7 +4,7 @@ public import Wire
 
 /// The state that a node's accounts as a stage and as a client share: its identity, its fleet's
 /// terms, and what has yet to be written to its ledger.
-public struct Books: Sendable {
+public struct Journal: Sendable {
     let keys: NodeKeys
     /// The keys that sign a node's vouchers and whose ID its work is credited to: its fleet member's,
     /// or else its own.
