@@ -27,7 +27,9 @@ final class Office {
 
     var path: String { place.path }
     var output: String { path + "/output" }
-    var books: Books { get throws { try Books(in: path, fleet: Self.fleet, terms: terms) } }
+    var books: FleetBooks {
+        get throws { try FleetBooks(in: path, fleet: Self.fleet, terms: terms) }
+    }
 
     static func bytes32(_ byte: Int) -> Bytes32 {
         Bytes32([UInt8](repeating: UInt8(byte), count: 32))

@@ -5,7 +5,7 @@ public import Primitives
 import Wire
 
 /// Writes the statements of a month from a fleet's books, and closes that month.
-extension Books {
+extension FleetBooks {
     /// Writes a month's invoices, payouts and signed statements to the directory `output`.
     ///
     /// A closed month is written again as it was issued. An open month without paid work stays

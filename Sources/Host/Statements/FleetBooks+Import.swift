@@ -30,7 +30,7 @@ public struct ImportCounts: Hashable, Sendable {
 
 /// Verifies vouchers and adds them to a fleet's books. Only the highest voucher of a tab counts, so
 /// the result depends neither on their order nor on repetitions.
-extension Books {
+extension FleetBooks {
     /// Imports files from `bored fleet export`. The valid records of a faulty file are kept too.
     ///
     /// - Returns: The totals, and a sentence for each file that is not entirely valid.
@@ -96,12 +96,12 @@ extension Books {
 /// Adds vouchers and customer names to a fleet's books within one transaction, and counts them.
 private struct VoucherMerger {
     private(set) var counts = ImportCounts()
-    private let books: Books
+    private let books: FleetBooks
     private let swarm: SwarmKey
     private let closed: [BillingMonth]
     private let firstOpen: BillingMonth
 
-    init(into books: Books) throws(DataError) {
+    init(into books: FleetBooks) throws(DataError) {
         self.books = books
         swarm = SwarmKey(name: books.fleet.swarmName)
         closed = try books.closedMonths()

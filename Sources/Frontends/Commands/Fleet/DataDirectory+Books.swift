@@ -7,13 +7,13 @@ import Wire
 extension DataDirectory {
     /// Opens the collected vouchers of the fleet whose key is in this data directory. Throws if the
     /// fleet's policy has no terms of payment.
-    func books(of roster: Roster) throws -> Books {
+    func books(of roster: Roster) throws -> FleetBooks {
         guard let terms = Self.policy(of: roster.fleet, in: path)?.payment else {
             throw CommandError(
                 "This fleet's policy names no rates and gateways, so no work is paid. Add them "
                     + "with bored fleet apply.")
         }
-        return try Books(in: path, fleet: roster.fleet, terms: terms)
+        return try FleetBooks(in: path, fleet: roster.fleet, terms: terms)
     }
 }
 

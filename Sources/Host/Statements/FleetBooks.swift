@@ -10,7 +10,7 @@ public import Wire
 /// Each entry is the growth of one tab that one month's statement pays for. That is the month of
 /// the tab's day or, if that month is closed, the first open one. Entries of closed months never
 /// change, so no work is billed twice and a final statement can be written again.
-public struct Books {
+public struct FleetBooks {
     let database: Database
     let fleet: Fleet
     /// The gateways and rates of a fleet's current policy, which apply to all open months.
