@@ -72,6 +72,9 @@ public struct DistributedGeneration {
     private let localLayers: LocalLayers
     /// The only peers that may run layers of the response, or nil for any. Set before `begin`.
     public var allowedPeers: [NodeID]?
+    /// The customer that a response is billed to, and whose prefix cache it uses. Set before
+    /// `begin`.
+    public var customer = CustomerID.owner
     /// A response's steps and KV caches in the first and last layers, which `--private` runs in
     /// this process; nil without such layers.
     private var privateSequence: PrivateSequence?
@@ -140,6 +143,7 @@ public struct DistributedGeneration {
     /// Whether a response has generated its last token, in which case the caller should close it.
     public var isFinished: Bool { generation.finishReason != nil }
     public var hasFirstToken: Bool { firstAt != nil }
+    public var generatedTokenCount: Int { generation.answerIDs.count }
     /// The logprobs of the tokens generated so far, if the settings request them.
     public var likelihoods: [LogProbabilities] { generation.likelihoods }
     /// The logprobs of the prompt's tokens from the second on, if the settings request them.
@@ -163,9 +167,10 @@ public struct DistributedGeneration {
         let (isLocal, allowed, layers) = (isLocal, allowedPeers, privateLayers?.between)
         let limit = generation.cachePositionCount
         openedPositionCount = limit
-        let load = RequestLoad(
+        var load = RequestLoad(
             activations: activations, promptTokenCount: generation.ids.count,
             responseTokenCount: generation.positionCountMaximum - generation.ids.count)
+        load.customer = customer
         restartPrivateSequence(on: loop)
         request = loop.with { node, now, outbox in
             if let old { node.closeRequest(old, at: now, into: &outbox) }
@@ -188,7 +193,8 @@ public struct DistributedGeneration {
         privateSequence.take()?.end(on: loop)
         guard let privateLayers else { return }
         privateSequence = PrivateSequence(
-            privateLayers, positionLimit: openedPositionCount, activations: activations, on: loop)
+            privateLayers, positionLimit: openedPositionCount, activations: activations,
+            customer: customer, on: loop)
     }
 
     /// Does the work on a response that no node event triggers: sends a paced step that is due, and
@@ -341,6 +347,9 @@ public struct DistributedGeneration {
         loop.doorbell.ring()
         return true
     }
+
+    /// Ends a response after the tokens that it has just sampled, as if at its length limit.
+    public mutating func cut() { if !isFinished { generation.cut() } }
 
     /// Cancels the response and releases the stages' resources. The text so far is kept.
     public mutating func cancel(on loop: inout NodeLoop) {

@@ -65,6 +65,7 @@ final class PrivateSequence {
     private let number: UInt64
     private let positionLimit: Int
     private let activations: ActivationFormat
+    private let customer: CustomerID
     /// Steps that the compute thread has run through the private first or last layers; nil for one
     /// that did not fit in memory.
     private let outputs: Mailbox<Step?>
@@ -82,8 +83,9 @@ final class PrivateSequence {
 
     init(
         _ layers: PrivateLayers, positionLimit: Int, activations: ActivationFormat,
-        on loop: borrowing NodeLoop
+        customer: CustomerID, on loop: borrowing NodeLoop
     ) {
+        self.customer = customer
         (self.layers, self.positionLimit, self.activations) = (layers, positionLimit, activations)
         number = layers.newSequence()
         outputs = Mailbox(capacity: 1, doorbell: loop.doorbell)
@@ -131,10 +133,13 @@ final class PrivateSequence {
     private func computeNext(on loop: borrowing NodeLoop) {
         guard !isComputing, let step = queued.first else { return }
         let stage = step.isLast ? layers.last : layers.first
-        isComputing = loop.compute.submit { [outputs, number, positionLimit, activations] in
+        isComputing = loop.compute.submit {
+            [outputs, number, positionLimit, activations, customer] in
             // If the KV cache can't be allocated, the step reports the error.
             if step.position == 0 {
-                try? stage.begin(number, positionLimit: positionLimit, activations: activations)
+                try? stage.begin(
+                    number, positionLimit: positionLimit, activations: activations,
+                    customer: customer)
             }
             var output = step
             guard let rows = stage.run(step, in: number) else { return outputs.require(nil) }

@@ -29,12 +29,14 @@ public struct LocalStage: Sendable {
 
     /// Allocates the KV cache of a new token sequence, discarding an earlier one with that number.
     public func begin(
-        _ sequence: UInt64 = 0, positionLimit: Int, activations: ActivationFormat
+        _ sequence: UInt64 = 0, positionLimit: Int, activations: ActivationFormat,
+        customer: CustomerID = .owner
     ) throws(StageRefusal) {
         end(sequence)
         try engine.open(
             request(sequence), model: model.digest, layers: layers, hiddenSize: model.hiddenSize,
-            positionLimit: positionLimit, allowsPrefixCache: false, activations: activations)
+            positionLimit: positionLimit, allowsPrefixCache: false, activations: activations,
+            customer: customer)
     }
 
     /// Runs a step through the layers and returns its activations; nil if the step does not

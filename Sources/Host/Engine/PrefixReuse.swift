@@ -164,28 +164,32 @@ extension StageEngine.State {
 }
 
 /// The prefix hashes of a request's activations, which are the keys of the prefix cache. Requests
-/// from one client to the same layers share pages as far as their activations are equal.
+/// from one client and customer to the same layers share pages as far as their activations are
+/// equal.
 struct RowPrefix {
-    /// The root of a request's prefix cache keys: a hash shared by all requests from one client to
-    /// the same layers.
+    /// The root of a request's prefix cache keys: a hash shared by all requests from one client and
+    /// customer to the same layers.
     let origin: Digest
     private var hashes: PrefixHashes
     /// A request's prefix cache keys: for each position, the hash of all input activations up to
     /// it. Empty if the KV cache migrated from another node.
     private(set) var digests: [Digest] = []
 
-    /// Starts the chain of prefix cache keys for a request, seeded with its client, model and
-    /// layers.
+    /// Starts the chain of prefix cache keys for a request, seeded with its client, that client's
+    /// customer, the model and the layers.
     ///
     /// - Parameter isLong: whether the long-context RoPE factors apply, which give different
     ///   results for the same activations.
     init(
         _ request: RequestID, model: Digest, layers: LayerRange, activations: ActivationFormat,
-        isLong: Bool
+        isLong: Bool, customer: CustomerID
     ) {
         hashes = PrefixHashes(
             entry: request.entry, model: model, layer: layers.lower, activations: activations)
-        let end = Digest.of(hashes.origin, layers.upper, for: .prefix)
+        var scope = ByteWriter()
+        scope.write(Digest.of(hashes.origin, layers.upper, for: .prefix))
+        scope.write(customer.rawValue)
+        let end = Digest.of(scope.bytes, for: .prefix)
         origin = isLong ? Digest.of(end, 1, for: .prefix) : end
     }
 

@@ -106,14 +106,16 @@ public final class StageEngine: Sendable {
 
         init(
             _ loaded: LoadedLayers, _ forward: Forward, model: Digest, workspace: Workspace,
-            kvCache: RequestKVCache, request: RequestID, number: UInt64, place: Place
+            kvCache: RequestKVCache, request: RequestID, customer: CustomerID, number: UInt64,
+            place: Place
         ) {
             self.place = place
             files = loaded.files
             self.number = number
             prefix = RowPrefix(
                 request, model: model, layers: kvCache.layers,
-                activations: kvCache.activations, isLong: forward.isLong(kvCache))
+                activations: kvCache.activations, isLong: forward.isLong(kvCache),
+                customer: customer)
             recent = RecentOutput(
                 rowByteCount: forward.shape.rowSize * 4,
                 pageSize: kvCache.pagePositionCount)
@@ -302,7 +304,7 @@ extension StageEngine {
             offer.request, model: offer.model, layers: offer.layers,
             hiddenSize: offer.hiddenSize, positionLimit: offer.positionLimit,
             resumePosition: offer.resumePosition, allowsPrefixCache: offer.allowsPrefixCache,
-            activations: offer.activations, party: offer.party)
+            activations: offer.activations, party: offer.party, customer: offer.customer)
     }
 
     /// Allocates a request's KV cache. Unless `allowsPrefixCache` is set, none of it stays cached
@@ -314,7 +316,7 @@ extension StageEngine {
     public func open(
         _ id: RequestID, model: Digest, layers: LayerRange, hiddenSize: Int, positionLimit: Int,
         resumePosition: Int = 0, allowsPrefixCache: Bool = true,
-        activations: ActivationFormat = .f32, party: Party? = nil
+        activations: ActivationFormat = .f32, party: Party? = nil, customer: CustomerID = .owner
     ) throws(StageRefusal) -> Bool {
         try state.withLock { state throws(StageRefusal) in
             guard let loaded = state.models[model], let workspace = state.workspaces[model],
@@ -335,7 +337,7 @@ extension StageEngine {
                 state.openedCount += 1
                 let cache = RequestCache(
                     loaded, forward, model: model, workspace: workspace, kvCache: memory,
-                    request: id, number: state.openedCount,
+                    request: id, customer: customer, number: state.openedCount,
                     place: Place(of: party, at: SystemClock.now()))
                 cache.allowsPrefixCache = allowsPrefixCache
                 state.caches[id] = cache

@@ -46,8 +46,8 @@ extension Node {
             pipelines.client.open(
                 id, model: request.model, chain: stages,
                 hiddenSize: manifest.hiddenSize, positionLimit: request.positionLimit,
-                activations: request.load.activations, isLocal: request.isLocal, at: now,
-                into: &outgoing)
+                activations: request.load.activations, isLocal: request.isLocal,
+                customer: request.load.customer, at: now, into: &outgoing)
         case .missing(let missing):
             guard let twin = servedTwin(of: manifest, for: request, at: now) else {
                 return wait(for: missing, id, at: now)

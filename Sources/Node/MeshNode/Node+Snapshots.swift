@@ -28,6 +28,8 @@ extension Node {
         let rivals = verifier.siblings(of: request.id).flatMap {
             $0.strangers + strangers(in: $0.id)
         }
+        var request = request
+        request.avoided += pipelines.client.nodesClosed(to: request.load.customer)
         return ChainPlanner(
             for: request, chain: chain, holders: holders,
             links: links(to: holders.nodeIDs + chain.map(\.node), at: now),

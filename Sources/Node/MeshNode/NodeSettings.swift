@@ -64,7 +64,8 @@ public struct NodeSettings: Sendable {
 
     /// The flags of a node's record: the configured ones, and the extensions that it implements.
     var recordFlags: RecordFlags {
-        flags.union([.linkAware, .keepsAccounts, sessions.door == nil ? [] : .followsPolicies])
+        flags.union([.linkAware, .keepsAccounts, .separatesCaches])
+            .union(sessions.door == nil ? [] : .followsPolicies)
     }
 
     /// The maximum number of peers whose gossiped state is kept. A client that surveys a whole

@@ -461,6 +461,7 @@ struct ClientRequest: Sendable {
     var hiddenSize: Int
     var positionLimit: Int
     var activations: ActivationFormat
+    var customer = CustomerID.owner
     var stages: [AssignedStage] = []
     var nextSeat = 1
     var phase = Phase.opening

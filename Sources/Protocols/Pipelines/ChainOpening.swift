@@ -17,7 +17,7 @@ extension ChainClient {
     public mutating func open(
         _ id: RequestID, model: Digest, chain: [StageAssignment], hiddenSize: Int,
         positionLimit: Int, activations: ActivationFormat = .f32, isLocal: Bool = false,
-        at now: Instant, into outgoing: inout MessageQueue
+        customer: CustomerID = .owner, at now: Instant, into outgoing: inout MessageQueue
     ) {
         precondition(!chain.isEmpty && chain.count <= Limits.chainStageCount)
         senders[id.number] = HopSender(
@@ -27,6 +27,7 @@ extension ChainClient {
             activations: activations, askAt: now,
             idleDeadline: now + PipelineSettings.requestIdleTimeout)
         request.isLocal = isLocal
+        request.customer = customer
         assign(0..<0, of: &request, with: chain, at: now, into: &outgoing)
         request.toldFirst = request.stages[0].seat
         requests[id.number] = request
@@ -62,13 +63,15 @@ extension ChainClient {
     ) {
         let previous = place > 0 ? request.stages[place - 1] : nil
         let next = request.hop(behind: place)
+        let hasOwnCache = request.hasOwnCache(at: stage.record)
         var offer = StageOffer(
             request: request.id, entryRecord: record, model: request.model,
             layers: stage.layers, seat: stage.seat, hiddenSize: request.hiddenSize,
             positionLimit: request.positionLimit, resumeIndex: stage.resumeIndex,
             resumePosition: stage.resumePosition, previous: previous?.node ?? keys.id,
             previousSeat: previous?.seat ?? 0, next: next, source: source,
-            allowsPrefixCache: allowsPrefixCache)
+            allowsPrefixCache: allowsPrefixCache && hasOwnCache)
+        if hasOwnCache { offer.customer = request.customer }
         offer.activations = request.activations
         let bytes = offer.encode(keys: keys)
         stage.offerDigest = StageAnswer.digest(ofOffer: bytes)
@@ -107,7 +110,8 @@ extension ChainClient {
             lose([place], .refused(reason), of: &request, at: now)
         } else {
             request.stages[place].standing = .serving
-            request.stages[place].hasCachedRows = answer.hasCachedRows
+            request.stages[place].hasCachedRows =
+                answer.hasCachedRows && request.hasOwnCache(at: stage.record)
             request.stages[place].tableByteCount = answer.tableByteCount
             request.stages[place].askedAt = nil
             request.stages[place].confirmedPrevious = stage.toldPrevious

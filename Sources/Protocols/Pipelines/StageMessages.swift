@@ -100,6 +100,9 @@ public struct StageOffer: Hashable, Sendable {
     /// stage to cache it.
     public var allowsPrefixCache: Bool
     public var activations = ActivationFormat.f32
+    /// The entry's customer whose prefix cache a request uses. Only stages with the record flag
+    /// `separatesCaches` can read an offer that names anyone but the owner.
+    public var customer = CustomerID.owner
     /// The peer and network against whose quota a stage counts a request. The stage fills this in;
     /// it is not on the wire.
     public var party: Party?
@@ -121,8 +124,9 @@ public struct StageOffer: Hashable, Sendable {
         writer.writeVarint(previousSeat)
         next.write(into: &writer)
         let options: UInt8 = (source == nil ? 0 : 1) | (allowsPrefixCache ? 2 : 0)
-        writer.write(options | activations.rawValue << 2)
+        writer.write(options | activations.rawValue << 2 | (customer == .owner ? 0 : 16))
         if let source { writer.write(source) }
+        if customer != .owner { writer.write(customer.rawValue) }
         writer.write(keys.sign(writer.bytes).bytes)
         return writer.bytes
     }
@@ -146,10 +150,14 @@ public struct StageOffer: Hashable, Sendable {
         previousSeat = try reader.readCount(limit: Limits.seatNumber)
         next = try StageHop(from: &reader)
         let options = try reader.readUInt8()
-        guard let format = ActivationFormat(rawValue: options >> 2) else { throw .invalid }
+        guard let format = ActivationFormat(rawValue: (options & ~16) >> 2) else { throw .invalid }
         activations = format
         source = options & 1 == 0 ? nil : try reader.read32(NodeID.self)
         allowsPrefixCache = options & 2 != 0
+        if options & 16 != 0 {
+            customer = CustomerID(rawValue: try reader.readUInt64())
+            guard customer != .owner else { throw .invalid }
+        }
         guard hiddenSize > 0, positionLimit > 0, seat > 0 else { throw .invalid }
         guard resumePosition <= positionLimit, next.seat != seat, previousSeat != seat else {
             throw .invalid
