@@ -147,7 +147,8 @@ let package = Package(
         module("Host/Ledger", ["Primitives", "Identity", "Wire", "Platform", "Database"]),
         module(
             "Host/Statements",
-            ["Primitives", "Identity", "Wire", "Platform", "Database", "Ledger"]),
+            ["Primitives", "Identity", "Wire", "Platform", "Database", "Ledger", "Customers"]),
+        module("Host/Customers", ["Primitives", "Identity", "Platform", "Database"]),
         module("Host/Sensors", ["JSON", "Presence", "Primitives", "Platform", "Store"]),
         module(
             "Host/Engine",
@@ -177,7 +178,9 @@ let package = Package(
                 "Runtime",
             ]),
         .target(name: "CPage", path: "Sources/Frontends/WebUI"),
-        module("Frontends/Gateway", ["Primitives", "JSON", "Grammars", "Transformers", "CPage"]),
+        module(
+            "Frontends/Gateway",
+            ["Primitives", "Identity", "JSON", "Grammars", "Transformers", "CPage"]),
         module("Frontends/HTTP", ["Primitives", "Mailboxes", "CEvent", "CDecompress"]),
         module(
             "Frontends/Service",
@@ -185,7 +188,7 @@ let package = Package(
                 "Primitives", "Identity", "Wire", "JSON", "Presence", "Pieces", "Pipelines",
                 "Trust", "Circle", "MeshNode", "Tensors", "Templates", "Tokenizers", "Grammars",
                 "Transformers", "Mailboxes", "Platform", "Store", "Sensors", "Engine", "Runtime",
-                "TextGeneration", "Gateway", "HTTP", "Database", "Ledger", "Policies",
+                "TextGeneration", "Gateway", "HTTP", "Database", "Ledger", "Policies", "Customers",
             ]),
         module(
             "Frontends/Commands",
@@ -195,7 +198,7 @@ let package = Package(
                 "Checkpoints", "Templates", "Tokenizers", "Transformers", "Mailboxes", "Platform",
                 "Networking", "Store", "Sensors", "Engine", "Runtime", "Devices", "Downloads",
                 "TextGeneration", "Gateway", "HTTP", "Service", "Database", "Ledger", "CUTF8Proc",
-                "CEdit", "CQRCode", "Statements", "Policies",
+                "CEdit", "CQRCode", "Statements", "Policies", "Customers",
             ]),
 
         // MARK: Libraries: the API for other Swift packages
@@ -298,7 +301,8 @@ let package = Package(
             ["Primitives", "Identity", "Wire", "Accounting", "Trust", "MeshNode", "Simulation"]),
         tests("Tensors", ["Primitives", "Tensors", "TestModels"]),
         tests("Grammars", ["Primitives", "JSON", "Grammars"]),
-        tests("Gateway", ["Primitives", "JSON", "Grammars", "Transformers", "Gateway"]),
+        tests(
+            "Gateway", ["Primitives", "Identity", "JSON", "Grammars", "Transformers", "Gateway"]),
         tests("HTTP", ["Primitives", "Mailboxes", "HTTP"]),
         tests(
             "Service",

@@ -20,7 +20,7 @@ struct AccessCase: Sendable {
     /// The verdict in short form: `ok`, `preflight` or a status.
     fileprivate var shortVerdict: String {
         switch verdict {
-        case .allowed: "ok"
+        case .allowed, .customer: "ok"
         case .preflight: "preflight"
         case .refused(let error, _): "\(error.kind.status)"
         }

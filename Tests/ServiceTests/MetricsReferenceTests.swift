@@ -33,6 +33,7 @@ struct MetricsReferenceTests {
     private func exportedNames() -> Set<String> {
         var text = MetricsText()
         ServiceMetrics().write(to: &text)
+        text.add(customers: [])
         text.add(HealthReport())
         var energy = EnergyCounters()
         (energy.positions, energy.millijoules) = (1, 1)

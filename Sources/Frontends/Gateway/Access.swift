@@ -1,3 +1,5 @@
+public import Primitives
+
 /// The API server's access control: host, origin (CORS) and API key checks.
 ///
 /// Local programs, including apps built on web views, and the server's own web UI are allowed.
@@ -10,7 +12,8 @@ public struct AccessRules: Hashable, Sendable {
     /// Additional web origins that may call the API server (CORS), such as `https://chat.example`.
     /// `*` allows any.
     public var origins: [String]
-    /// The API key. If nil, anyone who can reach the server may use it.
+    /// The owner's API key. If nil and there are no customers, anyone who can reach the server may
+    /// use it.
     public var key: String?
     /// The secret that requests must carry in `X-Owner-Token` to manage models. If nil, none may.
     public var ownerToken: String?
@@ -25,6 +28,8 @@ public struct AccessRules: Hashable, Sendable {
     public enum Verdict: Hashable, Sendable {
         /// The request passed the access checks, and its response gets these extra CORS headers.
         case allowed(headers: [String: String])
+        /// The request passed the access checks with a customer's API key, whose limits apply.
+        case customer(Customer, headers: [String: String])
         /// The request is a CORS preflight, to be answered with status 204 and these headers.
         case preflight(headers: [String: String])
         /// The request failed an access check, and the error response gets these extra headers.
@@ -34,16 +39,17 @@ public struct AccessRules: Hashable, Sendable {
     /// Checks an HTTP request's host, origin and API key. `header` looks up a header
     /// case-insensitively, and `isLoopback` says whether the request came from this machine.
     public func verdict(
-        method: String, path: String, isLoopback: Bool, header: (String) -> String?
+        method: String, path: String, isLoopback: Bool, customers: CustomerKeys = CustomerKeys(),
+        today: CalendarDay = .first, header: (String) -> String?
     ) -> Verdict {
-        if Gateway.match(path)?.route.builtin?.needsOwner == true,
-            let error = ownerRefusal(method: method, header: header)
-        {
+        let route = Gateway.match(path)?.route
+        let needsOwner = route?.builtin?.needsOwner == true
+        if needsOwner, let error = ownerRefusal(method: method, header: header) {
             return .refused(error, headers: [:])
         }
-        let host = header("Host")
+        let (host, hasKeys) = (header("Host"), key != nil || customers.isRequired)
         // Remote clients with a key skip the host check, because a foreign page can't know the key.
-        if isLoopback || key == nil, let host, !knows(host) {
+        if isLoopback || !hasKeys, let host, !knows(host) {
             return .refused(unknown(host), headers: [:])
         }
         var headers: [String: String] = [:]
@@ -58,15 +64,41 @@ public struct AccessRules: Hashable, Sendable {
                     headers: headers.merging(permission(for: wanted, header)) { _, new in new })
             }
         }
-        let needsKey: Bool = Gateway.match(path)?.route.needsKey ?? true
-        guard let key, needsKey else { return .allowed(headers: headers) }
+        guard hasKeys, route?.needsKey ?? true else { return .allowed(headers: headers) }
+        do throws(GatewayError) {
+            let isOpen = route?.builtin?.isOpenToCustomers ?? true
+            let customer = try caller(
+                among: customers, on: today, mayBeCustomer: isOpen, header: header)
+            return customer.map { .customer($0, headers: headers) } ?? .allowed(headers: headers)
+        } catch {
+            if error.kind == .unauthorized { headers["WWW-Authenticate"] = "Bearer" }
+            return .refused(error, headers: headers)
+        }
+    }
+
+    /// Identifies who sent a request that needs an API key: a customer, or nil for the owner.
+    private func caller(
+        among customers: CustomerKeys, on today: CalendarDay, mayBeCustomer: Bool,
+        header: (String) -> String?
+    ) throws(GatewayError) -> Customer? {
         let offered = [bearer(header("Authorization")), header("x-api-key")].compactMap(\.self)
         // Compare every offered key, so that timing reveals nothing.
-        guard offered.map({ isSame(Array($0.utf8), Array(key.utf8)) }).contains(true) else {
-            headers["WWW-Authenticate"] = "Bearer"
-            return .refused(offered.isEmpty ? missingKey : wrongKey, headers: headers)
+        if offered.map({ isSame(Array($0.utf8), Array((key ?? "").utf8)) }).contains(true) {
+            return nil
         }
-        return .allowed(headers: headers)
+        let found = Result { () throws(GatewayError) in
+            try customers.customer(offering: offered, on: today)
+        }
+        if mayBeCustomer, case .success(let customer?) = found { return customer }
+        // An owner who has set no key must not be locked out by adding a customer.
+        if key == nil, hasOwnerToken(header) { return nil }
+        guard try found.get() == nil else { throw notForCustomers }
+        guard !offered.isEmpty else { throw missingKey }
+        throw customers.isRequired ? .wrongCustomerKey : wrongKey
+    }
+
+    private func hasOwnerToken(_ header: (String) -> String?) -> Bool {
+        isSame(Array((header("X-Owner-Token") ?? "").utf8), Array((ownerToken ?? "").utf8))
     }
 }
 
@@ -86,8 +118,7 @@ extension AccessRules {
         guard isOwnPage ?? true, header("Sec-Fetch-Site") ?? "same-origin" == "same-origin" else {
             return otherSite
         }
-        guard isSame(Array((header("X-Owner-Token") ?? "").utf8), Array((ownerToken ?? "").utf8))
-        else { return notOwner }
+        guard hasOwnerToken(header) else { return notOwner }
         let type = header("Content-Type")?.split(separator: ";").first?.lowercased()
         guard method != "POST" || type == "application/json" else {
             return GatewayError(.invalidRequest, "Send `Content-Type: application/json`.")
@@ -211,9 +242,14 @@ private let wrongKey = GatewayError(
     .unauthorized, "Incorrect API key. Use the one that was passed to `bored serve --key`.",
     code: "invalid_api_key")
 
+private let notForCustomers = GatewayError(
+    .forbidden,
+    "A customer's API key can't use this route. Use the key that was passed to `bored serve "
+        + "--key`.", code: "owner_only")
+
 private let notOwner = GatewayError(
     .forbidden,
-    "Managing models requires the server's owner token. Open the web UI with `bored page`, or "
+    "This route requires the server's owner token. Open the web UI with `bored page`, or "
         + "send the token as `X-Owner-Token`.", code: "invalid_owner_token")
 
 private let otherSite = GatewayError(

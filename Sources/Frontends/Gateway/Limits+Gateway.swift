@@ -24,6 +24,9 @@ extension Limits {
     /// The maximum number of compiled grammars that the API server caches for structured outputs.
     /// The least recently used is evicted.
     public static let cachedGrammarCount = 16
+    /// The maximum number of daily usage totals of customers that the API server keeps in memory
+    /// while it can't save them. The oldest is dropped.
+    public static let unsavedUsageCount = 100_000
     /// The maximum number of tool definitions in one API request. More are rejected.
     public static let toolCount = 512
     /// The maximum length of a tool's name in an API request. Longer ones are rejected.

@@ -102,6 +102,10 @@ public enum Gateway {
         /// The route that serves the local node's work, energy and pay of the last 30 days.
         case earnings
 
+        /// Whether a built-in route accepts a customer's API key. The mesh status does because the
+        /// web UI polls it, but tells customers nothing.
+        var isOpenToCustomers: Bool { self == .mesh }
+
         /// Whether a built-in route manages models or shows earnings, and so needs the owner token.
         var needsOwner: Bool {
             switch self {
@@ -162,6 +166,8 @@ public enum Gateway {
         case .unsupportedEncoding(let accepted): reply.headers["Accept-Encoding"] = accepted
         default: break
         }
+        // Anthropic's client libraries would otherwise sleep until the quota renews.
+        if error.isOverQuota { reply.headers["X-Should-Retry"] = "false" }
         return reply
     }
 

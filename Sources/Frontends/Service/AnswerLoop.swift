@@ -237,6 +237,11 @@ struct AnswerLoop: ~Copyable {
         case .notice(let text): request.tellNotice(text)
         case .failure(let error): fail(id, error)
         case .success(let model):
+            do throws(GatewayError) {
+                try request.customer?.check(model: model.traits.name, digest: model.traits.digest)
+            } catch {
+                return fail(id, .rejected(error))
+            }
             request.model = model
             switch request.task {
             case .answer(let asked, _), .count(let asked, _): tokenize(asked, of: request, model)
@@ -287,6 +292,9 @@ struct AnswerLoop: ~Copyable {
         guard line.count + prompts.count <= Limits.waitingAnswerCount else {
             return fail(id, .rejected(.tooManyRequests))
         }
+        do throws(GatewayError) { try request.reserveQuota(for: prompts) } catch {
+            return fail(id, .rejected(error))
+        }
         if let count = prompts.first?.droppedMessageCount, count > 0 {
             let left = count == 1 ? "message" : "\(count) messages"
             request.tellNotice(
@@ -302,6 +310,7 @@ struct AnswerLoop: ~Copyable {
                 let added = try RunningAnswer(
                     model, prompt, draftedBy: drafter, patience: settings.patience)
                 added.generation.allowedPeers = residence?.allowedPeers
+                added.generation.customer = request.customer?.id ?? .owner
                 if let asked = request.asked, case .chat = asked.prompts.first,
                     !asked.stopStrings.isEmpty
                 {
@@ -437,7 +446,10 @@ struct AnswerLoop: ~Copyable {
         buffers.ends.computeLogits(of: rows, pool: loop.engine.pool) { index, logits in
             answers[index]?.generation.accept(rows[index], logits: logits)
         }
-        for place in returned.map(\.place) { goOn(place) }
+        for place in returned.map(\.place) {
+            requests[place.request]?.chargeTokens(of: place.answer)
+            goOn(place)
+        }
         for place in returned.map(\.place) {
             guard let request = requests[place.request] else { continue }
             request.tellText(of: place.answer)
@@ -505,6 +517,7 @@ struct AnswerLoop: ~Copyable {
         }
         guard request.answers.allSatisfy(\.hasEnded) else { return }
         requests[place.request] = nil
+        request.meter?.settle()
         release(request)
     }
 
@@ -512,6 +525,7 @@ struct AnswerLoop: ~Copyable {
     @discardableResult
     mutating func remove(_ id: ClientRequestID) -> RunningRequest? {
         guard let request = requests.removeValue(forKey: id) else { return nil }
+        request.meter?.settle()
         line.removeAll { $0.request == id }
         polled.removeAll { $0.request == id }
         isLineDue = true

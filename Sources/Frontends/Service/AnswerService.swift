@@ -73,13 +73,21 @@ public final class AnswerService: Sendable {
         begin(RunningRequest(id, .answer(request, tell)))
     }
 
+    /// Starts generating the responses to an API request, and charges them to a customer's quota if
+    /// a meter is given.
+    func ask(
+        _ request: AnswerRequest, id: ClientRequestID, meter: UsageMeter?, tell: @escaping Tell
+    ) {
+        begin(RunningRequest(id, .answer(request, tell), customer: meter?.customer, meter: meter))
+    }
+
     /// Counts the tokens in an API request's prompt after the chat template is applied, and passes
     /// the result to the callback once.
     public func countTokens(
-        _ request: AnswerRequest, id: ClientRequestID,
+        _ request: AnswerRequest, id: ClientRequestID, for customer: Customer? = nil,
         tell: @escaping @Sendable (Result<Int, GatewayError>) -> Void
     ) {
-        begin(RunningRequest(id, .count(request, tell)))
+        begin(RunningRequest(id, .count(request, tell), customer: customer))
     }
 
     private func begin(_ request: RunningRequest) {

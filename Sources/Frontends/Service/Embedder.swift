@@ -42,10 +42,12 @@ public final class Embedder: Sendable {
     public func finish() { thread.finish() }
 
     /// Queues an embedding request. The callback gets the result once: on the embedding thread, or
-    /// immediately if the queue is full.
-    public func embed(_ request: EmbeddingRequest, tell: @escaping @Sendable (Outcome) -> Void) {
+    /// immediately if the queue is full. A meter charges the request to a customer's quota.
+    func embed(
+        _ request: EmbeddingRequest, meter: UsageMeter?, tell: @escaping @Sendable (Outcome) -> Void
+    ) {
         let isTaken = thread.submit {
-            tell(Result { () throws(GatewayError) in try self.vectors(for: request) })
+            tell(Result { () throws(GatewayError) in try self.vectors(for: request, meter) })
         }
         guard !isTaken else { return }
         tell(
@@ -54,9 +56,13 @@ public final class Embedder: Sendable {
 
     /// Computes embeddings on the calling thread. Calls must not overlap.
     public func vectors(for request: EmbeddingRequest) throws(GatewayError) -> Embeddings {
-        let model = try load(request.model)
-        var vectors: [[Float]] = []
-        var tokenCount = 0
+        try vectors(for: request, nil)
+    }
+
+    private func tokenize(
+        _ request: EmbeddingRequest, for model: Loaded
+    ) throws(GatewayError) -> [[Int]] {
+        var inputs: [[Int]] = []
         let limit = model.encoder.tokenCountMaximum
         for (number, text) in request.texts.enumerated() {
             var ids = model.tokenizer.encode(text, addSpecial: true, parseSpecial: true)
@@ -71,6 +77,22 @@ public final class Embedder: Sendable {
                 }
                 ids = model.tokenizer.shortened(ids, to: limit)
             }
+            inputs.append(ids)
+        }
+        return inputs
+    }
+
+    private func vectors(
+        for request: EmbeddingRequest, _ meter: UsageMeter?
+    ) throws(GatewayError) -> Embeddings {
+        let model = try load(request.model, for: meter?.customer)
+        let inputs = try tokenize(request, for: model)
+        try meter?.reserve(prompts: inputs.map(\.count), responseCount: 0)
+        defer { meter?.settle() }
+        var vectors: [[Float]] = []
+        var tokenCount = 0
+        for (number, ids) in inputs.enumerated() {
+            meter?.begin(prompt: number)
             tokenCount += ids.count
             let vector = model.encoder.embed(ids, pool: model.pool)
             guard vector.allSatisfy(\.isFinite) else {
@@ -90,12 +112,13 @@ public final class Embedder: Sendable {
         return Embeddings(model: model.name, vectors: vectors, tokenCount: tokenCount)
     }
 
-    private func load(_ name: String) throws(GatewayError) -> Loaded {
+    private func load(_ name: String, for customer: Customer?) throws(GatewayError) -> Loaded {
         guard let stored = store.models(meantBy: name).first, stored.hasAllPieces else {
             throw notFound(name)
         }
+        try customer?.check(model: stored.manifest.name, digest: stored.manifest.digest.description)
         guard stored.givesVectors else {
-            let others = encoderNames.joined(separator: ", ")
+            let others = encoderNames(for: customer).joined(separator: ", ")
             throw GatewayError(
                 .invalidRequest,
                 "\(stored.manifest.name) is a text generation model and can't produce embeddings. "
@@ -126,7 +149,7 @@ public final class Embedder: Sendable {
     /// The error for an unknown embedding model. It speaks only of embedding models, because the
     /// server may well have others.
     private func notFound(_ name: String) -> GatewayError {
-        let names = encoderNames
+        let names = encoderNames(for: nil)
         guard names.isEmpty else { return .modelNotFound(name: name, available: names) }
         return GatewayError(
             .notFound,
@@ -134,8 +157,10 @@ public final class Embedder: Sendable {
                 + "with bored model get.", parameter: "model", code: "model_not_found")
     }
 
-    private var encoderNames: [String] {
-        store.models().filter { $0.hasAllPieces && $0.givesVectors }.map(\.manifest.name)
+    private func encoderNames(for customer: Customer?) -> [String] {
+        store.models().filter { $0.hasAllPieces && $0.givesVectors }.map(\.manifest)
+            .filter { customer?.mayUse(model: $0.name, digest: $0.digest.description) ?? true }
+            .map(\.name)
     }
 
     /// Truncates an embedding vector to its first `count` dimensions and rescales it to unit

@@ -16,6 +16,7 @@ import Wire
 public struct GatewaySettings: Sendable {
     public var listen: [PeerAddress]
     public var access = AccessRules()
+    public let customers: CustomerAccounts
     /// Returns the local node's energy counters. It may block briefly on the node.
     public var findEnergy: @Sendable () -> EnergyCounters? = { nil }
     /// The price of a kilowatt-hour, in any currency.
@@ -29,7 +30,8 @@ public struct GatewaySettings: Sendable {
     /// which the API server runs its data directory and swarm.
     public var commandOptions: [String] = []
 
-    public init(listen: [PeerAddress], service: ServiceSettings) {
+    public init(listen: [PeerAddress], service: ServiceSettings, customers: CustomerAccounts) {
+        self.customers = customers
         self.listen = listen
         self.service = service
     }
@@ -50,6 +52,9 @@ public struct GatewayServer: ~Copyable {
     private let messages: Mailbox<Message>
     private let settings: GatewaySettings
     private var exchanges: [ClientRequestID: Exchange] = [:]
+    /// HTTP requests that wait for changed API keys to be read, and the time until which they do.
+    private var unchecked: [HTTPRequest] = []
+    private var uncheckedUntil = Instant.never
     private var metrics = ServiceMetrics()
     private var notices = ServiceSettings.noticeRate
     /// When the API server stops waiting for running responses after SIGTERM or SIGINT. Never,
@@ -62,11 +67,11 @@ public struct GatewayServer: ~Copyable {
     /// worker threads.
     public init(_ settings: GatewaySettings) throws {
         // Everything that can throw must come before the first property is set.
-        let http = try HTTPServer(listen: settings.listen) { [access = settings.access] head in
+        let http = try HTTPServer(listen: settings.listen) { [settings] head in
             // Reject unauthorized requests before their body is received.
-            guard case .refused(let error, let headers) = access.verdict(for: head) else {
-                return nil
-            }
+            guard settings.customers.checkIsCurrent(),
+                case .refused(let error, let headers) = settings.verdict(for: head)
+            else { return nil }
             return HTTPRefusal(Gateway.reply(to: head.path, error), headers)
         }
         let messages = Mailbox<Message>(capacity: Limits.answerEventCount, doorbell: http.doorbell)
@@ -95,6 +100,7 @@ public struct GatewayServer: ~Copyable {
         while stopAt == .never || (!exchanges.isEmpty && SystemClock.now() < stopAt) {
             let events = http.turn(until: nextDeadline, now: SystemClock.now())
             for event in events { handle(event) }
+            beginUnchecked(at: SystemClock.now())
             for message in messages.takeAll() { message(&self) }
             keepAlive(at: SystemClock.now())
         }
@@ -110,15 +116,22 @@ public struct GatewayServer: ~Copyable {
     }
 
     private var nextDeadline: Instant {
-        exchanges.values.reduce(stopAt) { min($0, $1.nextDeadline) }
+        let poll =
+            unchecked.isEmpty ? .never : SystemClock.now() + ServiceSettings.keyReloadPollInterval
+        return exchanges.values.reduce(min(stopAt, poll)) { min($0, $1.nextDeadline) }
     }
 
     // MARK: requests
 
     private mutating func handle(_ event: HTTPEvent) {
         switch event {
-        case .request(let request): begin(request)
+        case .request(let request):
+            if unchecked.isEmpty {
+                uncheckedUntil = SystemClock.now() + ServiceSettings.keyReloadTime
+            }
+            unchecked.append(request)
         case .left(let id):
+            unchecked.removeAll { $0.id == id }
             guard let exchange = exchanges.removeValue(forKey: id) else { return }
             reader.forget(id)
             if exchange.isAnswered { service.cancel(id) }
@@ -138,11 +151,21 @@ public struct GatewayServer: ~Copyable {
         actions.cancel()
     }
 
+    /// Handles the HTTP requests that have arrived, once the API keys in memory are current. A key
+    /// therefore works, or stops working, as soon as the command that changed it has returned.
+    private mutating func beginUnchecked(at now: Instant) {
+        guard !unchecked.isEmpty, settings.customers.checkIsCurrent() || uncheckedUntil <= now
+        else { return }
+        for request in exchange(&unchecked, with: []) { begin(request) }
+    }
+
     private mutating func begin(_ request: HTTPRequest) {
         var exchange = Exchange(
             path: request.path, client: request.head.client, at: SystemClock.now())
-        switch settings.access.verdict(for: request.head) {
-        case .allowed(let headers):
+        let verdict = settings.verdict(for: request.head)
+        if case .customer(let customer, _) = verdict { exchange.customer = customer }
+        switch verdict {
+        case .allowed(let headers), .customer(_, let headers):
             exchange.headers = headers
             exchanges[request.id] = exchange
             do throws(GatewayError) { try receive(request) } catch { fail(request.id, error) }
@@ -159,8 +182,8 @@ public struct GatewayServer: ~Copyable {
     /// thread, since even a small one can expand to the size limit.
     private mutating func receive(_ request: HTTPRequest) throws(GatewayError) {
         guard let coding = try request.coding() else { return try answer(request) }
-        let id = request.id
-        let isTaken = reader.submit(id, of: request.head.client, byteCount: request.body.count) {
+        let (id, client) = (request.id, exchanges[request.id]?.client ?? "")
+        let isTaken = reader.submit(id, of: client, byteCount: request.body.count) {
             [messages] in
             let plain = Result { () throws(GatewayError) in try request.decompressed(coding) }
             messages.require { server in
@@ -179,27 +202,31 @@ public struct GatewayServer: ~Copyable {
     private mutating func answer(_ request: HTTPRequest) throws(GatewayError) {
         let (id, call) = (request.id, GatewayCall(request))
         guard let builtin = Gateway.builtin(method: call.method, path: call.path) else {
-            return try read(call, id, of: request.head.client)
+            return try read(call, id)
         }
         switch builtin {
         case .home, .asset:
             let part = Gateway.page(
                 at: call.path, accept: call.headers["accept"], known: call.headers["if-none-match"])
             // An unknown file gets the same 404 as any unknown route.
-            guard let part else { return try read(call, id, of: request.head.client) }
+            guard let part else { return try read(call, id) }
             finish(id, part)
         case .health:
             finish(id, GatewayReply(body: #"{"status":"ok"}"#))
         case .metrics:
             // The built-in model is available without a mesh even before it is in the store.
             let builtIn = settings.service.isAlone ? [EmbeddedModel.name] : []
+            let tallies = settings.customers.tallies
             service.look { [metrics, tell = teller(for: id)] view in
                 let names = view.models.filter { !$0.isEncoder }.map(\.name) + builtIn
                 var text = MetricsText()
                 metrics.listing(names).write(to: &text)
+                text.add(customers: tallies)
                 text.add(view.health)
                 tell(.success(GatewayReply(contentType: MetricsText.contentType, body: text.text)))
             }
+        case .mesh where exchanges[id]?.customer != nil:
+            finish(id, GatewayReply(body: #"{"isCustomer":true}"#))
         case .mesh:
             service.look { [settings, tell = teller(for: id)] view in
                 let page = view.page(
@@ -240,10 +267,8 @@ public struct GatewayServer: ~Copyable {
 
     /// Parses an API request. Large bodies are parsed on another thread, so that they don't delay
     /// other clients.
-    private mutating func read(
-        _ call: GatewayCall, _ id: ClientRequestID, of client: String
-    ) throws(GatewayError) {
-        let byteCount = call.body.count
+    private mutating func read(_ call: GatewayCall, _ id: ClientRequestID) throws(GatewayError) {
+        let (byteCount, client) = (call.body.count, exchanges[id]?.client ?? "")
         guard byteCount > Limits.briefBodyByteCount else {
             return try perform(try Gateway.action(for: call), id, byteCount: byteCount)
         }
@@ -266,36 +291,45 @@ public struct GatewayServer: ~Copyable {
     ) throws(GatewayError) {
         // The client may have disconnected while its request was being parsed.
         guard let client = exchanges[id]?.client else { return }
-        let tell = teller(for: id)
+        let (tell, customer) = (teller(for: id), exchanges[id]?.customer)
         switch action {
         case .answer(var request, let writer):
             (request.client, request.byteCount) = (client, byteCount)
             guard stopAt == .never else {
                 throw GatewayError(.unavailable, "The server is shutting down. Try again shortly.")
             }
+            let meter = try meter(for: customer, model: request.model)
             let count = request.prompts.count * request.answerCount
             exchanges[id]?.expect(writer, answerCount: count)
             metrics.asked(id, answerCount: count, at: SystemClock.now())
-            service.ask(request, id: id) { [messages] event in
+            service.ask(request, id: id, meter: meter) { [messages] event in
                 messages.require { $0.pass(event, to: id) }
             }
         case .countTokens(let request, let reply):
-            service.countTokens(request, id: id) { tell($0.map(reply)) }
-        case .embed(let request, let reply): embedder.embed(request) { tell($0.map(reply)) }
+            try customer?.check(requestedModel: request.model)
+            service.countTokens(request, id: id, for: customer) { tell($0.map(reply)) }
+        case .embed(let request, let reply):
+            let meter = try meter(for: customer, model: request.model)
+            embedder.embed(request, meter: meter) { tell($0.map(reply)) }
         case .models(nil, let reply):
             service.look { view in
-                tell(Result { () throws(GatewayError) in try reply(view.models) })
+                tell(Result { () throws(GatewayError) in try reply(view.models(for: customer)) })
             }
         case .models(let name?, let reply):
             service.look { [reader, store = settings.service.store] view in
                 let isTaken = reader.submit(id, of: client, byteCount: 0) {
-                    let models = view.models.map { store.described($0, if: name) }
+                    let models = view.models(for: customer).map { store.described($0, if: name) }
                     tell(Result { () throws(GatewayError) in try reply(models) })
                 }
                 if !isTaken { tell(.failure(.tooManyRequests)) }
             }
         case .reply(let reply): finish(id, reply)
         }
+    }
+
+    private func meter(for customer: Customer?, model: String) throws(GatewayError) -> UsageMeter? {
+        guard let customer else { return nil }
+        return try settings.customers.meter(for: customer, model: model)
     }
 
     /// Returns a callback through which another thread can complete an HTTP request with a reply or
@@ -359,7 +393,8 @@ public struct GatewayServer: ~Copyable {
 
     private mutating func fail(_ id: ClientRequestID, _ error: GatewayError) {
         guard let exchange = exchanges[id] else { return }
-        if case .busy = error.kind { metrics.refused() }
+        let error = exchange.disclosing(error)
+        if case .busy = error.kind, !error.isOverQuota { metrics.refused() }
         if exchange.hasBegun {
             service.cancel(id)
             return pass(.failed(error), to: id)
@@ -393,7 +428,9 @@ public struct GatewayServer: ~Copyable {
 /// An HTTP request and the state of its response.
 private struct Exchange {
     let path: String
-    let client: String
+    private let sender: String
+    /// The customer whose API key came with an HTTP request; nil for the owner's requests.
+    var customer: Customer?
     var headers: [String: String] = [:]
     private(set) var writer: (any AnswerWriter)?
     private(set) var hasBegun = false
@@ -404,9 +441,14 @@ private struct Exchange {
 
     init(path: String, client: String, at now: Instant) {
         self.path = path
-        self.client = client
+        sender = client
         spokeAt = now
     }
+
+    /// An HTTP client's identity for fair scheduling. All programs of a customer share one.
+    var client: String { customer?.id.description ?? sender }
+
+    func disclosing(_ error: GatewayError) -> GatewayError { customer?.disclosing(error) ?? error }
 
     /// Whether an HTTP request asks for generated text, and has been handed to the mesh client.
     var isAnswered: Bool { writer != nil }
@@ -443,9 +485,10 @@ private struct Exchange {
     /// Serializes a generation event in the request's API format, and returns the text to append to
     /// the HTTP body.
     mutating func write(_ event: AnswerEvent, at now: Instant) -> String {
+        var event = event
         switch event {
         case .ended: openCount -= 1
-        case .failed: hasFailed = true
+        case .failed(let error): (hasFailed, event) = (true, .failed(disclosing(error)))
         default: break
         }
         let text = writer?.write(event) ?? ""
@@ -455,10 +498,23 @@ private struct Exchange {
 }
 
 extension AccessRules {
-    func verdict(for head: HTTPHead) -> Verdict {
+    func verdict(for head: HTTPHead, customers: CustomerKeys = CustomerKeys()) -> Verdict {
         verdict(
             method: head.method, path: head.path, isLoopback: head.peer.isLoopback,
-            header: { head.headers[$0] })
+            customers: customers, today: .ofQuotas, header: { head.headers[$0] })
+    }
+}
+
+extension GatewaySettings {
+    fileprivate func verdict(for head: HTTPHead) -> AccessRules.Verdict {
+        access.verdict(for: head, customers: customers.keys)
+    }
+}
+
+extension MeshView {
+    /// The available models that a customer may use, or all of them for the owner.
+    fileprivate func models(for customer: Customer?) -> [ModelTraits] {
+        models.filter { customer?.mayUse(model: $0.name, digest: $0.digest) ?? true }
     }
 }
 

@@ -28,6 +28,9 @@ extension Limits {
     /// The maximum number of models with their own Prometheus metrics. The rest are aggregated as
     /// `other`.
     public static let metricsModelCount = 64
+    /// The maximum number of customers with their own Prometheus metrics. The rest are aggregated
+    /// as `other`.
+    public static let metricsCustomerCount = 256
     /// The maximum number of connections to the Prometheus metrics server. Further clients wait.
     public static let metricsConnectionCount = 16
     /// The maximum number of tokens per batch in a model's output head. With a vocabulary of

@@ -25,12 +25,17 @@ final class RunningRequest: @unchecked Sendable {
 
     let id: ClientRequestID
     let task: Task
+    /// The customer whose API key came with a request; nil for the owner's requests.
+    let customer: Customer?
+    let meter: UsageMeter?
     var model: OpenedModel?
     var answers: [RunningAnswer] = []
     /// The ID of the node that ran on this computer when the request was queued.
     var localNode: NodeID?
 
-    init(_ id: ClientRequestID, _ task: Task) {
+    init(_ id: ClientRequestID, _ task: Task, customer: Customer? = nil, meter: UsageMeter? = nil) {
+        self.customer = customer
+        self.meter = meter
         self.id = id
         self.task = task
     }
@@ -99,6 +104,7 @@ final class RunningRequest: @unchecked Sendable {
         if !answers[index].generation.isLocal { report(.chainOpened(chain)) }
         guard !answers[index].hasBegun else { return }
         answers[index].hasBegun = true
+        meter?.begin(prompt: index / (asked?.answerCount ?? 1))
         let answer = answers[index].generation.answer
         tell(
             .began(
@@ -116,6 +122,24 @@ final class RunningRequest: @unchecked Sendable {
     }
 
     private var wantsText: Bool { asked?.maximumTokenCount != 0 }
+
+    /// Sets aside a customer's quota for a request, given the prompt of each of its responses.
+    func reserveQuota(for prompts: [TokenPrompt]) throws(GatewayError) {
+        guard let meter, let step = asked?.answerCount else { return }
+        let counts = stride(from: 0, to: prompts.count, by: step).map { prompts[$0].ids.count }
+        try meter.reserve(prompts: counts, responseCount: prompts.count)
+    }
+
+    /// Charges a response's new tokens to its customer, and ends the response if the customer may
+    /// have no more.
+    func chargeTokens(of index: Int) {
+        guard let meter, wantsText else { return }
+        let answer = answers[index]
+        let count = answer.generation.generatedTokenCount - answer.chargedCount
+        guard count > 0 else { return }
+        answer.chargedCount += count
+        if !meter.charge(responseTokenCount: count) { answer.generation.cut() }
+    }
 
     func tellText(of index: Int) {
         guard wantsText else { return }
@@ -171,6 +195,8 @@ final class RunningAnswer: @unchecked Sendable {
     private var reportedCount = 0
     /// The names of the computers that have run layers of the response, as the user sees them.
     var computers: [String] = []
+    /// The number of a response's tokens that have been charged to its customer's quota.
+    var chargedCount = 0
     var hasBegun = false
     var hasToldPrompt = false
     var hasEnded = false

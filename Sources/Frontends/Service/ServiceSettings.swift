@@ -129,6 +129,13 @@ extension ServiceSettings {
     static let actionSilenceTime = Interval.minutes(60)
     /// How long a `bored model` command that the API server stops has to exit before it is killed.
     static let actionStopTime = Interval.seconds(2)
+    /// How often the API server saves its customers' usage, which is the most that a crash loses.
+    static let usageSaveInterval = Interval.seconds(1)
+    /// How long HTTP requests wait for the API server to read changed API keys, before the keys
+    /// that it has in memory decide.
+    static let keyReloadTime = Interval.seconds(5)
+    /// How often HTTP requests that wait for changed API keys check whether those have been read.
+    static let keyReloadPollInterval = Interval.milliseconds(2)
     /// How often a node refreshes its Prometheus metrics about the mesh.
     static let metricsMeshInterval = Interval.seconds(1)
     /// How long a newly started client waits for peers to name their models before it picks a

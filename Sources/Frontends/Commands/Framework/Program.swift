@@ -29,6 +29,7 @@ public enum Program {
     static let commands: [any Command.Type] = [
         DemoCommand.self, PromptCommand.self, ChatCommand.self, BatchCommand.self,
         ServeCommand.self, PageCommand.self, NodeCommand.self, InviteCommand.self,
+        APIKeyAddCommand.self, APIKeyListCommand.self, APIKeyRevokeCommand.self,
         FleetNewCommand.self, FleetInviteCommand.self, FleetAdmitCommand.self,
         FleetTokenCommand.self, FleetDelegateCommand.self, FleetAcceptCommand.self,
         FleetRenewCommand.self,

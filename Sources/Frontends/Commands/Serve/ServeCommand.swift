@@ -20,7 +20,8 @@ enum ServeCommand: Command {
                     "listen", .list("ADDR:PORT"),
                     "address to listen on (default: 127.0.0.1:7777 and [::1]:7777)",
                     variable: "listen"),
-                .init("key", .value("TEXT"), "require this API key from clients"),
+                .init(
+                    "key", .value("TEXT"), "require an API key, and give this one full access"),
                 .init(
                     "key-file", .value("FILE"),
                     "read the API key from FILE, keeping it out of process lists"),
@@ -36,19 +37,23 @@ enum ServeCommand: Command {
         notes: [
             "The API base URL is http://127.0.0.1:7777/v1, and the web UI is at",
             "http://127.0.0.1:7777/. After SIGTERM or SIGINT, running responses get 20 seconds to",
-            "finish; a second signal stops the server immediately.",
+            "finish; a second signal stops the server immediately. To give customers their own",
+            "keys and quotas, see bored api-key add.",
         ])
 
     static func run(_ settings: Settings) throws -> Int32 {
         let key = try key(settings)
-        let listen = try addresses(settings, hasKey: key != nil)
+        let (data, watts) = (try settings.dataDirectory(), try settings.watts())
+        let customers = try CustomerAccounts(directory: data.path) { Console.note("(\($0))") }
+        defer { customers.finish() }
+        let listen = try addresses(settings, hasKey: key != nil || customers.requiresKey)
         let identity = try ClientIdentity.of(settings)
         defer { identity.leave() }
         var gateway = GatewaySettings(
-            listen: listen, service: try ServiceOptions.service(settings, as: identity))
+            listen: listen, service: try ServiceOptions.service(settings, as: identity),
+            customers: customers)
         gateway.access = AccessRules(
             hosts: settings.list("host"), origins: settings.list("origin"), key: key)
-        let (data, watts) = (try settings.dataDirectory(), try settings.watts())
         gateway.price = try settings.price()
         gateway.log = { Console.note("(\($0))") }
         gateway.findEnergy = {

@@ -14,7 +14,7 @@ enum OpenAI {
         let (type, code) = names(of: error.kind)
         var line = JSONLine()
         line.add("message", error.message)
-        line.add("type", type)
+        line.add("type", error.isOverQuota ? GatewayError.quotaCode : type)
         line.add("param", raw: error.parameter.map(JSONText.quoted) ?? "null")
         line.add("code", raw: (error.code ?? code).map(JSONText.quoted) ?? "null")
         return line

@@ -5,6 +5,10 @@ import { recall, remember } from "./remember.js";
 let key = recall("key") || recall("key", "sessionStorage");
 export const hasKey = () => !!key;
 
+let ownerToken = "";
+/// Sets the owner token, which stands in for the API key if the server has only customers' keys.
+export function useOwnerToken(text) { ownerToken = text; }
+
 export function useKey(text, isKept) {
   key = text;
   remember("key", key, "sessionStorage");
@@ -22,13 +26,15 @@ export class Refusal extends Error {
   }
 
   /// Whether the error is transient, so that a retry may succeed.
-  get isPassing() { return [0, 429, 502, 503, 504].includes(this.status); }
+  get isPassing() { return [0, 429, 502, 503, 504].includes(this.status) && this.code !== "insufficient_quota"; }
   get isTooLong() { return this.code === "context_length_exceeded"; }
 }
 
 export async function call(path, options = {}) {
   const headers = { ...options.headers };
   if (key) headers.Authorization = `Bearer ${key}`;
+  const owner = ownerToken || recall("owner");
+  if (owner) headers["X-Owner-Token"] ||= owner;
   let reply;
   try { reply = await fetch(path, { ...options, headers }); } catch (error) {
     if (error.name === "AbortError") throw error;

@@ -98,6 +98,7 @@ const isHere = name => mesh.isAlone || (mesh.ownModels || []).includes(name);
 /// The header's status: whether the named model is available, and the number of computers.
 export function summary(problem, name) {
   if (problem) return [false, problem.status === 401 ? "API key required" : "No connection"];
+  if (mesh.isCustomer) return [models.some(({ id }) => id === name), "Connected"];
   const isLonely = mesh.isAlone || !mesh.idleCount && mesh.ownModels?.length;
   return [models.some(({ id }) => id === name), isLonely ? "This computer" : many(mesh.idleCount || 0, "computer")];
 }
@@ -192,6 +193,10 @@ function cost() {
 }
 
 function draw() {
+  if (mesh.isCustomer) {
+    $("map").replaceChildren(make("p", "hush", "Only the server's operator can see its computers."));
+    return $("cost").replaceChildren();
+  }
   const known = mesh.models || [], away = (mesh.nodeCount || 0) - (mesh.idleCount || 0);
   const count = `${many(mesh.idleCount || 0, "computer")} available${away > 0 ? `, ${away} unavailable` : ""}`;
   const isSingle = !mesh.idleCount && away <= 1 && mesh.ownModels?.length;

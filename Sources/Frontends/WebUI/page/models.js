@@ -1,7 +1,7 @@
 // Model management: suggestions, downloads, loading and unloading. The server's owner gets buttons,
 // and everyone else the commands to type.
 
-import { call } from "./gateway.js";
+import { call, useOwnerToken } from "./gateway.js";
 import * as earnings from "./earnings.js";
 import { $, button, copyButton, make, many, size, tell, toast } from "./nodes.js";
 import { mesh, models, refresh } from "./mesh.js";
@@ -35,7 +35,7 @@ export function begin(callbacks) {
 export function takeToken() {
   const found = location.hash.match(/^#owner=(\w+)$/);
   if (!found) return;
-  offered = found[1];
+  useOwnerToken(offered = found[1]);
   history.replaceState(null, "", location.pathname + location.search);
   poll();
 }
@@ -62,6 +62,7 @@ async function poll() {
     // The next poll of the mesh retries after any other error.
     if (error.status !== 403) return;
     if (offered === tried) offered = "";
+    useOwnerToken(offered);
     if (recall("owner") === tried) remember("owner", "");
     if (token === tried) { token = ""; action = null; }
     draw();

@@ -325,7 +325,7 @@ function askForKey(error) {
     mesh.refresh();
   };
   // The server's message for a missing key is written for API clients.
-  const words = hasKey() ? error.message : "Enter the API key that this server was started with.";
+  const words = hasKey() ? error.message : "Enter your API key for this server.";
   $("trouble").replaceChildren(make("div", "card", make("p", "", words), form));
   field.focus();
 }

@@ -1,0 +1,98 @@
+public import Primitives
+
+/// A client of the API server that has its own API key, and the limits of that key.
+public struct Customer: Hashable, Sendable {
+    /// The span of time in UTC after which a customer's quotas start again.
+    public enum Period: String, Sendable {
+        case day, month
+
+        func days(around day: CalendarDay) -> ClosedRange<CalendarDay> {
+            self == .day ? day...day : day.month
+        }
+    }
+
+    public let id: CustomerID
+    public let name: String
+    /// The hash of a customer's API key, or nil if the key was revoked.
+    public var keyHash: Digest?
+    /// The most prompt and response tokens that a customer may use per period; nil for no limit.
+    public var tokenLimit: Int?
+    /// The most requests that a customer may make per period; nil for no limit.
+    public var requestLimit: Int?
+    public var period = Period.month
+    /// The last day on which a customer's API key is valid; nil if it does not expire.
+    public var lastDay: CalendarDay?
+    /// The names or digests of the models that a customer may use; empty for all.
+    public var models: [String] = []
+
+    public init(id: CustomerID, name: String, keyHash: Digest?) {
+        self.id = id
+        self.name = name
+        self.keyHash = keyHash
+    }
+
+    /// Whether a customer may use the model that has this name and digest.
+    public func mayUse(model name: String, digest: String) -> Bool {
+        models.isEmpty || ModelName.find(name, among: models) != nil
+            || digestPrefixes.contains { digest.hasPrefix($0) }
+    }
+
+    /// Throws unless a customer may use the model that a request turned out to mean.
+    public func check(model name: String, digest: String) throws(GatewayError) {
+        guard mayUse(model: name, digest: digest) else { throw refusal }
+    }
+
+    /// Throws if the model name in a customer's request can't mean an allowed model, so that the
+    /// server neither searches for it nor downloads it.
+    public func check(requestedModel name: String) throws(GatewayError) {
+        // What a digest or the default stands for is only known once the model has been found.
+        guard name.isEmpty || isDigest(name) || !digestPrefixes.isEmpty else {
+            return try check(model: name, digest: "")
+        }
+    }
+
+    /// An error as a customer may see it. For a key that is restricted to some models, the error
+    /// for an unknown model must not list the others.
+    public func disclosing(_ error: GatewayError) -> GatewayError {
+        guard !models.isEmpty, error.code == "model_not_found" else { return error }
+        var error = error
+        error.message = "That model is not available. " + allowance
+        return error
+    }
+
+    private var digestPrefixes: [String] { models.filter(isDigest).map(ModelName.folded) }
+    private var allowance: String { "This API key may use: \(models.joined(separator: ", "))." }
+
+    private var refusal: GatewayError {
+        GatewayError(
+            .forbidden, "That model is not allowed. " + allowance, parameter: "model",
+            code: "model_not_allowed")
+    }
+}
+
+/// Whether a model name could be a digest, or the start of one that is long enough to select it.
+private func isDigest(_ name: String) -> Bool {
+    let digits = ModelName.folded(name)
+    return digits.count >= 8 && digits.allSatisfy(\.isHexDigit)
+}
+
+/// The requests and tokens that a customer of the API server has used.
+public struct CustomerUsage: Hashable, Sendable {
+    public var requestCount: Int
+    public var promptTokenCount: Int
+    public var responseTokenCount: Int
+
+    public init(requestCount: Int = 0, promptTokenCount: Int = 0, responseTokenCount: Int = 0) {
+        self.requestCount = requestCount
+        self.promptTokenCount = promptTokenCount
+        self.responseTokenCount = responseTokenCount
+    }
+
+    public var tokenCount: Int { promptTokenCount + responseTokenCount }
+
+    public static func += (sum: inout CustomerUsage, more: CustomerUsage) {
+        sum.requestCount += more.requestCount
+        sum.promptTokenCount += more.promptTokenCount
+        sum.responseTokenCount += more.responseTokenCount
+    }
+}

@@ -1,0 +1,127 @@
+import Customers
+import Gateway
+import Platform
+import Primitives
+import Synchronization
+
+/// Keeps the API server's customers in step with `api-keys.db`: it saves their usage and reads
+/// changed keys. After its first round, only one worker thread uses it.
+final class CustomerSync: @unchecked Sendable {
+    private let registry: CustomerRegistry
+    private let log: @Sendable (String) -> Void
+    private var store: CustomerStore?
+    /// The revision of the API key database that was last read over the open connection.
+    private var revision: Int64?
+    private var nextSave = Instant.origin
+    private var isUnreadable = false
+    private var isUnwritable = false
+
+    init(_ registry: CustomerRegistry, log: @escaping @Sendable (String) -> Void) {
+        self.registry = registry
+        self.log = log
+    }
+
+    /// Saves customers' usage if that is due or the server is stopping, reads the API key database
+    /// if it has changed, and returns when to run again.
+    @discardableResult
+    func round(isLast: Bool = false) -> ComputeRound {
+        // The file may have been replaced, which an open connection would not notice.
+        if registry.isStale { (store, revision) = (nil, nil) }
+        var stamp = registry.fileStamp
+        guard !stamp.isEmpty else {
+            take([], on: .ofQuotas, stamp: stamp)
+            return .rest
+        }
+        do throws(DataError) {
+            let store = try open()
+            if isLast || nextSave <= SystemClock.now(), save(to: store) {
+                stamp = registry.fileStamp
+            }
+            try read(store, stamp: stamp)
+        } catch {
+            (store, revision) = (nil, nil)
+            if !isUnreadable { log("customers' API keys are refused: \(error)") }
+            isUnreadable = true
+            registry.state.withLock { [stamp] in
+                $0.keys.lose()
+                $0.stamp = stamp
+            }
+        }
+        // A connection that could not write may have fallen back to read-only access.
+        if isUnwritable { (store, revision) = (nil, nil) }
+        return .wait(until: SystemClock.now() + ServiceSettings.usageSaveInterval)
+    }
+
+    private func open() throws(DataError) -> CustomerStore {
+        if let store { return store }
+        let opened = try CustomerStore(in: registry.directory)
+        store = opened
+        return opened
+    }
+
+    /// Writes customers' unsaved usage to disk, and returns whether there was any. After a failure
+    /// it stays in memory, where it goes on counting against the quotas.
+    private func save(to store: CustomerStore) -> Bool {
+        let entries = registry.state.withLock { $0.quotas.takeUnsaved() }
+        guard !entries.isEmpty else { return false }
+        nextSave = SystemClock.now() + ServiceSettings.usageSaveInterval
+        do throws(DataError) {
+            try store.add(entries.map { ($0.customer, $0.day, StoredUsage($0.usage)) })
+            if isUnwritable { log("customers' usage is being saved again") }
+            isUnwritable = false
+        } catch {
+            registry.state.withLock { $0.quotas.keepUnsaved(entries) }
+            if !isUnwritable { log("customers' usage is counted only in memory: \(error)") }
+            isUnwritable = true
+        }
+        return true
+    }
+
+    private func read(_ store: CustomerStore, stamp: [Int]) throws(DataError) {
+        let (latest, today) = (try store.revision(), CalendarDay.ofQuotas)
+        guard latest != revision else { return registry.state.withLock { $0.stamp = stamp } }
+        take(try store.currentUsage(on: today), on: today, stamp: stamp)
+        revision = latest
+        if isUnreadable { log("customers' API keys are accepted again") }
+        isUnreadable = false
+    }
+
+    private func take(
+        _ stored: [(customer: StoredCustomer, usage: StoredUsage)], on today: CalendarDay,
+        stamp: [Int]
+    ) {
+        let loaded = stored.map {
+            (customer: Customer($0.customer), usage: CustomerUsage($0.usage))
+        }
+        registry.state.withLock { state in
+            state.keys.load(loaded.map(\.customer))
+            state.quotas.load(loaded, on: today)
+            state.stamp = stamp
+        }
+    }
+}
+
+extension Customer {
+    fileprivate init(_ stored: StoredCustomer) {
+        self.init(id: stored.id, name: stored.name, keyHash: stored.keyHash)
+        let terms = stored.terms
+        (tokenLimit, requestLimit) = (terms.tokenLimit, terms.requestLimit)
+        (period, lastDay, models) = (terms.isDaily ? .day : .month, terms.lastDay, terms.models)
+    }
+}
+
+extension CustomerUsage {
+    fileprivate init(_ stored: StoredUsage) {
+        self.init(
+            requestCount: stored.requestCount, promptTokenCount: stored.promptTokenCount,
+            responseTokenCount: stored.responseTokenCount)
+    }
+}
+
+extension StoredUsage {
+    fileprivate init(_ usage: CustomerUsage) {
+        self.init(
+            requestCount: usage.requestCount, promptTokenCount: usage.promptTokenCount,
+            responseTokenCount: usage.responseTokenCount)
+    }
+}

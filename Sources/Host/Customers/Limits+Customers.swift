@@ -1,0 +1,11 @@
+public import Primitives
+
+/// Limits on the customers of an API server.
+extension Limits {
+    /// The maximum number of customers in one data directory, including revoked ones.
+    public static let customerCount = 10_000
+    /// The maximum length of a customer's name in UTF-8.
+    public static let customerNameByteCount = 128
+    /// The maximum number of models that an API key can be restricted to.
+    public static let keyModelCount = 64
+}

@@ -1,0 +1,42 @@
+public import Primitives
+
+/// A customer of an API server, as it is stored in `api-keys.db`.
+public struct StoredCustomer: Hashable, Sendable {
+    /// The limits that come with an API key. Nil or empty means no limit.
+    public struct Terms: Hashable, Sendable {
+        public var tokenLimit: Int?
+        public var requestLimit: Int?
+        /// Whether an API key's quotas apply to each day instead of each calendar month.
+        public var isDaily = false
+        /// The last day on which an API key is valid.
+        public var lastDay: CalendarDay?
+        /// The names or digests of the models that an API key may use.
+        public var models: [String] = []
+
+        public init() {}
+    }
+
+    public let id: CustomerID
+    public let name: String
+    /// The hash of a customer's API key, or nil if the key was revoked.
+    public let keyHash: Digest?
+    public let terms: Terms
+
+    /// Whether a customer's API key has passed its last day.
+    public func isExpired(on day: CalendarDay) -> Bool { day > terms.lastDay ?? .last }
+}
+
+/// The requests and tokens that a customer used on one or more days, as stored in `api-keys.db`.
+public struct StoredUsage: Hashable, Sendable {
+    public let requestCount: Int
+    public let promptTokenCount: Int
+    public let responseTokenCount: Int
+
+    public init(requestCount: Int = 0, promptTokenCount: Int = 0, responseTokenCount: Int = 0) {
+        self.requestCount = requestCount
+        self.promptTokenCount = promptTokenCount
+        self.responseTokenCount = responseTokenCount
+    }
+
+    public var tokenCount: Int { promptTokenCount + responseTokenCount }
+}

@@ -1,0 +1,135 @@
+import Database
+import Glibc
+import JSON
+import Platform
+import Primitives
+import Testing
+
+/// Tests `bored api-key` against a running API server.
+@Suite(.serialized, .built("bored")) struct APIKeyTests {
+    private let mesh: ProcessMesh
+    private let month = CalendarDay(unixSeconds: SystemClock.wallSeconds()).month
+    /// The fields of a request whose response always runs to its token limit.
+    private let endless = #""temperature":0,"logit_bias":{"100":100}"#
+
+    init() throws { mesh = try ProcessMesh(named: "api-keys") }
+
+    /// Whether quotas have renewed since the test began, which voids what it expects of them.
+    private var hasRenewed: Bool {
+        !month.contains(CalendarDay(unixSeconds: SystemClock.wallSeconds()))
+    }
+
+    @Test func `a key works, is revoked and is replaced without a restart`() throws {
+        let server = try CustomerServer(mesh)
+        #expect(try server.complete(nil).status == 200)
+        let key = try server.add(" Müller, Inc. ")
+        #expect(try [key, nil, "wrong"].map { try server.complete($0).status } == [200, 401, 401])
+        #expect(!(try FileBytes.read(server.databasePath)).contains(Array(key.utf8.suffix(20))))
+        #expect(try server.command("add", "MÜLLER, inc.").code == 1)
+        #expect(try server.send("/metrics", key).status == 403)
+        #expect(try server.send("/mesh", key).body == #"{"isCustomer":true}"#)
+        let id = try server.listed()["id"]
+        #expect(try server.command("revoke", "müller, inc.").code == 0)
+        #expect(try [key, nil].map { try server.complete($0).status } == [401, 401])
+        #expect(try server.complete(try server.add("Müller, Inc.")).status == 200)
+        try server.restart(isKilled: false)
+        let listed = try server.listed()
+        #expect(listed["id"] == id && listed["total"]?["requests"]?.integer == 2)
+        #expect(try server.complete(key).status == 401)
+    }
+
+    @Test func `responses stop at the quota, which outlasts a crash`() throws {
+        let server = try CustomerServer(mesh, ["--alone", "--key", "mine"])
+        let key = try server.add("acme", "--tokens", "60")
+        #expect(try server.complete(key, promptCount: 60).status == 429)
+        #expect(try server.complete(key, #""max_tokens":-5"#).status == 400)
+        let fields = #""n":4,"max_tokens":100,"# + endless
+        let reply = try server.complete(key, fields).json()
+        let used = try #require(reply["usage"]?["total_tokens"]?.integer)
+        #expect(reply["choices"]?.array?.first?["finish_reason"]?.string == "length")
+        // Each response may finish the step that it is in, with its draft tokens.
+        #expect((60..<130).contains(used) || hasRenewed)
+        let metrics = try server.send("/metrics", "mine").body
+        #expect(metrics.contains("\nbored_customer_prompt_tokens_total{customer=\"acme\"} 5\n"))
+        _ = try server.eventually {
+            try server.listed()["total"]?["tokens"]?.integer == used ? true : nil
+        }
+        try server.restart(isKilled: true)
+        let refused = try server.complete(key)
+        #expect(refused.status == 429 && refused.head.contains("\r\nRetry-After: ") || hasRenewed)
+        #expect(try server.complete("mine").status == 200)
+    }
+
+    @Test func `only allowed models are run and listed`() throws {
+        let file = try TinyModelFile(layerCount: 1, isEncoder: true).write(in: mesh)
+        _ = try mesh.run(["model", "import", file, "--name", "vectors", "--data", mesh.clientData])
+        let server = try CustomerServer(mesh, ["--alone", "--key", "mine"])
+        #expect(try server.complete("mine").status == 200)
+        let tags = try #require(try server.send("/api/tags", "mine").json()["models"]?.array)
+        let digests = tags.compactMap { $0["digest"]?.string }
+        let text = try server.add("text", "--model", String(digests[1].prefix(8)))
+        let vectors = try server.add("vectors", "--model", "VECTORS")
+        let chat = #""max_tokens":1,"messages":[{"role":"user","content":"Hi"}]}"#
+        for path in ["/v1/chat/completions", "/v1/messages/count_tokens"] {
+            for name in ["Boredling:latest", digests[1], ""] {
+                let body = #"{"model":"\#(name)","# + chat
+                #expect(try server.send(path, text, body).status == 200)
+                #expect(try server.send(path, vectors, body).status == 403)
+            }
+        }
+        for name in ["vectors", digests[0]] {
+            let body = #"{"model":"\#(name)","input":"a"}"#
+            #expect(try server.send("/v1/embeddings", vectors, body).status == 200)
+            #expect(try server.send("/api/embed", text, body).status == 403)
+        }
+        let replies = [
+            try server.send("/v1/models", text), try server.send("/api/tags", text),
+            try server.send("/v1/embeddings", text, #"{"model":"x","input":"a"}"#),
+            try server.send("/v1/embeddings", text, #"{"model":"boredling","input":"a"}"#),
+        ]
+        #expect(replies.map(\.status) == [200, 200, 404, 400])
+        #expect(!replies.contains { $0.body.contains("vectors") })
+        let metrics = try server.send("/metrics", "mine").body
+        #expect(metrics.contains("\nbored_customer_requests_total{customer=\"vectors\"} 2\n"))
+    }
+
+    @Test func `usage waits for an unwritable file, and a damaged one admits no customer`() throws {
+        let server = try CustomerServer(mesh, ["--alone", "--key", "mine"])
+        let key = try server.add("acme", "--requests", "2")
+        let database = try Database(path: server.databasePath, migrations: [""])
+        try database.execute(
+            "CREATE TRIGGER jam BEFORE INSERT ON usage BEGIN SELECT RAISE(FAIL, 'jammed'); END")
+        #expect(try server.complete(key).status == 200)
+        _ = try server.eventually { server.running.output.contains("jammed") ? true : nil }
+        #expect(try server.complete(key).status == 200)
+        #expect(try server.complete(key).status == 429 || hasRenewed)
+        try database.execute("DROP TRIGGER jam")
+        _ = try server.eventually {
+            try server.listed()["total"]?["requests"]?.integer ?? 0 >= 2 ? true : nil
+        }
+        #expect(server.running.output.ranges(of: "only in memory").count == 1)
+        try Files.write(Array(repeating: 7, count: 5_000), to: server.databasePath, mode: 0o600)
+        _ = try server.eventually { try server.complete(key).status == 503 ? true : nil }
+        #expect(try server.complete("mine").status == 200)
+    }
+
+    @Test(.enabled(if: ClientMesh.python != nil, "needs the API clients: make python"))
+    func `the official clients report a used-up quota without retrying`() throws {
+        let server = try CustomerServer(mesh, ["--alone", "--key", "mine"])
+        let keys = [
+            try server.add("acme", "--requests", "3"),
+            try server.add("late", "--until", "2020-01-31"),
+        ]
+        let log = mesh.clientData + "/python.log"
+        let status = try ChildProcess(
+            path: "/usr/bin/timeout",
+            arguments: [
+                "300", try #require(ClientMesh.python), "Tests/Clients/exceed_quota.py",
+                "http://\(server.address)",
+            ] + keys, log: log
+        ).wait()
+        #expect(status == 0 || hasRenewed, "\(Files.text(log) ?? "")")
+        let metrics = try server.send("/metrics", "mine").body
+        #expect(metrics.contains("_refused_total{customer=\"acme\"} 3\n") || hasRenewed)
+    }
+}
