@@ -147,7 +147,7 @@ let package = Package(
         module("Host/Ledger", ["Primitives", "Identity", "Wire", "Platform", "Database"]),
         module(
             "Host/Statements",
-            ["Primitives", "Identity", "Wire", "Platform", "Database", "Ledger", "Customers"]),
+            ["Primitives", "Identity", "Wire", "Platform", "Database", "Ledger"]),
         module("Host/Customers", ["Primitives", "Identity", "Platform", "Database"]),
         module("Host/Sensors", ["JSON", "Presence", "Primitives", "Platform", "Store"]),
         module(

@@ -45,7 +45,7 @@ import Testing
     }
 
     /// A decimal number with a fixed number of places, as an integer.
-    private func exact(_ decimal: some StringProtocol) throws -> Int {
+    private func exact(_ decimal: String) throws -> Int {
         try #require(Int(decimal.filter { $0 != "." }), "\(decimal)")
     }
 
@@ -97,7 +97,7 @@ import Testing
         let (export, output) = (admin + "/office.vouchers", admin + "/statement")
         try run(in: mesh.clientData, "fleet", "export", export)
         try run(in: admin, "fleet", "import", export)
-        // Nodes write their ledgers every few seconds, so a collection may come too early.
+        // A collection may miss a node that has only just restarted.
         let (billed, payouts) = try server.eventually { () -> (ProcessMesh.Run, [[String]])? in
             _ = try mesh.run(["fleet", "collect", "--peer", peer, "--data", admin])
             let billed = try run(

@@ -9,12 +9,16 @@ import Wire
 extension NodeLoop {
     /// Reads a page of vouchers from the ledger in `folder` on the disk thread. If that thread is
     /// overloaded, nothing is read, and the collector asks again.
-    func readVouchers(after position: VoucherPosition, for peer: NodeID, in folder: String?) {
-        disk.submit { [answers] in
+    mutating func readVouchers(
+        after position: VoucherPosition, for peer: NodeID, in folder: String?
+    ) {
+        queueBookings(at: SystemClock.now())
+        disk.submit { [answers, ledger] in
+            _ = ledger?.write()
             var page = VoucherPage(after: position, status: .last)
             do throws(DataError) {
-                if let folder, Files.byteCount(Ledger.path(in: folder)) != nil {
-                    page.vouchers = try Ledger(in: folder, isReadOnly: true).vouchers(
+                if let folder, let file = try Ledger.existing(in: folder) {
+                    page.vouchers = try file.vouchers(
                         of: position.day ... .last, after: (position.day, position.tab),
                         limit: VoucherPage.countLimit)
                 }

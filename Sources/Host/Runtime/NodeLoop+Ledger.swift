@@ -67,7 +67,7 @@ extension NodeLoop {
         ledger?.schedule.note(usage, isWorking: isWorking, at: now)
     }
 
-    private mutating func queueBookings(at now: Instant) {
+    mutating func queueBookings(at now: Instant) {
         guard let usage = ledger?.schedule.take(at: now) else { return }
         let bookings = node.takeBookings()
         // A client runs layers only for its own requests.

@@ -14,8 +14,7 @@ public struct LedgerPages {
     /// Opens the ledger in a data directory for reading. Without a ledger, there are no vouchers.
     public init(in folder: String, days: ClosedRange<CalendarDay>) throws(DataError) {
         self.days = days
-        let exists = Files.byteCount(Ledger.path(in: folder)) != nil
-        ledger = exists ? try Ledger(in: folder, isReadOnly: true) : nil
+        ledger = try Ledger.existing(in: folder)
     }
 
     /// Returns a ledger's next vouchers in order of day and tab ID, or nil after the last one.
