@@ -126,7 +126,8 @@ import Wire
         #expect(rate.price == 20_000 && rate.payout == 14)
         let untidy = """
             \u{FEFF}{"limits": {"memory": "2 GiB", "threads": null}, "hours": "22 - 7",\r
-            "payment": {"currency": " eur", "price": 0.020, "payout": 1.4e-5, "gateways": "office "}}
+            "payment": {"currency": " eur", "price": 0.020, "payout": 1.4e-5,
+            "gateways": "office "}}
             """
         #expect(try apply(untidy).output.contains("Nothing changes."))
         #expect(try apply("{}").code == 0)

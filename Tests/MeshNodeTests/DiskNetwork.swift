@@ -213,6 +213,11 @@ final class DiskNetwork: VirtualNetwork<PeerAddress, DiskNode> {
                 (signed, signed.manifest.pieces.map { status(of: $0, at: host) }, true)
             }
             host.node.answer(query, with: found, at: now, into: &outbox)
+        case .policy(.findManifest(let model)):
+            guard let found = host.manifests.first(where: { $0.manifest.digest == model }) else {
+                return
+            }
+            host.node.manifestFound(found, at: now, into: &outbox)
         case .checkDeposit(let piece):
             if host.chunks[piece.root]?.count == piece.chunkCount { host.disk.insert(piece.root) }
             host.node.depositChecked(

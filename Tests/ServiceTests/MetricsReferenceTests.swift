@@ -4,6 +4,7 @@ import Identity
 import MeshNode
 import Networking
 import Platform
+import Policies
 import Primitives
 import Runtime
 import Sensors
@@ -35,6 +36,7 @@ struct MetricsReferenceTests {
         ServiceMetrics().write(to: &text)
         text.add(customers: [])
         text.add(HealthReport())
+        text.add(MemberStatus())
         var energy = EnergyCounters()
         (energy.positions, energy.millijoules) = (1, 1)
         text.add(energy, price: 1)

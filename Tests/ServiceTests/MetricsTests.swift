@@ -1,9 +1,11 @@
 import Gateway
 import Glibc
+import Identity
 import JSON
 import MeshNode
 import Networking
 import Platform
+import Policies
 import Primitives
 import Sensors
 import Service
@@ -106,6 +108,12 @@ struct MetricsTests {
         var text = MetricsText()
         ServiceMetrics().write(to: &text)
         text.add(HealthReport())
+        text.add(MemberStatus())
+        let node = Node(
+            keys: NodeKeys(onlySigningWith: .zero), addresses: [],
+            settings: NodeSettings(swarm: SwarmKey(name: "metrics"), firstSequence: 1),
+            entropy: .zero, seed: 1, at: .origin)
+        text.add(node.metrics.modules)
         var energy = EnergyCounters()
         (energy.positions, energy.millijoules) = (1, 1)
         text.add(energy, price: 1)

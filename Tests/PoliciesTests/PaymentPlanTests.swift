@@ -1,0 +1,73 @@
+import Policies
+import Primitives
+import Testing
+import Wire
+
+/// Tests how a fleet's payment terms keep their history.
+@Suite struct PaymentPlanTests {
+    private let gateways = (1...3).map { NodeID(Bytes32([UInt8](repeating: $0, count: 32))) }
+    private let start = CalendarDay(number: 20_000)
+
+    private func plan(_ price: UInt64, _ indices: [Int], currency: String = "EUR") -> PaymentPlan {
+        PaymentPlan(
+            currency: currency, price: price, payout: price / 2,
+            gateways: indices.map { gateways[$0] })
+    }
+
+    @Test func `rates change tomorrow, and gateways begin and end today`() throws {
+        let first = try plan(10, [0]).applied(to: nil, on: start)
+        let second = try plan(20, [1]).applied(to: first, on: start + 5)
+        func prices(_ gateway: Int) -> [UInt64?] {
+            [-1, 0, 4, 5, 6].map { second.rate(of: gateways[gateway], on: start + $0)?.price }
+        }
+        #expect(prices(0) == [nil, 10, 10, 10, nil])
+        #expect(prices(1) == [nil, nil, nil, 10, 20])
+        #expect(try plan(20, [1, 1]).applied(to: second, on: start + 9) == second)
+        // A change that is taken back on the same day leaves no rate behind.
+        #expect(try plan(10, [0]).applied(to: second, on: start + 5).rates == first.rates)
+    }
+
+    @Test(arguments: 0..<10 as Range<UInt64>)
+    func `no sequence of changes alters a past day`(seed: UInt64) throws {
+        var random = SeededRandom(seed: seed)
+        var (today, terms) = (start, try plan(2, [0]).applied(to: nil, on: start))
+        for _ in 0..<30 {
+            today = today + random.below(3)
+            let next = plan(
+                UInt64(2 * random.below(3)), [0, 1, 2].filter { _ in random.below(2) == 0 })
+            let changed = try next.applied(to: terms, on: today)
+            for gateway in gateways {
+                let past = (start.number..<today.number).map(CalendarDay.init(number:))
+                #expect(
+                    past.allSatisfy {
+                        changed.rate(of: gateway, on: $0) == terms.rate(of: gateway, on: $0)
+                    })
+                #expect(
+                    changed.rate(of: gateway, on: today + 1)?.price
+                        == (next.gateways.contains(gateway) ? next.price : nil))
+            }
+            var writer = ByteWriter()
+            changed.write(to: &writer)
+            var reader = ByteReader(writer.bytes)
+            terms = try PaymentTerms(from: &reader)
+        }
+    }
+
+    @Test func `another currency, a slow clock and a full history are refused`() throws {
+        var terms = try plan(10, [0]).applied(to: nil, on: start)
+        let dollars = plan(10, [0], currency: "USD")
+        #expect(try dollars.applied(to: terms, on: start).currency == "USD")
+        #expect(throws: PaymentPlan.Conflict.currency("EUR")) {
+            try dollars.applied(to: terms, on: start + 1)
+        }
+        #expect(throws: PaymentPlan.Conflict.clockBehind(start)) {
+            try plan(20, [0]).applied(to: terms, on: start + -1)
+        }
+        for day in 1..<PaymentTerms.rateCountLimit {
+            terms = try plan(UInt64(10 + day), [0]).applied(to: terms, on: start + day)
+        }
+        #expect(throws: PaymentPlan.Conflict.historyFull) {
+            try plan(1, [0]).applied(to: terms, on: start + 1_000)
+        }
+    }
+}
