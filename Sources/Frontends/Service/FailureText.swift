@@ -166,6 +166,7 @@ public enum FailureText {
         case .computeFailed: "its computation failed"
         case .unknownRequest: "it has no record of the request"
         case .rowsNotKept: "it no longer has the activations it sent"
+        case .unpaid: "the fleet's policy allows only its gateways to send requests"
         }
     }
 }

@@ -77,7 +77,7 @@ extension Node {
                 of: member(of: peer), signs: signs, accounting.journal)
         {
         case .accepted: nil
-        case .unpaid: .leaving
+        case .unpaid: signs ? .unpaid : .leaving
         case .overdrawn: .busy
         }
     }

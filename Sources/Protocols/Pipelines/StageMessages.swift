@@ -53,6 +53,9 @@ public enum RefusalReason: UInt8, Sendable, CaseIterable {
     /// A stage can't replay its output to a replacement of the next stage, because it has evicted
     /// those activations from its buffer.
     case rowsNotKept = 9
+    /// A node refuses to run a stage because its fleet serves only the gateways that pay. Older
+    /// entries don't know this reason.
+    case unpaid = 10
 }
 
 /// A node and the layers that it runs for a request.
