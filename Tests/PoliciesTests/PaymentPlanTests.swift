@@ -27,6 +27,15 @@ import Wire
         #expect(try plan(10, [0]).applied(to: second, on: start + 5).rates == first.rates)
     }
 
+    @Test(arguments: [(-3, 0), (0, 0), (2, 2), (5, 5)])
+    func `a stolen gateway is not paid from the day of the theft`(day: Int, paidCount: Int) throws {
+        var next = plan(10, [1])
+        next.stolen = [.init(member: gateways[0], days: start + day ... .last)]
+        let terms = try next.applied(to: plan(10, [0]).applied(to: nil, on: start), on: start + 5)
+        let later = try plan(10, [1]).applied(to: terms, on: start + 9)
+        #expect((-5..<20).count { later.rate(of: gateways[0], on: start + $0) != nil } == paidCount)
+    }
+
     @Test(arguments: 0..<10 as Range<UInt64>)
     func `no sequence of changes alters a past day`(seed: UInt64) throws {
         var random = SeededRandom(seed: seed)

@@ -21,6 +21,8 @@ public struct PaymentPlan: Hashable, Sendable {
     public var payout: UInt64
     public var gateways: [NodeID]
     public var servesOnlyGateways: Bool
+    /// The gateways whose keys were stolen, with the days whose vouchers are void.
+    public var stolen: [PaymentTerms.Gateway] = []
 
     public init(
         currency: String, price: UInt64, payout: UInt64, gateways: [NodeID],
@@ -40,8 +42,9 @@ public struct PaymentPlan: Hashable, Sendable {
             servesOnlyGateways: terms.servesOnlyGateways)
     }
 
-    /// Continues a fleet's payment terms without changing a past day. A first rate and a new
-    /// gateway start today, a changed rate starts tomorrow, and a removed gateway ends today.
+    /// Continues a fleet's payment terms. A first rate and a new gateway start today, a changed
+    /// rate starts tomorrow, and a removed gateway ends today. Past days change only for a stolen
+    /// gateway.
     public func applied(to old: PaymentTerms?, on today: CalendarDay) throws(Conflict)
         -> PaymentTerms
     {
@@ -61,7 +64,12 @@ public struct PaymentPlan: Hashable, Sendable {
             let from = terms.rates.isEmpty ? today : today + 1
             terms.rates.append(PaymentTerms.Rate(from: from, price: price, payout: payout))
         }
-        terms.gateways = continued(terms.gateways, on: today)
+        terms.gateways = continued(terms.gateways, on: today).compactMap { gateway in
+            let thefts = stolen.filter { $0.member == gateway.member }.map(\.days.lowerBound)
+            guard let day = thefts.min(), day <= gateway.days.upperBound else { return gateway }
+            let first = gateway.days.lowerBound
+            return day > first ? .init(member: gateway.member, days: first...day + -1) : nil
+        }
         guard terms.rates.count <= PaymentTerms.rateCountLimit,
             terms.gateways.count <= PaymentTerms.gatewayCountLimit
         else { throw .historyFull }

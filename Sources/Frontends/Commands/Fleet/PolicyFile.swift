@@ -13,6 +13,7 @@ struct PolicyFile {
     /// What a policy file says about payment, without its gateways, which need the fleet's roster.
     private var payment: PaymentPlan?
     private var gateways: [PolicyField] = []
+    private var stolen: [(gateway: PolicyField, since: CalendarDay)] = []
 
     init(path: String) throws {
         let (name, bytes) = (path == "-" ? "Standard input" : path, try TextFile.read(path).utf8)
@@ -68,7 +69,9 @@ struct PolicyFile {
     }
 
     private mutating func readPayment(_ field: PolicyField) throws {
-        try field.requireKeys(among: ["currency", "price", "payout", "gateways", "only_gateways"])
+        try field.requireKeys(among: [
+            "currency", "price", "payout", "gateways", "only_gateways", "stolen",
+        ])
         let currency = try field.required("currency")
         guard let code = currency.text?.uppercased(), code.isPlain,
             (1...8).contains(code.utf8.count)
@@ -80,6 +83,14 @@ struct PolicyFile {
             throw field.fault("has a payout above its price. Raise the price or lower the payout.")
         }
         gateways = try field.required("gateways").elements(limit: PaymentTerms.gatewayCountLimit)
+        stolen = try (field["stolen"]?.elements(limit: PaymentTerms.gatewayCountLimit) ?? []).map {
+            try $0.requireKeys(among: ["gateway", "since"])
+            let since = try $0.required("since")
+            guard let day = since.text.flatMap({ CalendarDay($0) }),
+                day <= CalendarDay(unixSeconds: WallTime.now().seconds)
+            else { throw since.expected("a date up to today, such as \"2027-01-10\"") }
+            return (try $0.required("gateway"), day)
+        }
         if let only = field["only_gateways"] {
             guard let isSet = only.value.bool else { throw only.expected("true or false") }
             guard !isSet || !gateways.isEmpty else {
@@ -99,6 +110,20 @@ struct PolicyFile {
         plan.servesOnlyGateways = payment?.servesOnlyGateways ?? false
         plan.gateways = try gateways.flatMap { field in
             try Self.members(meantBy: field, in: roster, known: old?.gateways.map(\.member) ?? [])
+        }
+        for (field, since) in stolen {
+            let word = field.text?.lowercased() ?? ""
+            let ids = Set(roster.members(named: word).map(\.id))
+            let meant = (old?.gateways ?? []).map(\.member).filter {
+                ids.contains($0) || word.count >= 8 && $0.description.hasPrefix(word)
+            }
+            guard !meant.isEmpty || !ids.isEmpty else {
+                throw field.fault("must be the name or ID of a gateway. See bored fleet list.")
+            }
+            guard !meant.contains(where: plan.gateways.contains) else {
+                throw field.fault("is still among the gateways. Remove it there, or use its ID.")
+            }
+            plan.stolen += meant.map { PaymentTerms.Gateway(member: $0, days: since ... .last) }
         }
         do throws(PaymentPlan.Conflict) {
             return try plan.applied(to: old, on: CalendarDay(unixSeconds: seconds))
