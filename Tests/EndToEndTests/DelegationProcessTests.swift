@@ -30,10 +30,11 @@ import Testing
             try #require(run.output.split(separator: "\n").first { $0.hasPrefix("bored") }))
     }
 
-    private func waitForLog(_ index: Int, _ text: String) throws {
+    private func waitForLog(_ index: Int, _ text: String, after count: Int = 0) throws {
+        func isMet() -> Bool { mesh.log(index).ranges(of: text).count > count }
         let end = SystemClock.now() + .seconds(60)
-        while !mesh.log(index).contains(text), SystemClock.now() < end { usleep(10_000) }
-        try #require(mesh.log(index).contains(text), "\(mesh.log(index))")
+        while !isMet(), SystemClock.now() < end { usleep(10_000) }
+        try #require(isMet(), "\(mesh.log(index))")
     }
 
     @Test func `machines enroll with one token, are renewed, and outlive the token`() throws {
@@ -64,7 +65,9 @@ import Testing
         #expect(revoked.code == 0, "\(revoked.output)")
         // The renewed certificate applies after a restart, although the token is still configured.
         mesh.kill(1)
+        let metCount = mesh.log(1).ranges(of: " met ").count
         try mesh.start(1, peer: peer, swarm: swarm, ["--join", token])
+        try waitForLog(1, " met ", after: metCount)
         func answers(_ index: Int, _ extra: [String]) throws -> Bool {
             let words = ["prompt", "Once", "--max-tokens", "2", "--data", mesh.data(index)]
             return try mesh.run(words + ["--peer", peer.description] + extra).code == 0

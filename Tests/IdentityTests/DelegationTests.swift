@@ -97,6 +97,8 @@ import Testing
         #expect(!refused.contains { door.renew($0) })
         let isRenewed = door.renew(certificate(admin, until: 501))
         #expect(isRenewed && door.certificate.until == 501)
+        // Equal certificates of two issuers must not replace each other in turn.
+        #expect(!certificate(root, until: 501).renews(door.certificate))
         #expect(certificate(admin, until: 100).renews(certificate(token)))
     }
 }

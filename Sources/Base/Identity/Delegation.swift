@@ -74,8 +74,8 @@ public struct FleetSignature: Hashable, Sendable {
 
     public var encoded: [UInt8] { (delegation?.encoded ?? []) + signature.bytes }
 
-    /// Whether a message was signed by a fleet's key or by one of its delegates, whether or not that
-    /// delegate has since been revoked.
+    /// Whether a message was signed by a fleet's key or by one of its delegates, whether or not
+    /// that delegate has since been revoked.
     ///
     /// - Parameter role: The role that suffices besides that of an administrator.
     public func isValid(

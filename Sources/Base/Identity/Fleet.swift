@@ -77,13 +77,10 @@ public struct Certificate: Hashable, Sendable {
             suite: suite)
     }
 
-    /// Whether this fleet certificate should replace another of the same member: it lasts longer, or
-    /// it frees the member from a delegate who may be revoked. An enrollment token renews nothing.
+    /// Whether this fleet certificate should replace another of the same member: it lasts longer,
+    /// or the other came from an enrollment token. A token renews nothing.
     public func renews(_ other: Certificate) -> Bool {
-        let hasNewIssuer =
-            other.signature.delegation.map { $0.id != signature.delegation?.id } ?? false
-        return member == other.member && !isEnrolled
-            && (until > other.until || other.isEnrolled || until == other.until && hasNewIssuer)
+        member == other.member && !isEnrolled && (until > other.until || other.isEnrolled)
     }
 }
 

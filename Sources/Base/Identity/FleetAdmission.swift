@@ -15,7 +15,8 @@ public struct FleetAdmission: Sendable {
 
     public let fleet: Fleet
     public private(set) var certificate: Certificate
-    /// The part of a pass after the certificate, in which the member names the node that presents it.
+    /// The part of a pass after the certificate, in which the member names the node that presents
+    /// it.
     private let proof: [UInt8]
     /// The keys of the fleet member as which this node or client has joined.
     public let member: NodeKeys
@@ -86,8 +87,8 @@ public struct FleetAdmission: Sendable {
         holds(certificate, for: certificate.member) && certificate.isOf(fleet, suite: suite)
     }
 
-    /// Presents a renewed fleet certificate from now on. Returns false, and changes nothing, if it is
-    /// not a valid renewal for this member.
+    /// Presents a renewed fleet certificate from now on. Returns false, and changes nothing, if it
+    /// is not a valid renewal for this member.
     @discardableResult
     public mutating func renew(_ renewed: Certificate) -> Bool {
         guard renewed.renews(certificate), accepts(renewed) else { return false }

@@ -12,7 +12,8 @@ public struct RecordFlags: OptionSet, Hashable, Sendable {
     public static let transient = RecordFlags(rawValue: 1 << 1)
     /// A node record flag: the node claims its work as a stage, and signs vouchers as a client.
     public static let keepsAccounts = RecordFlags(rawValue: 1 << 2)
-    /// A node record flag: the node applies and forwards its fleet's policy, and reports its status.
+    /// A node record flag: the node applies and forwards its fleet's policy, and reports its
+    /// status.
     public static let followsPolicies = RecordFlags(rawValue: 1 << 3)
     /// A node record flag: the node keeps a separate prefix cache for each of a client's customers.
     public static let separatesCaches = RecordFlags(rawValue: 1 << 4)

@@ -6,7 +6,8 @@ public import Platform
 extension DataDirectory {
     public static func invitationPath(in folder: String) -> String { folder + "/joined" }
 
-    /// Saves an invite code. A new certificate in it also replaces one that was renewed over the mesh.
+    /// Saves an invite code. A new certificate in it also replaces one that was renewed over the
+    /// mesh.
     public func keep(_ invitation: Invitation) throws(DataError) {
         let old = Files.text(Self.invitationPath(in: path)).flatMap { try? Invitation(in: $0) }
         do {

@@ -200,7 +200,8 @@ extension Node {
             route(message.bytes, from: id, at: now, into: &outbox)
             return
         }
-        // A voucher for a stage that has gone stays in this node's ledger, and is sent if it returns.
+        // A voucher for a stage that has gone stays in this node's ledger, and is sent if it
+        // returns.
         if message.module == .accounting, !sessions.isEstablished(peer) { return }
         if !sessions.isKnown(peer) {
             guard let record = knownRecord(of: peer) else {
@@ -243,7 +244,7 @@ extension Node {
         switch event {
         case .established(let record, let address):
             tellRevocations(to: record.id, at: now, into: &outbox)
-            passOnRenewal(to: record.id)
+            passOnRenewal(to: record.id, at: now, into: &outbox)
             established(record, address, at: now)
         case .recordChanged(let record): kademlia.learn(record, at: now, into: &outgoing)
         case .message(let peer, let bytes): route(bytes, from: peer, at: now, into: &outbox)
@@ -372,7 +373,8 @@ extension Node {
         case .reachability where kind == .uplinkProbe: break
         case .reachability where kind == .revocations:
             receiveRevocations(bytes, from: peer, at: now, into: &outbox)
-        case .reachability where kind == .certificates: receiveCertificates(bytes, from: peer)
+        case .reachability where kind == .certificates:
+            receiveCertificates(bytes, from: peer, at: now, into: &outbox)
         case .reachability: receiveChannelMessage(bytes, from: peer, at: now, into: &outbox)
         }
     }

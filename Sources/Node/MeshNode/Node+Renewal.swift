@@ -13,19 +13,24 @@ extension Node {
     public mutating func send(
         _ certificates: [Certificate], to peer: NodeID, at now: Instant, into outbox: inout Outbox
     ) {
-        tell(certificates, to: peer)
+        tell(certificates, to: peer, at: now, into: &outbox)
         settle(at: now, into: &outbox)
     }
 
-    private mutating func tell(_ certificates: [Certificate], to peer: NodeID) {
+    private mutating func tell(
+        _ certificates: [Certificate], to peer: NodeID, at now: Instant, into outbox: inout Outbox
+    ) {
         precondition(certificates.count <= Limits.certificatesPerMessage)
         var writer = ByteWriter()
         writer.write(MessageKind.certificates.rawValue)
         for certificate in certificates { writer.writeBlob(certificate.encoded) }
-        outgoing.send(writer.bytes, to: peer)
+        let message = OutgoingMessage(to: peer, priority: .control, bytes: writer.bytes)
+        deliver(message, at: now, into: &outbox)
     }
 
-    mutating func receiveCertificates(_ bytes: [UInt8], from peer: NodeID) {
+    mutating func receiveCertificates(
+        _ bytes: [UInt8], from peer: NodeID, at now: Instant, into outbox: inout Outbox
+    ) {
         guard let door = sessions.door else { return }
         var (reader, isHeld) = (ByteReader(bytes.dropFirst()), false)
         for _ in 0..<Limits.certificatesPerMessage {
@@ -33,19 +38,21 @@ extension Node {
             else { break }
             if renewed.member == certificate(of: peer)?.member { sessions.renew(renewed, of: peer) }
             if renewed.member == door.member.id {
-                adopt(renewed)
+                sessions.renew(renewed)
             } else if renewed.member != certificate(of: peer)?.member {
                 isHeld = hold(renewed, door) || isHeld
             }
         }
-        if isHeld { for other in sessions.establishedPeers { passOnRenewal(to: other) } }
-    }
-
-    private mutating func adopt(_ renewed: Certificate) {
-        guard sessions.renew(renewed) else { return }
-        emit(.keepCertificate(renewed))
-        // Peers would otherwise end their sessions when the old certificate expires.
-        for peer in sessions.establishedPeers { tell([renewed], to: peer) }
+        if let own = ownCertificate, own != door.certificate {
+            emit(.keepCertificate(own))
+            // Peers would otherwise end their sessions when the old certificate expires.
+            for other in sessions.establishedPeers {
+                tell([own], to: other, at: now, into: &outbox)
+            }
+        }
+        for other in sessions.establishedPeers where isHeld {
+            passOnRenewal(to: other, at: now, into: &outbox)
+        }
     }
 
     /// Keeps another fleet member's renewed certificate, and returns whether it is new.
@@ -64,19 +71,19 @@ extension Node {
 
     /// Sends a connected peer its renewed fleet certificate, if this node has a newer one than the
     /// peer presented. Nodes and clients that share a member renew each other in this way.
-    mutating func passOnRenewal(to peer: NodeID) {
+    mutating func passOnRenewal(to peer: NodeID, at now: Instant, into outbox: inout Outbox) {
         guard let presented = certificate(of: peer),
             let renewed = [ownCertificate, heldRenewals[presented.member]]
                 .first(where: { $0?.renews(presented) == true }) ?? nil
         else { return }
-        tell([renewed], to: peer)
+        tell([renewed], to: peer, at: now, into: &outbox)
     }
 }
 
 extension Limits {
     /// The most renewed fleet certificates in one message. Further ones are ignored.
     public static let certificatesPerMessage = 64
-    /// The most renewed certificates that a node holds for absent fleet members. The one that expires
-    /// first is dropped.
+    /// The most renewed certificates that a node holds for absent fleet members. The one that
+    /// expires first is dropped.
     static let heldCertificateCount = 1_024
 }

@@ -15,9 +15,7 @@ extension SessionCore {
     public var door: FleetAdmission? { context.door }
 
     /// Presents a renewed fleet certificate in all later handshakes, if it is a valid renewal.
-    public mutating func renew(_ certificate: Certificate) -> Bool {
-        context.door?.renew(certificate) == true
-    }
+    public mutating func renew(_ certificate: Certificate) { context.door?.renew(certificate) }
 
     /// Replaces the fleet certificate of a connected peer, if this is a valid renewal of it.
     public mutating func renew(_ renewed: Certificate, of peer: NodeID) {

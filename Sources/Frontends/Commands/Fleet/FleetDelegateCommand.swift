@@ -34,7 +34,7 @@ enum FleetTokenCommand: Command {
             .init("until", .value("DAY"), "date the token expires (default: in a year)"),
         ] + Admission.ways,
         notes: [
-            "Set BORED_JOIN to the token in a disk image that has no data directory yet. Anyone "
+            "Have each machine pass the token to bored fleet join when it first boots. Anyone "
                 + "who has it can add machines. When it expires or is revoked, so are their "
                 + "certificates, unless bored fleet renew has replaced them."
         ])

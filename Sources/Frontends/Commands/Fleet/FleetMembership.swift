@@ -7,7 +7,7 @@ import Store
 
 /// This machine's credentials for a fleet, and the revocations that it knows of.
 struct FleetMembership {
-    let certificate: Certificate
+    private(set) var certificate: Certificate
     let fleet: Fleet
     let member: NodeKeys
     private let revocations: [Revocations]
@@ -26,9 +26,10 @@ struct FleetMembership {
             } ?? directory.keys()
         let folders = [directory.path, ControlClient.service.path]
         revocations = folders.flatMap { DataDirectory.revocations(in: $0) }
-        certificate = folders.compactMap(DataDirectory.renewedCertificate).reduce(issued) {
-            $1.renews($0) && $1.isOf(fleet, suite: .sodium) ? $1 : $0
-        }
+        certificate = issued
+        var door = uncheckedDoor(for: member.id)
+        for renewed in folders.compactMap(DataDirectory.renewedCertificate) { door.renew(renewed) }
+        certificate = door.certificate
     }
 
     /// Whether this machine's fleet membership holds now, for the node with this ID.
@@ -71,8 +72,8 @@ struct FleetMembership {
 }
 
 extension Invitation {
-    /// Turns an enrollment token into an invite code with a certificate for one node's own key. Other
-    /// codes are returned as they are, except an administrator's, which is an error.
+    /// Turns an enrollment token into an invite code with a certificate for one node's own key.
+    /// Other codes are returned as they are, except an administrator's, which is an error.
     func enrolling(_ node: () throws -> NodeID) throws -> Invitation {
         guard let delegate, let delegation else { return self }
         guard delegation.role == .enrollment else {

@@ -59,8 +59,8 @@ enum FleetRenewCommand: Command {
                 roster.note(presented(by: batch, loop.node))
                 roster.nameMembers(of: presented(by: batch, loop.node), loop.node.names)
             }
+            let absent = renewal.renewAbsent(&roster.members)
             try directory.keep(roster, holding: lock)
-            let absent = renewal.replacements(forAbsent: roster.members)
             try leave(absent, with: nodes, &loop)
             try loop.leave()
             show(renewedCount, absentCount: absent.count, failed: failed, settings)
@@ -120,6 +120,8 @@ private struct Renewal {
 
     /// The most certificates that one renewal leaves with other nodes for absent members.
     private static let absentCountLimit = 256
+    /// How long later runs keep handing out the renewed certificate of an absent member.
+    private static let repeatSeconds: UInt64 = 60 * 86_400
 
     /// - Parameter delegations: The administrators and tokens, which the roster lists as members.
     init(in roster: Roster, except delegations: [Delegation], _ settings: Settings) throws {
@@ -134,34 +136,49 @@ private struct Renewal {
         excluded = Set(roster.members.filter(\.isRevoked).flatMap(\.ids) + delegations.map(\.id))
     }
 
-    private func certificate(for id: NodeID, region: String) -> Certificate? {
-        guard !excluded.contains(id), named?.contains(id) ?? true else { return nil }
-        return Certificate(member: id, region: region, until: until, fleet: signer)
+    private func isWanted(_ id: NodeID) -> Bool {
+        !excluded.contains(id) && named?.contains(id) ?? true
+    }
+
+    /// The expiry of a fleet certificate's replacement. Only a later one is adopted, so a renewal
+    /// that is meant to change the issuer adds at least a second.
+    private func expiry(after old: UInt64) -> UInt64 {
+        let wanted = horizon == .max && old < .max ? max(until, old + 1) : until
+        return min(wanted, signer.delegation?.until ?? .max)
     }
 
     /// Returns a new fleet certificate for a node that presents `old`, if one is due.
     mutating func replacement(for old: Certificate) -> Certificate? {
         present.insert(old.member)
-        guard old.isEnrolled || old.until <= horizon else { return nil }
-        return certificate(for: old.member, region: old.region).flatMap {
-            $0.renews(old) ? $0 : nil
-        }
+        guard isWanted(old.member), old.isEnrolled || old.until <= horizon else { return nil }
+        let new = Certificate(
+            member: old.member, region: old.region,
+            until: old.isEnrolled ? until : expiry(after: old.until), fleet: signer)
+        if new.renews(old) { return new }
+        Console.note("(Member \(old.member.short) keeps its certificate, which lasts longer.)")
+        return nil
     }
 
-    /// Returns new certificates for the fleet members that no node has presented, soonest first.
-    func replacements(forAbsent members: [Roster.Member]) -> [Certificate] {
-        let due = members.filter { member in
-            member.until > now && member.until <= min(horizon, until)
-                && present.isDisjoint(with: member.ids)
+    /// Extends the fleet members that are due and that no node has presented, and returns their
+    /// certificates. Those of recent runs are returned again, because they may not have arrived.
+    func renewAbsent(_ members: inout [Roster.Member]) -> [Certificate] {
+        let absent = members.indices.filter {
+            members[$0].until > now && isWanted(members[$0].id)
+                && present.isDisjoint(with: members[$0].ids)
         }
-        var certificates: [Certificate] = []
-        for member in due.sorted(by: { $0.until < $1.until })
-        where certificates.count < Self.absentCountLimit {
-            if let new = certificate(for: member.id, region: member.region) {
-                certificates.append(new)
+        let due = absent.filter { members[$0].until <= horizon }
+        let recent = absent.filter {
+            members[$0].until > horizon && members[$0].until > until - Self.repeatSeconds
+        }
+        let order = due.sorted { members[$0].until < members[$1].until } + recent.shuffled()
+        return order.prefix(Self.absentCountLimit).map { index in
+            let old = members[index]
+            if old.until <= horizon {
+                members[index].until = max(old.until, expiry(after: old.until))
             }
+            return Certificate(
+                member: old.id, region: old.region, until: members[index].until, fleet: signer)
         }
-        return certificates
     }
 }
 
