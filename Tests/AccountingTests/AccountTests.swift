@@ -189,6 +189,43 @@ private struct Pair {
         #expect(pair.signed == 1_400 + 3 * 500)
     }
 
+    @Test mutating func `a successor is not paid for steps that were back before it joined`() {
+        pair.open(1)
+        pair.comeBack(0, 0..<10, of: 1)
+        pair.client.setChain([pair.seat(2, from: 0, replayCount: nil)], of: 1)
+        pair.comeBack(1, 10..<11, of: 1, proven: [2])
+        pair.claimEverything(seat: 2, of: 1)
+        #expect(pair.signed == 500)
+    }
+
+    @Test mutating func `a stage is paid under the member that its session shows later`() {
+        var dialed = pair.seat(1)
+        dialed.payee = nil
+        pair.client.open(1, customer: .owner, layers: Pair.layers)
+        pair.client.setChain([dialed], of: 1)
+        pair.claimEverything(seat: 1, of: 1)
+        dialed.payee = NodeID(.zero)
+        pair.client.setChain([dialed], of: 1)
+        pair.comeBack(0, 0..<10, of: 1)
+        #expect(pair.clientJournal.take().vouchers.map(\.tab.payee) == [NodeID(.zero)])
+    }
+
+    @Test mutating func `another member's voucher is saved only if it is plausible`() {
+        pair.stageJournal.terms?.gateways = []
+        for (number, day, total) in [(1, 0, 4_400), (2, 9, 4_400), (3, 0, 1 << 50)] {
+            pair.open(UInt64(number))
+            pair.compute(0, 0..<40, of: UInt64(number))
+            let tab = Voucher.Tab(
+                serial: UInt64(number), payee: pair.stageKeys.id, stage: pair.stageKeys.id,
+                day: .first + day, customer: .owner)
+            let voucher = Voucher(
+                tab, milliunits: UInt64(total), swarm: Pair.swarm, payer: pair.clientKeys)
+            pair.deliver(
+                Payment(voucher, number: UInt64(number), seat: 1, milliunits: 4_400).encoded)
+        }
+        #expect(pair.stageJournal.take().vouchers.map(\.tab.serial) == [1])
+    }
+
     @Test mutating func `a voucher pays for work only once`() throws {
         for number in [1, 2] as [UInt64] {
             pair.open(number)

@@ -72,7 +72,9 @@ struct EightBitTests {
             ], name: "made")
     }
 
-    private static let wideMatrix = (0..<256).map { UInt8($0 * 37 % 127 + $0 % 2 * 128) }
+    private static let wideMatrix = (0..<256).map { (index: Int) -> UInt8 in
+        UInt8(index * 37 % 127) | (index % 2 == 0 ? 0 : 0x80)
+    }
     private let wideName = "blk.0.ffn_up.weight"
 
     @Test func `a matrix keeps its bytes, and each block of 64 gets its scale`() throws {

@@ -62,7 +62,7 @@ import Wire
         )
         #expect(earnings.code == 1 && earnings.output.contains("ledger.db is damaged"))
         #expect(doctor.output.contains("work is not being recorded"), "\(doctor.output)")
-        #expect(try mesh.run(["presence"] + data).output.contains("accounting stopped"))
+        try wait { try mesh.run(["presence"] + data).output.contains("accounting stopped") }
 
         try Files.remove(path)
         try wait { try mesh.log(0).contains("accounting has resumed") && total("units") > 0 }

@@ -94,8 +94,9 @@ import Wire
         let second = try apply("{\(models), \"hours\": \"\(hours)\"}", through: 1)
         #expect(second.output.contains("Signed policy 2"), "\(second.output)")
         try wait(for: "the fleet's hours") { mesh.log(2).contains("outside hours") }
-        let presence = try mesh.run(["presence", "--data", mesh.data(2)]).output
-        #expect(presence.contains("fleet's"), "\(presence)")
+        try wait(for: "the reason") {
+            try mesh.run(["presence", "--data", mesh.data(2)]).output.contains("fleet's")
+        }
         try wait(for: "the saved policy") { savedPolicy(1)?.sequence == 2 }
         for index in [1, 2] { mesh.kill(index) }
         try start(1)

@@ -256,7 +256,7 @@ final class PipelineNetwork: VirtualNetwork<NodeID, PipelineNetwork.Member> {
             losses += lost
             fill(&outgoing)
         case .repaired: repairCount += 1
-        case .hopReport: break
+        case .hopReport, .stepDelivered, .stepComputed, .ended: break
         case .rewound:
             rewindCount += 1
             sentStepCount = 0

@@ -133,7 +133,7 @@ extension ServiceSettings {
     static let usageSaveInterval = Interval.seconds(1)
     /// How long HTTP requests wait for the API server to read changed API keys, before the keys
     /// that it has in memory decide.
-    static let keyReloadTime = Interval.seconds(5)
+    static let keyReloadTime = Interval.seconds(30)
     /// How often HTTP requests that wait for changed API keys check whether those have been read.
     static let keyReloadPollInterval = Interval.milliseconds(2)
     /// How often a node refreshes its Prometheus metrics about the mesh.

@@ -59,6 +59,15 @@ public struct NodeLoopSettings: Sendable {
         directory = nil
         isBackground = false
     }
+
+    /// A node's settings together with those that only its driver can supply.
+    fileprivate var completedNode: NodeSettings {
+        var settings = node
+        settings.ownerRules = ownerRules
+        settings.trust.tiebreakByteLimit = MachineMemory.byteCount / 2
+        settings.layerWork = { try? ModelShape(decoding: $0.shape).layerWork }
+        return settings
+    }
 }
 
 /// Runs a `Node`, which performs no I/O itself, on a real socket. The thread that owns the loop
@@ -177,13 +186,9 @@ public struct NodeLoop: ~Copyable {
         directory = settings.directory
         warn = settings.warn
         fleet = settings.node.sessions.door?.fleet
-        var nodeSettings = settings.node
-        nodeSettings.ownerRules = settings.ownerRules
-        nodeSettings.trust.tiebreakByteLimit = MachineMemory.byteCount / 2
-        nodeSettings.layerWork = { try? ModelShape(decoding: $0.shape).layerWork }
         node = Node(
             keys: keys, addresses: reachableAddresses(of: socket.address),
-            settings: nodeSettings, entropy: Bytes32(SystemEntropy.bytes(32)),
+            settings: settings.completedNode, entropy: Bytes32(SystemEntropy.bytes(32)),
             seed: SystemEntropy.seed(), at: SystemClock.now())
         self.socket = socket
         self.events = events

@@ -30,8 +30,12 @@ extension Node {
 
     // MARK: both sides
 
-    /// The ID under which a peer pays and is paid: its fleet member, or else its own.
+    /// The ID under which a connected peer pays and is paid: its fleet member, or else its own.
     private func member(of peer: NodeID) -> NodeID { certificate(of: peer)?.member ?? peer }
+
+    private func keepsAccounts(_ peer: NodeID) -> Bool {
+        sessions.record(of: peer)?.flags.contains(.keepsAccounts) == true
+    }
 
     private mutating func layerWork(of model: Digest) -> [LayerWork] {
         if let known = accounting.models[model] { return known }
@@ -71,7 +75,7 @@ extension Node {
     /// Why this node refuses to run a stage for a client under its fleet's terms, if it does.
     mutating func unpaidRefusal(of peer: NodeID) -> RefusalReason? {
         guard peer != id else { return nil }
-        let signs = sessions.record(of: peer)?.flags.contains(.keepsAccounts) == true
+        let signs = keepsAccounts(peer)
         return
             switch accounting.stage.admission(
                 of: member(of: peer), signs: signs, accounting.journal)
@@ -88,8 +92,8 @@ extension Node {
         case .openCache(let offer) where offer.request.entry != id:
             let layers = layerWork(of: offer.model)
             guard offer.layers.upper <= layers.count else { return }
-            let signs = offer.entryRecord.flags.contains(.keepsAccounts)
-            let payer = signs ? member(of: offer.request.entry) : nil
+            let entry = offer.request.entry
+            let payer = keepsAccounts(entry) ? member(of: entry) : nil
             accounting.stage.open(
                 .init(offer.request), seat: offer.seat, payer: payer,
                 meter: WorkMeter(layers[offer.layers.range]))
@@ -122,7 +126,8 @@ extension Node {
         }
         let paid = stages.map {
             ClientAccounts.Stage(
-                seat: $0.seat, record: $0.record, payee: member(of: $0.record.id),
+                seat: $0.seat, record: $0.record,
+                payee: sessions.isEstablished($0.record.id) ? member(of: $0.record.id) : nil,
                 layers: $0.layers,
                 firstStepIndex: $0.firstStepIndex, replayCount: $0.replayCount)
         }
@@ -145,12 +150,13 @@ extension Node {
         }
     }
 
-    /// Closes or cancels one of this node's requests on its stages. A gateway first lets the steps in
-    /// flight come back, so that it can pay for them.
+    /// Closes or cancels one of this node's requests on its stages. A gateway first lets the steps
+    /// in flight come back, so that it can pay for them.
     mutating func endRequest(_ id: RequestID, isCanceled: Bool, at now: Instant) {
         let isPaid = !noteChain(of: id).isEmpty && accounting.journal.isPaying
         router.remove(id)
-        guard isPaid, pipelines.client.hasStepsInFlight(id) else {
+        let hasRoom = accounting.draining.count < NodeAccounts.drainingCountLimit
+        guard isPaid, hasRoom, pipelines.client.hasStepsInFlight(id) else {
             return endChain(of: id, isCanceled: isCanceled, at: now)
         }
         accounting.draining[id] =

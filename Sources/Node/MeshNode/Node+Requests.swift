@@ -144,6 +144,10 @@ extension Node {
         _ result: StageResult, at now: Instant, into outbox: inout Outbox
     ) -> Bool {
         let isHere = pipelines.finish(result, at: now, into: &outgoing)
+        // A KV cache that the driver refused to open is never closed.
+        if !isHere, case .cacheOpened(let id, _, _, _) = result {
+            account(for: .closeCache(id), at: now)
+        }
         settle(at: now, into: &outbox)
         return isHere
     }

@@ -235,6 +235,10 @@ public struct Node: ~Copyable, Core {
         }
         while let event = pipelines.nextEvent() {
             handle(event, at: now, into: &outbox)
+            // Hundreds of stages can end at once, each with a failure and a claim to send.
+            while outgoing.room < Limits.messageQueueCount / 4, let message = outgoing.next() {
+                deliver(message, at: now, into: &outbox)
+            }
             hadEvent = true
         }
         while let event = circle.nextEvent() {

@@ -8,14 +8,16 @@ struct NodeAccounts: Sendable {
     var journal: Journal
     var stage: StageAccounts
     var client: ClientAccounts
-    /// A gateway's ended requests that still have steps in flight. Their stages could not be paid for
-    /// those steps if the results never came back, and would hold that against the gateway.
+    /// A gateway's ended requests that still have steps in flight. Their stages could not be paid
+    /// for those steps if the results never came back, and would hold that against the gateway.
     var draining = OrderedTable<RequestID, (isCanceled: Bool, deadline: Instant)>()
     /// The work of each layer of the models that a node has recently used.
     var models = OrderedTable<Digest, [LayerWork]>()
 
     /// How long a gateway keeps an ended request open for its steps in flight to come back.
     static let drainTime = Interval.seconds(30)
+    /// The most ended requests that wait for their steps. Further ones end at once.
+    static let drainingCountLimit = 32
 
     var nextDeadline: Instant {
         draining.values.reduce(min(stage.nextDeadline, client.nextDeadline)) {

@@ -59,14 +59,14 @@ extension World {
     ///   - bookkeeping: Returns how the node with a given index counts work.
     public static func accounts(
         _ settings: WorldSettings, clientCount: Int, gatewayCount: Int,
-        windowTokenCount: Int = 16_384, bookkeeping: (Int) -> Bookkeeping = { _ in .honest }
+        windowTokenCount: Int? = nil, bookkeeping: (Int) -> Bookkeeping = { _ in .honest }
     ) -> AccountsReport {
         let world = World(settings)
         let terms = PaymentTerms(
             currency: "EUR", rates: [.init(from: .first, price: 20_000, payout: 14_000)],
             gateways: world.nodes.prefix(gatewayCount).map { .init(member: $0.keys.id) })
         (world.prompterCount, world.accounts.terms) = (clientCount, terms)
-        world.accounts.settings.windowTokenCount = windowTokenCount
+        if let windowTokenCount { world.accounts.settings.windowTokenCount = windowTokenCount }
         for (index, node) in world.nodes.enumerated() {
             node.bookkeeping = bookkeeping(index)
             if index < clientCount { node.memoryByteCount = 0 }

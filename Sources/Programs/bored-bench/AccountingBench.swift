@@ -47,7 +47,8 @@ enum AccountingBench {
         var (stage, client) = (StageAccounts(AccountingSettings()), ClientAccounts(seed: 1))
         var stageJournal = Journal(keys: stageKeys, member: stageKeys, swarm: swarm)
         var clientJournal = Journal(keys: clientKeys, member: clientKeys, swarm: swarm)
-        var (queue, byteCount) = (MessageQueue(capacity: 8), 0)
+        var queue = MessageQueue(capacity: 8)
+        var byteCount = 0
         let (request, id) = (StageAccounts.Request(client: clientKeys.id, number: 1), clientKeys.id)
         let seat = ClientAccounts.Stage(
             seat: 1, record: record, payee: record.id, layers: LayerRange(0, layerCount),

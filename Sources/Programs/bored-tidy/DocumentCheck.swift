@@ -21,7 +21,7 @@ struct DocumentCheck {
         var commands: Set<String> = []
         if let binary {
             for line in output(of: binary, ["--help"]).split(separator: "\n") {
-                if let match = line.firstMatch(of: /^  ([a-z]+)\s/) {
+                if let match = line.firstMatch(of: /^  ([a-z][a-z-]*)\s/) {
                     commands.insert(String(match.1))
                 }
             }

@@ -220,8 +220,8 @@ func checkOrder(_ source: Source) -> [Finding] {
 }
 
 extension StringProtocol {
-    /// Whether a line contains any of the given texts. This is a hundred times faster than a regular
-    /// expression, so checks use it to skip most lines.
+    /// Whether a line contains any of the given texts. This is a hundred times faster than a
+    /// regular expression, so checks use it to skip most lines.
     func mentions(_ texts: String...) -> Bool {
         unsafe withCString { line in texts.contains { unsafe strstr(line, $0) != nil } }
     }

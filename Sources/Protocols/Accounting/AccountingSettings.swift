@@ -3,19 +3,20 @@ public import Primitives
 /// How often a stage claims its work, and how much unsigned work it tolerates.
 public struct AccountingSettings: Sendable {
     /// The most tokens that a stage computes for one paying fleet member without a voucher. Beyond
-    /// this window, it finishes only the steps that are already under way.
-    public var windowTokenCount = 16_384
+    /// this window, it finishes only the steps that are already under way. It is more than a busy
+    /// gateway leaves unsigned when it crashes.
+    public var windowTokenCount = 262_144
 
     /// The tokens after which a stage first claims its work on a request. The distance to each
     /// further claim grows by half, up to the maximum.
     static let claimTokenCounts = (first: 32, most: 1_024)
     /// The longest time that a stage's work on a running request stays unclaimed.
     static let claimInterval = Interval.seconds(10)
-    /// How long a client and a stage keep their accounts of an ended request, so that its last claim
-    /// and voucher can arrive.
+    /// How long a client and a stage keep their accounts of an ended request, so that its last
+    /// claim and voucher can arrive.
     static let settlementTime = Interval.seconds(10)
-    /// A stage forgives a client one unsigned token for this many signed ones, because even an honest
-    /// client leaves work unsigned when it crashes.
+    /// A stage forgives a client one unsigned token for this many signed ones, because even an
+    /// honest client leaves work unsigned when it crashes.
     static let signedTokensPerForgivenToken = 8
 
     public init() {}
@@ -36,6 +37,8 @@ extension Limits {
     /// The most vouchers that wait to be written to the ledger. Further ones are dropped, which the
     /// other side's copy makes up for.
     static let unbookedVoucherCount = 4_096
+    /// The highest total for which a stage saves the voucher of a member that is not a gateway.
+    static let unpaidVoucherMilliunits: UInt64 = 1 << 36
     /// The most vouchers that a client sends again to a stage that has reconnected.
     static let resentVoucherCount = 64
 }

@@ -10,8 +10,9 @@ public struct ClientAccounts: Sendable {
         /// The number that identifies a stage within its request.
         public var seat: Int
         public var record: NodeRecord
-        /// The fleet member, or else the node, that a stage's work is credited to.
-        public var payee: NodeID
+        /// The fleet member, or else the node, that a stage's work is credited to. Nil until
+        /// the client has a session with the stage.
+        public var payee: NodeID?
         public var layers: LayerRange
         public var firstStepIndex: Int
         /// The number of tokens that a replacement stage has to replay, or nil for a stage that got
@@ -19,7 +20,7 @@ public struct ClientAccounts: Sendable {
         public var replayCount: Int?
 
         public init(
-            seat: Int, record: NodeRecord, payee: NodeID, layers: LayerRange, firstStepIndex: Int,
+            seat: Int, record: NodeRecord, payee: NodeID?, layers: LayerRange, firstStepIndex: Int,
             replayCount: Int?
         ) {
             (self.seat, self.record, self.payee, self.layers) = (seat, record, payee, layers)
@@ -29,10 +30,10 @@ public struct ClientAccounts: Sendable {
 
     /// A client's count of one stage's work on a request, and what the stage has claimed and got.
     private struct Seat: Sendable {
-        let stage: Stage
+        var stage: Stage
         var meter: WorkMeter
-        /// The indices of the steps that a stage may still be paid for. The range ends when the stage
-        /// leaves the chain.
+        /// The indices of the steps that a stage may still be paid for. The range ends when the
+        /// stage leaves the chain.
         var uncounted: Range<Int>
         /// Whether a result has come back that a stage must have contributed to.
         var hasDelivered = false
@@ -86,7 +87,8 @@ public struct ClientAccounts: Sendable {
 
     // MARK: requests
 
-    /// Starts a client's count of the work on a request, given the work of each of its model's layers.
+    /// Starts a client's count of the work on a request, given the work of each of its model's
+    /// layers.
     public mutating func open(_ number: UInt64, customer: CustomerID, layers: [LayerWork]) {
         if accounts.count == Limits.requestAccountCount {
             let oldest = accounts.values.firstIndex { $0.deadline != .never } ?? 0
@@ -108,23 +110,32 @@ public struct ClientAccounts: Sendable {
                     $0.replayCount == nil && $0.layers == seat.stage.layers
                 }
                 let end = max(successor?.firstStepIndex ?? 0, seat.uncounted.lowerBound)
-                account.seats.update(at: index) { $0.uncounted = $0.uncounted.lowerBound..<end }
+                account.seats.update(at: index) { seat in
+                    seat.uncounted = seat.uncounted.lowerBound..<end
+                    if successor != nil, seat.stage.replayCount == 0 { seat.hasDelivered = true }
+                }
             }
-            for stage in stages where !account.seats.contains(stage.seat) {
-                guard stage.record.flags.contains(.keepsAccounts),
+            for stage in stages {
+                account.seats.update(stage.seat) { $0.stage.payee = $0.stage.payee ?? stage.payee }
+                guard !account.seats.contains(stage.seat),
+                    stage.record.flags.contains(.keepsAccounts),
                     stage.layers.upper <= account.layers.count,
                     account.seats.count < Limits.paidSeatCount
                 else { continue }
                 var meter = WorkMeter(account.layers[stage.layers.range])
                 meter.add(0..<(stage.replayCount ?? 0), as: .replay)
+                // A successor names its own first step, but can't have run any that is back
+                // already.
+                let first = max(
+                    stage.firstStepIndex, stage.replayCount == nil ? account.nextStepIndex : 0)
                 account.seats[stage.seat] = Seat(
-                    stage: stage, meter: meter, uncounted: stage.firstStepIndex..<Int.max)
+                    stage: stage, meter: meter, uncounted: first..<Int.max)
             }
         }
     }
 
-    /// Counts a step whose result has come back from a request's chain, and pays the claims that were
-    /// waiting for it.
+    /// Counts a step whose result has come back from a request's chain, and pays the claims that
+    /// were waiting for it.
     ///
     /// - Parameter provenSeats: The stages that this or an earlier result must have passed through.
     public mutating func delivered(
@@ -199,17 +210,18 @@ public struct ClientAccounts: Sendable {
             let isComplete = account.deadline != .never || seat.uncounted.isEmpty
             let limit = isComplete ? Int.max : account.nextStepIndex
             let due = seat.claims.filter { $0.nextStepIndex <= limit }.map(\.milliunits)
-            guard let claimed = due.max() else { continue }
+            guard let claimed = due.max(), let payee = seat.stage.payee else { continue }
             seat.claims.removeAll { $0.nextStepIndex <= limit }
             if claimed > seat.meter.milliunits { journal.counters.claimsReduced += 1 }
             let total = min(claimed, seat.meter.milliunits)
+            let peer = seat.stage.record.id
             if total > seat.paid {
-                let voucher = sign(
-                    total - seat.paid, seat.stage, account.customer, &journal, at: now)
+                let key = TabKey(stage: peer, customer: account.customer)
+                let voucher = sign(total - seat.paid, on: key, to: payee, &journal, at: now)
                 seat.paid = total
                 let payment = Payment(
                     voucher, number: number, seat: seat.stage.seat, milliunits: total)
-                outgoing.send(payment.encoded, to: seat.stage.record.id)
+                outgoing.send(payment.encoded, to: peer)
             }
             accounts.update(number) { $0.seats[seat.stage.seat] = seat }
         }
@@ -217,13 +229,12 @@ public struct ClientAccounts: Sendable {
 
     /// Adds work to the running total of a stage and a customer, and returns the new voucher.
     private mutating func sign(
-        _ milliunits: UInt64, _ stage: Stage, _ customer: CustomerID, _ journal: inout Journal,
+        _ milliunits: UInt64, on key: TabKey, to payee: NodeID, _ journal: inout Journal,
         at now: Instant
     ) -> Voucher {
-        let key = TabKey(stage: stage.record.id, customer: customer)
         var tab = Voucher.Tab(
-            serial: random.next(), payee: stage.payee, stage: key.stage, day: journal.today,
-            customer: customer)
+            serial: random.next(), payee: payee, stage: key.stage, day: journal.today,
+            customer: key.customer)
         var total = milliunits
         if let last = tabs[key]?.voucher, last.tab.day == tab.day, last.tab.payee == tab.payee,
             last.milliunits + milliunits <= Voucher.milliunitLimit
@@ -242,8 +253,8 @@ public struct ClientAccounts: Sendable {
         return voucher
     }
 
-    /// Sends a gateway's newest vouchers again to a stage that has reconnected, because the stage may
-    /// have crashed before it saved them.
+    /// Sends a gateway's newest vouchers again to a stage that has reconnected, because the stage
+    /// may have crashed before it saved them.
     public func peerEstablished(
         _ peer: NodeID, _ journal: Journal, into outgoing: inout MessageQueue
     ) {

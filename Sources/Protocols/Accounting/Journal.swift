@@ -6,8 +6,8 @@ public import Wire
 /// terms, and what has yet to be written to its ledger.
 public struct Journal: Sendable {
     let keys: NodeKeys
-    /// The keys that sign a node's vouchers and whose ID its work is credited to: its fleet member's,
-    /// or else its own.
+    /// The keys that sign a node's vouchers and whose ID its work is credited to: its fleet
+    /// member's, or else its own.
     let member: NodeKeys
     let swarm: SwarmKey
     private let isInFleet: Bool
@@ -48,7 +48,8 @@ public struct Journal: Sendable {
         counters.confirmedMilliunits += tally.confirmedMilliunits
     }
 
-    /// Queues a voucher for the ledger if it can be worth money. Others would only record who asked.
+    /// Queues a voucher for the ledger if it can be worth money. Others would only record who
+    /// asked.
     mutating func keep(_ voucher: Voucher) {
         // A fleet's policy may arrive later than a gateway's first vouchers.
         guard isInFleet || terms != nil else { return }

@@ -2,8 +2,8 @@ internal import Identity
 public import Primitives
 internal import Wire
 
-/// A stage's side of accounting: counts its work for each request, claims it from the client, checks
-/// the client's vouchers, and limits the work that a paying client leaves unsigned.
+/// A stage's side of accounting: counts its work for each request, claims it from the client,
+/// checks the client's vouchers, and limits the work that a paying client leaves unsigned.
 public struct StageAccounts: Sendable {
     /// A request as a stage knows it: its client, and that client's number for it.
     public struct Request: Hashable, Comparable, Sendable {
@@ -114,7 +114,8 @@ public struct StageAccounts: Sendable {
 
     /// Counts tokens that a stage has processed, and claims its work if enough has accumulated.
     ///
-    /// - Returns: False if the stage should end the request, because its client has stopped signing.
+    /// - Returns: False if the stage should end the request, because its client has stopped
+    /// signing.
     public mutating func add(
         _ positions: Range<Int>, as pass: WorkMeter.Pass, stepIndex: Int, of request: Request,
         _ journal: inout Journal, at now: Instant, into outgoing: inout MessageQueue
@@ -188,7 +189,9 @@ public struct StageAccounts: Sendable {
 
     private mutating func writeOff(_ account: Account, _ journal: Journal) {
         guard let payer = account.payer, journal.isGateway(payer) else { return }
-        debts[payer] = (debts[payer] ?? 0) + account.unsignedTokenCount
+        // A client can't sign for a replay if the request ends before a result comes of it.
+        let count = account.unsignedTokenCount - account.replayedCount
+        if count > 0 { debts[payer] = (debts[payer] ?? 0) + count }
     }
 
     /// Sends the claims that are due, and closes the accounts whose last voucher never came.
@@ -236,8 +239,13 @@ public struct StageAccounts: Sendable {
         var tally = WorkTally()
         tally.confirmedMilliunits = confirmed
         journal.add(tally)
-        // Other members must not fill the ledger with vouchers that pay for nothing.
-        if confirmed > 0 || journal.isGateway(payer) { journal.keep(payment.voucher) }
+        // Another member may be a gateway in a policy that has yet to arrive, but must not fill the
+        // ledger with nonsense.
+        let (voucher, today) = (payment.voucher, journal.today)
+        let isPlausible =
+            confirmed > 0 && voucher.milliunits <= Limits.unpaidVoucherMilliunits
+            && (today + -1...today + 1).contains(voucher.tab.day)
+        if isPlausible || journal.isGateway(payer) { journal.keep(voucher) }
     }
 
     private func isValid(_ voucher: Voucher, _ payer: NodeID, _ journal: Journal) -> Bool {

@@ -25,8 +25,8 @@ public struct StageServer: ~Copyable {
     /// leaving.
     var acceptsStages = true
     private var servesOthers = true
-    /// Why the node refuses the next offer to run a stage, whatever it asks for: its entry is outside
-    /// the circle or doesn't pay. The node sets this before it passes on each offer.
+    /// Why the node refuses the next offer to run a stage, whatever it asks for: its entry is
+    /// outside the circle or doesn't pay. The node sets this before it passes on each offer.
     public var refusalOfEntry: RefusalReason?
     /// The memory budget for the output activations that this node's stages keep for failover
     /// replay. `PipelineCore` sets it before each input.

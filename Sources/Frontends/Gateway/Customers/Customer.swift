@@ -45,6 +45,11 @@ public struct Customer: Hashable, Sendable {
     /// Throws if the model name in a customer's request can't mean an allowed model, so that the
     /// server neither searches for it nor downloads it.
     public func check(requestedModel name: String) throws(GatewayError) {
+        if isDigest(name), !models.isEmpty, digestPrefixes.count == models.count {
+            let digits = ModelName.folded(name)
+            guard digestPrefixes.contains(where: { digits.hasPrefix($0) || $0.hasPrefix(digits) })
+            else { throw refusal }
+        }
         // What a digest or the default stands for is only known once the model has been found.
         guard name.isEmpty || isDigest(name) || !digestPrefixes.isEmpty else {
             return try check(model: name, digest: "")

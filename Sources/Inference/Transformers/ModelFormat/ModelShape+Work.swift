@@ -1,7 +1,8 @@
 public import Primitives
 
 extension ModelShape {
-    /// The multiply-adds per token of each of a model's layers, by which a stage's work is credited.
+    /// The multiply-adds per token of each of a model's layers, by which a stage's work is
+    /// credited.
     public var layerWork: [LayerWork] { (0..<layerCount).map(work(ofLayer:)) }
 
     private func work(ofLayer layer: Int) -> LayerWork {
