@@ -151,6 +151,35 @@ struct BillingTests {
         #expect(totals.milliunits == 1_020 && totals.withheldMilliunits == 0)
     }
 
+    @Test(arguments: [1, 30, 1_000]) func `colluders gain nothing`(count: Int) throws {
+        let office = try Office()
+        try office.add([Office.voucher(7_000_000)])
+        try office.bill(closes: false)
+        let honest = try office.files()
+        let ring = (0..<count).map { NodeKeys.seeded(UInt64($0)) }
+        func vouchers(by payer: (Int) -> NodeKeys) -> [Voucher] {
+            ring.indices.map { index in
+                let tab = Voucher.Tab(
+                    serial: 1, payee: ring[index].id, stage: ring[index].id, day: Office.newYear,
+                    customer: CustomerID(rawValue: 2))
+                return Voucher(
+                    tab, milliunits: 1_000_000_000, swarm: SwarmKey(name: Office.fleet.swarmName),
+                    payer: payer(index))
+            }
+        }
+        // Members who sign for each other change no file.
+        try office.add(vouchers { ring[($0 + 1) % count] })
+        try office.bill(closes: false)
+        #expect(try office.files() == honest)
+        // As customers of their own nodes, they pay 3 for every 2 that they get.
+        try office.add(vouchers { _ in Office.gateway })
+        try office.bill(closes: false)
+        let payouts = try office.table("payouts.csv").map { $0[4] }
+        #expect(payouts.sorted() == ["0.014000"] + Array(repeating: "2.000000", count: count))
+        #expect(
+            try office.table("invoices.csv").map { $0[4] } == ["0.021000", "\(3 * count).000000"])
+    }
+
     @Test func `an export of more than one buffer is read completely`() throws {
         let counts = try office.add(Array(repeating: Office.voucher(1), count: 6_000))
         #expect(counts.added == 1 && counts.known == 5_999)
