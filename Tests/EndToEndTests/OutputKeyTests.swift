@@ -51,6 +51,7 @@ import Testing
         tokens milliunits confirmedMilliunits claimsSent vouchersSigned signedMilliunits
         claimsReduced requestsStopped rejected vouchersDropped
         """,
+        "policies": "adopted malformed forged",
         "engine": """
         batchesRun rowsRun rowsShared batchesHeld stepsGivenUp
         """,

@@ -82,7 +82,7 @@ import Testing
         door.take(Revocations(sequence: 1, members: [admin.keys.id], fleet: root))
         #expect(door.admits(door.pass, of: member.id) == nil)
         let isTaken = door.take(Revocations(sequence: 2, members: [member.id], fleet: admin))
-        let isRenewed = door.renew(certificate(root))
+        let isRenewed = door.renew(certificate(root, until: 501))
         #expect(!isTaken && isRenewed && door.admits(door.pass, of: member.id) != nil)
     }
 
