@@ -90,7 +90,7 @@ private struct PolicyRevision {
         let old = try PolicyDraft(newest)
         var draft = old
         try change(&draft, roster)
-        // Another administrator's policy is signed anew, in case that administrator is revoked.
+        // Another administrator's policy is re-signed, in case that administrator is revoked.
         let isForeign = newest?.signature.delegation.map { $0 != roster.delegation } ?? false
         (sequence, isChanged) = (newest?.sequence ?? 0, draft != old || isForeign)
         changes = draft.changes(from: old, in: roster)
