@@ -22,6 +22,11 @@ KEYS = {
     "Delete": (46, ""), "F2": (113, ""), "End": (35, ""), "Home": (36, ""), " ": (32, " "),
 }  # fmt: skip
 MODIFIERS = {"Alt": 1, "Control": 2, "Shift": 8}
+# How long to wait for a condition, in seconds. Other tests can keep the machine very busy.
+PATIENCE = 120
+# Describes the page's state when a wait fails.
+STATE = """JSON.stringify([document.activeElement.outerHTML.slice(0, 100),
+    ...[...document.querySelectorAll('.busy, .notice')].map(each => each.textContent)])"""
 
 
 class Tab:
@@ -44,14 +49,14 @@ class Tab:
             raise RuntimeError(f"{expression}: {answer['exceptionDetails']}")
         return answer["result"].get("value")
 
-    def wait(self, expression: str, seconds: float = 20) -> None:
+    def wait(self, expression: str, seconds: float = PATIENCE) -> None:
         self.until(lambda: self.value(expression), expression, seconds)
 
-    def until(self, is_true: Callable[[], Any], name: str, seconds: float = 20) -> None:
+    def until(self, is_true: Callable[[], Any], name: str, seconds: float = PATIENCE) -> None:
         end = time.monotonic() + seconds
         while not is_true():
             if time.monotonic() > end:
-                raise RuntimeError(f"never true: {name}")
+                raise RuntimeError(f"never true: {name}; focus and notices: {self.value(STATE)}")
             time.sleep(0.02)
 
     def press(self, *keys: str) -> None:

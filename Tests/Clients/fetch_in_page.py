@@ -42,7 +42,7 @@ def fetch(tab: Tab, source: str, name: str) -> None:
     fill(tab, "#fetch-name", name)
     click(tab, "#fetch")
     state = element("#action") + ".dataset.state"
-    tab.wait(f"['done', 'failed', 'canceled'].includes({state})", seconds=120)
+    tab.wait(f"['done', 'failed', 'canceled'].includes({state})")
     if tab.value(state) != "done":
         raise RuntimeError("The download did not succeed.")
     if tab.value(element("#model") + ".value") == name:
@@ -57,7 +57,7 @@ def ask(tab: Tab, question: str, max_tokens: str) -> dict[str, object]:
     fill(tab, "#length", max_tokens)
     fill(tab, "#prompt", question)
     tab.press("Enter")
-    tab.wait(f"!!{element('.answer .facts')} && !{element('.busy')}", seconds=120)
+    tab.wait(f"!!{element('.answer .facts')} && !{element('.busy')}")
     facts = tab.value(element(".answer .facts") + ".textContent")
     holders = "[...document.querySelectorAll('#map .holder > span:first-child')]"
     return {
