@@ -94,6 +94,7 @@ let package = Package(
         module("Protocols/Placement", ["Primitives", "Identity", "Wire"]),
         module("Protocols/Pieces", ["Primitives", "Identity", "Wire"]),
         module("Protocols/Pipelines", ["Primitives", "Identity", "Wire"]),
+        module("Protocols/Tasks", ["Primitives", "Identity", "Wire"]),
         module("Protocols/Accounting", ["Primitives", "Identity", "Wire"]),
         module("Protocols/Policies", ["Primitives", "Identity", "Wire"]),
         module("Protocols/Trust", ["Primitives", "Wire"]),
@@ -105,6 +106,7 @@ let package = Package(
             [
                 "Primitives", "Identity", "Wire", "Sessions", "Reachability", "Kademlia", "Gossip",
                 "Placement", "Pieces", "Pipelines", "Accounting", "Trust", "Circle", "Policies",
+                "Tasks",
             ]),
         module(
             "Node/Simulation",
@@ -157,12 +159,18 @@ let package = Package(
                 "Platform", "Store",
             ]),
         module(
+            "Host/Workloads",
+            [
+                "Primitives", "Identity", "Wire", "Tasks", "Tensors", "Transformers", "Mailboxes",
+                "Platform", "Store",
+            ]),
+        module(
             "Host/Runtime",
             [
                 "Primitives", "Identity", "Wire", "JSON", "Presence", "Pieces", "Pipelines",
                 "Trust", "Circle", "MeshNode", "Tensors", "Transformers", "Mailboxes", "Platform",
                 "Networking", "Store", "Sensors", "Engine", "Ledger", "Sessions", "Policies",
-                "CLinux",
+                "Tasks", "Workloads", "CLinux",
             ]),
         module(
             "Host/Devices",
@@ -189,6 +197,7 @@ let package = Package(
                 "Trust", "Circle", "MeshNode", "Tensors", "Templates", "Tokenizers", "Grammars",
                 "Transformers", "Mailboxes", "Platform", "Store", "Sensors", "Engine", "Runtime",
                 "TextGeneration", "Gateway", "HTTP", "Database", "Ledger", "Policies", "Customers",
+                "Tasks", "Workloads",
             ]),
         module(
             "Frontends/Commands",
@@ -198,7 +207,7 @@ let package = Package(
                 "Checkpoints", "Templates", "Tokenizers", "Transformers", "Mailboxes", "Platform",
                 "Networking", "Store", "Sensors", "Engine", "Runtime", "Devices", "Downloads",
                 "TextGeneration", "Gateway", "HTTP", "Service", "Database", "Ledger", "CUTF8Proc",
-                "CEdit", "CQRCode", "Statements", "Policies", "Customers",
+                "CEdit", "CQRCode", "Statements", "Policies", "Customers", "Tasks", "Workloads",
             ]),
 
         // MARK: Libraries: the API for other Swift packages

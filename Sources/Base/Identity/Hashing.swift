@@ -24,6 +24,8 @@ public enum HashPurpose: Int, Sendable, CaseIterable {
     case tab
     case policy
     case apiKey
+    case task
+    case blob
 
     private var name: String {
         switch self {
@@ -32,6 +34,8 @@ public enum HashPurpose: Int, Sendable, CaseIterable {
         case .tab: "bored tab"
         case .policy: "bored policy"
         case .apiKey: "bored api key"
+        case .task: "bored task"
+        case .blob: "bored blob"
         case .swarm: "bored swarm"
         case .manifest: "bored manifest"
         case .piece: "bored piece"

@@ -17,6 +17,8 @@ public struct RecordFlags: OptionSet, Hashable, Sendable {
     public static let followsPolicies = RecordFlags(rawValue: 1 << 3)
     /// A node record flag: the node keeps a separate prefix cache for each of a client's customers.
     public static let separatesCaches = RecordFlags(rawValue: 1 << 4)
+    /// A node record flag: the node answers questions about tasks, and may run some.
+    public static let runsTasks = RecordFlags(rawValue: 1 << 5)
     /// A node record flag: the node supports the protocol extensions for slow links, such as
     /// reduced-precision activations. See the section on versioning in Protocol.md.
     public static let linkAware = RecordFlags(rawValue: 1 << 6)

@@ -93,10 +93,21 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
     case askStatus = 0x93
     case status = 0x94
 
+    // Tasks
+    case askWorker = 0xA0
+    case workerStatus = 0xA1
+    case offerTask = 0xA2
+    case askTask = 0xA3
+    case taskStatus = 0xA4
+    case taskDone = 0xA5
+    case closeTask = 0xA6
+    case askBlob = 0xA7
+    case blobPart = 0xA8
+
     /// The protocol modules to which a node dispatches incoming messages.
     public enum Module: Sendable {
         case kademlia, gossip, pieces, pipelines, reachability, circle
-        case accounting, collection, policies
+        case accounting, collection, policies, tasks
     }
 
     /// The protocol that handles this kind of message.
@@ -123,6 +134,9 @@ public enum MessageKind: UInt8, Sendable, CaseIterable {
         case .claim, .voucher: .accounting
         case .askVouchers, .vouchers: .collection
         case .policyVersion, .askPolicy, .policy, .askStatus, .status: .policies
+        case .askWorker, .workerStatus, .offerTask, .askTask, .taskStatus, .taskDone, .closeTask,
+            .askBlob, .blobPart:
+            .tasks
         }
     }
 }

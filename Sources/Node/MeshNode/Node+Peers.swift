@@ -368,6 +368,7 @@ extension Node {
             }
             pipelines.receive(
                 bytes, from: party, paths: { sessions.path(to: $0) }, at: now, into: &outgoing)
+        case .tasks: counters.unknownKinds += 1
         case .accounting: receiveAccounting(kind, bytes, from: peer, at: now)
         // The sender only needs the transport's acknowledgments.
         case .reachability where kind == .uplinkProbe: break

@@ -52,6 +52,7 @@ public struct ModuleTraffic: NamedCounters, Hashable {
     public private(set) var circle: UInt64 = 0
     public private(set) var accounting: UInt64 = 0
     public private(set) var policies: UInt64 = 0
+    public private(set) var tasks: UInt64 = 0
 
     public init() {}
 
@@ -59,7 +60,7 @@ public struct ModuleTraffic: NamedCounters, Hashable {
         [
             "kademlia": kademlia, "gossip": gossip, "shards": pieces, "pipelines": pipelines,
             "reachability": reachability, "circle": circle, "accounting": accounting,
-            "policies": policies,
+            "policies": policies, "tasks": tasks,
         ]
     }
 
@@ -75,6 +76,7 @@ public struct ModuleTraffic: NamedCounters, Hashable {
         case .circle: circle += count
         case .accounting, .collection: accounting += count
         case .policies: policies += count
+        case .tasks: tasks += count
         }
     }
 
@@ -87,5 +89,6 @@ public struct ModuleTraffic: NamedCounters, Hashable {
         circle += other.circle
         accounting += other.accounting
         policies += other.policies
+        tasks += other.tasks
     }
 }

@@ -71,13 +71,17 @@ extension MessageKind {
         case .claim, .voucher: 100
         case .askVouchers: 1_000
         case .policyVersion, .askPolicy, .askStatus: 30
+        case .askWorker: 300
+        case .offerTask: 30 + byteCount / 500
+        case .askTask, .askBlob: 5
         case .nodes, .adStored, .ads, .neighborReply, .disconnect, .shuffleReply, .probe,
             .probeReply, .probeRequest, .leave, .manifest, .chunkList, .chunk, .pieceRefused,
             .stageOpened, .stageRefused, .step, .stepDone, .stepFailed, .closeStage, .stageReceipt,
             .cancel, .stageRelinked, .askStage, .stageStatus, .replay, .replayTaken, .hashedStep,
             .stageLeaving, .beginMigration, .cachePart, .cacheTaken, .endMigration, .rowsWanted,
             .askTestimony, .testimony, .packedStep, .hopReport, .keepAlive, .askKnock, .uplinkProbe,
-            .pieceKept, .vouchers, .status:
+            .pieceKept, .vouchers, .status, .workerStatus, .taskStatus, .taskDone, .closeTask,
+            .blobPart:
             nil
         }
     }

@@ -1,0 +1,32 @@
+public import Primitives
+public import Tasks
+
+/// Runs the tasks of one job, on this computer or on the mesh. One thread uses a pool at a time.
+public protocol TaskPool: Sendable {
+    /// How many unfinished tasks keep all of a job's workers busy. It grows as workers are found.
+    var demand: Int { get }
+
+    /// Queues a task under a number of the caller's choice. The caller submits only while fewer
+    /// than `demand` of its tasks are unfinished.
+    func submit(_ task: TaskBundle, number: Int)
+
+    /// Returns the next task to finish, in any order, or nil if none does within the time.
+    func next(within time: Interval) -> FinishedTask?
+
+    /// Cancels a job's unfinished tasks and frees its resources. Called once.
+    func close()
+}
+
+/// A submitted task's result, or the reason why there is none.
+public struct FinishedTask: Sendable {
+    public var number: Int
+    public var result: Result<TaskResult, TaskFailure>
+    /// The name or short ID of the node that computed a task's result.
+    public var worker: String
+
+    public init(number: Int, result: Result<TaskResult, TaskFailure>, worker: String) {
+        self.number = number
+        self.result = result
+        self.worker = worker
+    }
+}
